@@ -7,7 +7,7 @@ export DEBIAN_FRONTEND=noninteractive
 umask 022
 
 # Packages to build with, and those that a node needs besides.
-BUILD_PACKAGES=(gcc libc6-dev libseccomp-dev)
+BUILD_PACKAGES=(gcc make libc6-dev libseccomp-dev)
 NODE_PACKAGES=(libseccomp2 nftables iproute2 ca-certificates)
 
 say() { printf '\n==> %s\n' "$*" >&2; }

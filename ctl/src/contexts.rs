@@ -214,6 +214,8 @@ fn failed(path: &Path) -> impl Fn(io::Error) -> ContextError {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
+    use proto::testing::damaged;
     use std::os::unix::fs::PermissionsExt;
 
     fn context(name: &str) -> Context {
@@ -242,6 +244,18 @@ mod tests {
         assert_eq!((contexts.all().unwrap(), contexts.current()), (vec![], None));
         for missing in ["prod", "../prod", ""] {
             assert!(matches!(contexts.choose(missing), Err(ContextError::Missing { .. })), "{missing}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn a_garbled_context_is_survived(bytes in damaged(vec![serde_json::to_vec(&context("prod")).unwrap()])) {
+            let folder = tempfile::tempdir().unwrap();
+            fs::write(folder.path().join("prod.json"), bytes).unwrap();
+            match Contexts::at(folder.path().to_owned()).find("prod") {
+                Ok(found) => prop_assert!(found.ends_at().is_none() && !found.is_due(SystemTime::now())),
+                Err(error) => prop_assert!(error.to_string().contains("prod.json"), "{}", error),
+            }
         }
     }
 }

@@ -3,6 +3,20 @@
 
 use std::{env, path::Path, process::ExitCode};
 
+/// With glibc's allocator a manager takes a quarter fewer changes in a second, and an idle daemon keeps more memory.
+#[global_allocator]
+static MEMORY: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
+/// jemalloc's settings, by the name under which it looks for them (jemalloc(3), "Tuning"). As many arenas as a daemon has threads that
+/// work: what is freed in one is given back only when that is used again, which is never for those of threads that come and go.
+/// No huge pages, where the kernel would use them unasked: each makes an idle daemon 2 MiB larger.
+#[allow(
+    unsafe_code,
+    reason = "nothing else has this name, and it is a pointer to a C string, as jemalloc has it"
+)]
+#[unsafe(export_name = "_rjem_malloc_conf")]
+static SETTINGS: &u8 = &b"narenas:2,dirty_decay_ms:2000,thp:never\0"[0];
+
 fn main() -> ExitCode {
     let mut args = env::args_os();
     let called = args.next().unwrap_or_default();

@@ -222,6 +222,8 @@ fn replace_file(dir: &Path, path: &Path, bytes: &[u8]) -> io::Result<()> {
 #[cfg(test)]
 pub(crate) mod tests {
     use super::*;
+    use proptest::prelude::*;
+    use proto::{model::Timestamp, testing::damaged};
     use std::os::unix::fs::PermissionsExt;
 
     pub(crate) fn membership() -> Membership {
@@ -279,5 +281,19 @@ pub(crate) mod tests {
         fs::write(dir.path().join(MEMBERSHIP), "{").unwrap();
         let error = store.load().err().unwrap().to_string();
         assert!(error.contains("membership.json") && error.contains("leave --force"), "{error}");
+    }
+
+    proptest! {
+        #[test]
+        fn a_garbled_membership_is_survived(bytes in damaged(vec![serde_json::to_vec(&membership()).unwrap()])) {
+            let dir = tempfile::tempdir().unwrap();
+            let store = IdentityStore::new(dir.path().to_owned(), Vault::new(dir.path().join("data.key")));
+            fs::write(dir.path().join(MEMBERSHIP), bytes).unwrap();
+            match store.membership() {
+                // It is never taken for a node that is in no cluster.
+                Ok(read) => drop(read.unwrap().following.meet(1, Timestamp(1))),
+                Err(error) => prop_assert!(error.to_string().contains(MEMBERSHIP), "{}", error),
+            }
+        }
     }
 }

@@ -14,6 +14,10 @@ use manager_core::{
 };
 use std::{fs, time::Duration};
 
+/// As the program has it.
+#[global_allocator]
+static MEMORY: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// The numbers of nodes over which growth is looked at.
 const NODES: [u32; 4] = [100, 1_000, 10_000, 100_000];
 /// The services that others are to be near, or apart from.

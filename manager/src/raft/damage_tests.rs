@@ -1,6 +1,6 @@
 //! What managers say to each other, garbled: none of it makes its reader panic, or take memory that it has no use for.
 
-use super::{Entry, Member, RaftId, TypeConfig, Written};
+use super::{Entry, Member, Promises, RaftId, TypeConfig, Written};
 use manager_core::{
     state::{Change, Transaction},
     testing::{Bench, node, service},
@@ -10,9 +10,11 @@ use openraft::{
     raft::{AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, VoteRequest, VoteResponse},
 };
 use proptest::prelude::*;
+use prost::Message;
 use proto::{
     model::NodeId,
     testing::{damaged, read_frugally},
+    wire::{CanvassRequest, CanvassResponse, ManagerPromise, RaftMessage},
 };
 use serde::{Serialize, de::DeserializeOwned};
 use std::collections::{BTreeMap, BTreeSet};
@@ -72,7 +74,30 @@ fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     }
 }
 
+/// What comes with each message, in a question about votes, its answer, and around openraft's own.
+fn with_promises() -> Vec<Vec<u8>> {
+    let promise = ManagerPromise { manager: 7, vote_term: 3, last_index: 4, ..ManagerPromise::default() };
+    let (promises, addr) = (vec![promise; 3], "192.0.2.7:2377".to_owned());
+    vec![
+        CanvassRequest { from: 7, addr, promises: promises.clone(), ..Default::default() }.encode_to_vec(),
+        CanvassResponse { leads: true, promises: promises.clone(), ..Default::default() }.encode_to_vec(),
+        RaftMessage { payload: vec![200; 30], to: 7, promises }.encode_to_vec(),
+    ]
+}
+
 proptest! {
+    #[test]
+    fn garbled_questions_and_promises_are_survived(bytes in damaged(with_promises())) {
+        read_frugally(&bytes, |bytes| {
+            let (question, known) = (CanvassRequest::decode(bytes).unwrap_or_default(), Promises::default());
+            let _ = pki::transport::check_addr(&question.addr).map_err(|error| error.to_string());
+            known.hear(question.promises);
+            known.hear(CanvassResponse::decode(bytes).unwrap_or_default().promises);
+            known.hear(RaftMessage::decode(bytes).unwrap_or_default().promises);
+            known.told()
+        });
+    }
+
     #[test]
     fn garbled_entries_are_survived(bytes in damaged(written(&entries()))) {
         survives::<AppendEntriesRequest<TypeConfig>>(&bytes);
