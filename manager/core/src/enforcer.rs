@@ -39,7 +39,10 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
     let is_concerned =
         |service: &&std::sync::Arc<Service>| !service.removing && is_replicated(service.spec.mode);
     for service in scope.services(state).filter(is_concerned) {
-        let slots = scope.slots(state, service.id);
+        let all = scope.slots(state, service.id);
+        // All that follows is about these, of which there are none as a rule. Each look at a task's node takes long among thousands.
+        let slots: Vec<SlotTasks<'_>> =
+            all.iter().filter(|slot| leaving(state, slot).next().is_some()).collect();
         let config = &service.spec.update;
         let (mut on_the_move, mut budget) = (0, None);
         for slot in slots.iter().filter(|slot| is_moving(state, slot)) {
@@ -51,9 +54,9 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
             parallelism => (parallelism as usize).saturating_sub(on_the_move),
         };
         let mut is_any_overdue = false;
-        for slot in slots.iter() {
+        for slot in &slots {
             decision.turn_to_slot(service.id, slot.key);
-            is_any_overdue |= stop_overdue(state, service, &slot, moment, ids, &mut decision);
+            is_any_overdue |= stop_overdue(state, service, slot, moment, ids, &mut decision);
         }
         // These go in any case. How many more may go is seen once they are gone.
         if is_any_overdue {
@@ -65,10 +68,10 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment, ids: &mut dyn
             if runs && room == 0 {
                 continue;
             }
-            let order = if has_data(state, service, &slot) { RolloutOrder::StopFirst } else { config.order };
+            let order = if has_data(state, service, slot) { RolloutOrder::StopFirst } else { config.order };
             let budget = budget.get_or_insert_with(|| Budget::of(state, service));
-            let Some(serving) = budget.grant(state, &slot, order) else { continue };
-            let (mut changes, task) = replace(state, service, &slot, order, now, ids);
+            let Some(serving) = budget.grant(state, slot, order) else { continue };
+            let (mut changes, task) = replace(state, service, slot, order, now, ids);
             changes.push(Change::CreateTask(task));
             decision.propose(serving.into_iter().chain(unchanged(service)), changes);
             room = room.saturating_sub(runs.into());
@@ -125,10 +128,14 @@ fn has_data(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     state.homes_of(spec, slot.key).next().is_some()
 }
 
+/// The tasks of a slot that have to leave their nodes, the last one that was stopped included.
+fn leaving<'a>(state: &'a State, slot: &'a SlotTasks<'_>) -> impl Iterator<Item = &'a Task> {
+    slot.live().chain(slot.newest_stopped()).filter(|task| must_leave(state, task))
+}
+
 /// Whether a task of the slot is not running yet that replaces one which had to leave.
 fn is_moving(state: &State, slot: &SlotTasks<'_>) -> bool {
-    let mut left = slot.live().chain(slot.newest_stopped()).filter(|task| must_leave(state, task)).peekable();
-    let Some(first) = left.peek() else { return false };
+    let Some(first) = leaving(state, slot).next() else { return false };
     let is_waited_for = is_drained(state, first);
     slot.live().any(|task| {
         let has_no_place = task.status.state < TaskState::Assigned && is_waited_for;
