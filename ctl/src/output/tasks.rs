@@ -106,12 +106,16 @@ pub fn status(task: &Task) -> TaskStatus {
     task.status.clone().unwrap_or_default()
 }
 
-/// Why a task failed, for whom it made room, why it still waits for a node or for another task there, or why it gets no
+/// Why a task failed, for whom it made room, why it still waits for a node, its image or another task there, or why it gets no
 /// connections; empty if there is nothing to say.
 pub fn reason(task: &Task) -> String {
     let status = status(task);
     let waits = match status.state() {
         TaskState::Pending => task.desired() <= DesiredState::Running,
+        // The one step of these that may take minutes.
+        TaskState::Preparing => {
+            task.desired() <= DesiredState::Running && status.message.starts_with("pulling ")
+        }
         // Its node would have started it by now, unless it has just been told to.
         TaskState::Ready => task.desired() == DesiredState::Running && status.message != "prepared",
         _ => false,
@@ -243,6 +247,16 @@ taskpending0   web.10      nginx:1.27             Running         Pending 3 minu
     fn a_prepared_task_says_what_it_waits_for_if_anything() {
         let mut task = fixtures::task("task", "1", TaskState::Ready);
         for (message, told) in [("prepared", ""), ("waits for db.1 to end", "waits for db.1 to end")] {
+            task.status.as_mut().unwrap().message = message.into();
+            assert_eq!(reason(&task), told);
+        }
+    }
+
+    #[test]
+    fn a_task_says_how_far_its_image_is_and_nothing_of_steps_that_take_no_time() {
+        let mut task = fixtures::task("task", "1", TaskState::Preparing);
+        let pulling = "pulling image web:1: 2 of 5 layers";
+        for (message, told) in [(pulling, pulling), ("preparing volumes and network", "")] {
             task.status.as_mut().unwrap().message = message.into();
             assert_eq!(reason(&task), told);
         }

@@ -6,6 +6,7 @@ mod following;
 mod loading;
 mod making_room;
 mod plugins;
+mod progress;
 mod pulling;
 mod pushing;
 mod refused;
