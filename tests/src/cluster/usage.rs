@@ -22,7 +22,7 @@ impl TestCluster {
         let status = fs::read_to_string(self.process(node)?.join("status"))?;
         let figure = status.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'));
         let kib = figure.and_then(|figure| figure.split_whitespace().next());
-        Ok(kib.with_context(|| format!("no {name} in {status}"))?.parse::<u64>()? / 1024)
+        Ok(kib.with_context(|| format!("no {name} in {status}"))?.parse::<u64>()?.div_ceil(1024))
     }
 
     fn process(&self, node: &str) -> Result<PathBuf> {
