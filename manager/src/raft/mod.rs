@@ -7,7 +7,6 @@ mod contacts;
 mod damage_tests;
 mod dial;
 mod following;
-mod line;
 mod network;
 mod news;
 mod older_program;

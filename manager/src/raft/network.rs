@@ -4,7 +4,6 @@ use super::{
     AddressBook, Contacts, Dial, Member, Promises, RaftId, TypeConfig,
     appending::{Answer, Appending},
     entry_id,
-    line::{Line, within},
     news::News,
     pieces::{Pieces, Taken},
     vote_id,
@@ -30,7 +29,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use tonic::{Status, transport::Channel};
+use tonic::{Response, Status, transport::Channel};
 
 /// The largest message between managers, in bytes.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -111,7 +110,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: RaftId, member: &Member) -> Connection {
-        let way = Way { network: self.clone(), target, member: member.clone(), line: Line::default() };
+        let way = Way { network: self.clone(), target, member: member.clone() };
         Connection { way, appending: Appending::default(), news: News::default() }
     }
 }
@@ -129,7 +128,6 @@ struct Way {
     network: Network,
     target: RaftId,
     member: Member,
-    line: Line,
 }
 
 /// Why a message to another manager has no answer.
@@ -139,17 +137,23 @@ impl Way {
     async fn call<Q, A, E, F>(
         &self,
         request: &Q,
-        send: impl FnOnce(RaftClient<Channel>, RaftMessage) -> F,
+        time_max: Duration,
+        send: impl FnOnce(RaftClient<Channel>, tonic::Request<RaftMessage>) -> F,
     ) -> Result<A, Failure<E>>
     where
         Q: Serialize,
         A: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
-        F: Future<Output = Result<RaftMessage, Status>>,
+        F: Future<Output = Result<Response<RaftMessage>, Status>>,
     {
         let payload =
             rmp_serde::to_vec_named(request).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let message = RaftMessage { payload, to: self.target, promises: self.network.promises.told() };
+        let mut message = tonic::Request::new(RaftMessage {
+            payload,
+            to: self.target,
+            promises: self.network.promises.told(),
+        });
+        message.set_timeout(time_max);
         let client = self.network.client(self.target, &self.member);
         let client = client.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         let answer = send(client, message).await.map_err(|status| match status.code() {
@@ -158,7 +162,7 @@ impl Way {
             _ => RPCError::Network(NetworkError::new(&status)),
         })?;
         self.network.contacts.answered(self.target);
-        let result: Result<A, E> = rmp_serde::from_slice(&answer.payload)
+        let result: Result<A, E> = rmp_serde::from_slice(&answer.into_inner().payload)
             .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         result.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
@@ -177,7 +181,7 @@ impl Way {
         // Entries are not to wait: the others write them at the same time.
         let longest = if request.entries.is_empty() { SYNC_TIME_MAX } else { Duration::ZERO };
         request.leader_commit = self.committed(request.leader_commit, longest).await;
-        self.call(&request, |client, message| self.line.append(client, message, time_max)).await
+        self.call(&request, time_max, |mut client, message| async move { client.append(message).await }).await
     }
 }
 
@@ -223,8 +227,8 @@ impl RaftNetwork<TypeConfig> for Connection {
         }
         let taken: Taken = self
             .way
-            .call(&request, |mut client, message| async move {
-                Ok(client.install_snapshot(within(option.hard_ttl(), message)).await?.into_inner())
+            .call(&request, option.hard_ttl(), |mut client, message| async move {
+                client.install_snapshot(message).await
             })
             .await;
         pieces.note(target, &request, &taken);
@@ -236,11 +240,10 @@ impl RaftNetwork<TypeConfig> for Connection {
         request: VoteRequest<RaftId>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftId>, Failure<RaftError<RaftId>>> {
+        let time_max = option.hard_ttl();
         let answer: VoteResponse<RaftId> = self
             .way
-            .call(&request, |mut client, message| async move {
-                Ok(client.vote(within(option.hard_ttl(), message)).await?.into_inner())
-            })
+            .call(&request, time_max, |mut client, message| async move { client.vote(message).await })
             .await?;
         if answer.vote_granted {
             // The end of its log may yet be replaced.

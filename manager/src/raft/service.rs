@@ -9,18 +9,17 @@ use super::{
     vote_id,
 };
 use crate::{
-    access::{Caller, CallerKind},
+    access::CallerKind,
     elections::{Voter, take_over},
     status::caller_of,
     store::Store,
 };
-use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use manager_core::{
     fence::{self, Fenced},
     promise::Promise,
 };
 use openraft::{
-    ServerState, Vote,
+    Vote,
     raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest},
 };
 use proto::{
@@ -28,23 +27,22 @@ use proto::{
     wire::{CanvassRequest, CanvassResponse, RaftMessage, TakeOverRequest, TakeOverResponse, raft_server},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::sync::{Arc, Once};
-use tonic::{Request, Response, Status, Streaming};
+use std::sync::Once;
+use tonic::{Request, Response, Status};
 use tracing::{debug, error, info};
 
 /// Hands the messages of other managers to openraft.
-#[derive(Clone)]
 pub struct RaftService {
     voter: Voter,
     store: Store,
     /// Whether the log has told that this program is too old.
-    told: Arc<Once>,
+    told: Once,
 }
 
 impl RaftService {
     /// The service for a listener.
     pub fn server(voter: Voter, store: Store) -> raft_server::RaftServer<Self> {
-        raft_server::RaftServer::new(Self { voter, store, told: Arc::new(Once::new()) })
+        raft_server::RaftServer::new(Self { voter, store, told: Once::new() })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -53,29 +51,15 @@ impl RaftService {
 #[tonic::async_trait]
 impl raft_server::Raft for RaftService {
     async fn append(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        self.take_entries(caller_of(&request)?, request.into_inner()).await.map(Response::new)
-    }
-
-    type AppendEachStream = BoxStream<'static, Result<RaftMessage, Status>>;
-
-    async fn append_each(
-        &self,
-        request: Request<Streaming<RaftMessage>>,
-    ) -> Result<Response<Self::AppendEachStream>, Status> {
-        let (caller, service) = (caller_of(&request)?, Arc::new(self.clone()));
-        self.node_of(caller)?;
-        // The call would keep the listener, and with it the database, of a manager that has stopped.
-        let mut metrics = self.voter.raft.server_metrics();
-        let stopped = async move { metrics.wait_for(|it| it.state == ServerState::Shutdown).await.is_ok() };
-        let answers = request.into_inner().take_until(stopped).and_then(move |message| {
-            let service = service.clone();
-            async move { service.take_entries(caller, message).await }
-        });
-        Ok(Response::new(answers.boxed()))
+        let message: AppendEntriesRequest<TypeConfig> = self.read(request).await?;
+        self.note_promise(&message);
+        check_entries(&message.entries).map_err(|older| self.too_old(older))?;
+        self.note(&message.vote);
+        answer(&follow(&self.voter.raft, message).await)
     }
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let message: VoteRequest<RaftId> = self.read(caller_of(&request)?, request.into_inner()).await?;
+        let message: VoteRequest<RaftId> = self.read(request).await?;
         self.voter.inquire().await;
         if self.voter.owed().is_some_and(|owed| entry_id(message.last_log_id) < owed) {
             return Err(Status::unavailable(
@@ -86,18 +70,17 @@ impl raft_server::Raft for RaftService {
         if answered.as_ref().is_ok_and(|answer| answer.vote_granted) {
             self.voter.signs.heard();
         }
-        answer(&answered).map(Response::new)
+        answer(&answered)
     }
 
     async fn install_snapshot(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let message: InstallSnapshotRequest<TypeConfig> =
-            self.read(caller_of(&request)?, request.into_inner()).await?;
+        let message: InstallSnapshotRequest<TypeConfig> = self.read(request).await?;
         self.note(&message.vote);
-        answer(&self.voter.raft.install_snapshot(message).await).map(Response::new)
+        answer(&self.voter.raft.install_snapshot(message).await)
     }
 
     async fn canvass(&self, request: Request<CanvassRequest>) -> Result<Response<CanvassResponse>, Status> {
-        let node = self.node_of(caller_of(&request)?)?;
+        let node = self.caller(&request)?;
         let mut request = request.into_inner();
         self.check(node, Some(request.from))?;
         self.voter.hear(std::mem::take(&mut request.promises)).await;
@@ -114,7 +97,7 @@ impl raft_server::Raft for RaftService {
         &self,
         request: Request<TakeOverRequest>,
     ) -> Result<Response<TakeOverResponse>, Status> {
-        let node = self.node_of(caller_of(&request)?)?;
+        let node = self.caller(&request)?;
         let from = request.into_inner().from;
         self.check(node, Some(from))?;
         if self.voter.raft.server_metrics().borrow().current_leader != Some(from) {
@@ -128,23 +111,10 @@ impl raft_server::Raft for RaftService {
 }
 
 impl RaftService {
-    /// Answers entries or a heartbeat. Each message of a call is checked as if it were the only one: who calls may have been removed since.
-    async fn take_entries(&self, caller: Caller, message: RaftMessage) -> Result<RaftMessage, Status> {
-        let message: AppendEntriesRequest<TypeConfig> = self.read(caller, message).await?;
-        self.note_promise(&message);
-        check_entries(&message.entries).map_err(|older| self.too_old(older))?;
-        self.note(&message.vote);
-        answer(&follow(&self.voter.raft, message).await)
-    }
-
     /// Reads a message, if who sent it may speak for the manager that it speaks for.
-    async fn read<T: DeserializeOwned + Spoken>(
-        &self,
-        caller: Caller,
-        message: RaftMessage,
-    ) -> Result<T, Status> {
-        let node = self.node_of(caller)?;
-        let RaftMessage { payload, to, promises } = message;
+    async fn read<T: DeserializeOwned + Spoken>(&self, request: Request<RaftMessage>) -> Result<T, Status> {
+        let node = self.caller(&request)?;
+        let RaftMessage { payload, to, promises } = request.into_inner();
         if to != 0 && to != self.voter.me {
             // What the former one had acknowledged this one may not have: the leader would take that for a broken promise.
             return Err(Status::unavailable(
@@ -165,8 +135,8 @@ impl RaftService {
     }
 
     /// The node that calls, if its certificate still makes it a manager.
-    fn node_of(&self, caller: Caller) -> Result<NodeId, Status> {
-        let CallerKind::Node { node, issued, .. } = caller.kind else {
+    fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
+        let CallerKind::Node { node, issued, .. } = caller_of(request)?.kind else {
             return Err(Status::unauthenticated("this call is for nodes only"));
         };
         fence::check_certificate(&self.store.latest(), node, issued).map_err(refused)?;
@@ -235,8 +205,8 @@ impl Spoken for InstallSnapshotRequest<TypeConfig> {
     }
 }
 
-fn answer<T: Serialize, E: Serialize>(result: &Result<T, E>) -> Result<RaftMessage, Status> {
+fn answer<T: Serialize, E: Serialize>(result: &Result<T, E>) -> Result<Response<RaftMessage>, Status> {
     let payload = rmp_serde::to_vec_named(result)
         .map_err(|error| Status::internal(format!("cannot write an answer to another manager: {error}")))?;
-    Ok(RaftMessage { payload, ..RaftMessage::default() })
+    Ok(Response::new(RaftMessage { payload, ..RaftMessage::default() }))
 }
