@@ -3,7 +3,7 @@
 
 use std::{env, path::Path, process::ExitCode};
 
-/// With glibc's allocator a manager takes a quarter fewer changes in a second, and an idle daemon keeps more memory.
+/// With glibc's allocator an idle worker has 7 MiB of its own, with this one 5.
 #[global_allocator]
 static MEMORY: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
