@@ -157,7 +157,11 @@ async fn hand_over_at_times(host: Arc<Host>, raft: Raft, network: Network, mut d
         sleep(dice.millis(500, 6_000)).await;
         let next = others[dice.below(others.len() as u64) as usize];
         let Ok(mut client) = network.client(next, &member(next)) else { continue };
-        if leads(&raft) && group_of(&raft).contains(&next) && !host.users.book().rests {
+        let stays = {
+            let book = host.users.book();
+            book.rests || book.keeps_leader
+        };
+        if leads(&raft) && group_of(&raft).contains(&next) && !stays {
             let answer = client.take_over(TakeOverRequest { from: host.id });
             let took =
                 matches!(timeout(HAND_OVER_TIME_MAX, answer).await, Ok(Ok(answer)) if answer.get_ref().leads);

@@ -31,13 +31,15 @@ impl History {
     /// Lets it happen.
     pub fn go_through_older_copy(&mut self, sim: &mut Sim<'_>) -> Outcome {
         self.invariants = Invariants::of_set_back();
+        // A new leader would send the slow one all that it lacks, and nothing would be at stake.
+        self.users.book().keeps_leader = true;
         if let Err(broken) = self.pass(sim, BEGIN)? {
             return Ok(Err(broken));
         }
         let leader = loop {
             match self.hosts.iter().position(|host| host.leads()) {
                 Some(leader) => break leader,
-                // The lead may just be on its way to another one.
+                // The first election may take long.
                 None if sim.elapsed() < 2 * BEGIN => {}
                 None => {
                     let seen = "nobody leads at first".to_owned();
@@ -61,6 +63,7 @@ impl History {
         self.faults.kill(sim, forgetful.id, now + SETTING_BACK);
         forgetful.disk.set_back(older);
         slow.disk.set_slow(false);
+        self.users.book().keeps_leader = false;
         if let Err(broken) = self.pass(sim, WITHOUT)? {
             return Ok(Err(broken));
         }

@@ -49,6 +49,8 @@ pub struct Book {
     pub version: u64,
     /// Whether all leave the cluster as it is for now.
     pub rests: bool,
+    /// Whether nobody hands the lead over for now.
+    pub keeps_leader: bool,
     /// The first answer that was wrong.
     pub broken: Option<Broken>,
     next: u64,
