@@ -17,6 +17,7 @@ use manager_store::{
 };
 use proto::wire::raft_server::RaftServer;
 use std::{future::Future, sync::Arc};
+use tokio::sync::watch;
 
 /// A member of the group, or one that waits to become one.
 pub struct Consensus {
@@ -28,6 +29,8 @@ pub struct Consensus {
     pub(crate) voter: Voter,
     /// When it takes its next snapshot.
     course: Course,
+    /// Set to end the calls of other managers that would last.
+    pub(crate) closing: watch::Sender<bool>,
 }
 
 impl Consensus {
@@ -58,7 +61,7 @@ impl Consensus {
         let store = Store::new(feed, raft.clone());
         let voter = Voter::new(me, raft.clone(), network);
         let course = Course { level: level_of(&saved), written, saved: saved_bytes, log_bytes: LOG_BYTES };
-        Ok(Self { raft, store, voter, course })
+        Ok(Self { raft, store, voter, course, closing: watch::Sender::new(false) })
     }
 
     /// Has a snapshot take the log's place as soon as that has so many bytes, where 64 MiB would be usual.
@@ -70,7 +73,7 @@ impl Consensus {
 
     /// What the other managers call.
     pub fn service(&self) -> RaftServer<RaftService> {
-        RaftService::server(self.voter.clone(), self.store.clone())
+        RaftService::server(self.voter.clone(), self.store.clone(), self.closing.subscribe())
     }
 
     /// What this manager notices of the others. It wants to be told of their connections.

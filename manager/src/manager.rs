@@ -165,6 +165,8 @@ struct Running {
     tasks: JoinSet<()>,
     /// Dropped to end the listener.
     stop: Option<oneshot::Sender<()>>,
+    /// Set to end the leader's lasting call, for which the listener would wait.
+    closing: watch::Sender<bool>,
     /// The listener.
     serving: JoinSet<()>,
 }
@@ -298,7 +300,8 @@ impl Manager {
         let serve = serve(listener, config.credentials.clone(), gate.clone(), signs, stopped);
         serving.spawn(serve.in_current_span());
         info!(node = %config.node, raft_id = config.raft_id, addr = config.advertise_addr, "manager started");
-        let running = Mutex::new(Running { tasks, stop: Some(stop), serving });
+        let running =
+            Mutex::new(Running { tasks, stop: Some(stop), closing: consensus.closing.clone(), serving });
         Ok(Self { raft, store, leadership, succession, gate, hub, config, running, successor })
     }
 
@@ -424,7 +427,9 @@ impl Manager {
         running.tasks.shutdown().await;
         self.hub.clear();
         drop(running.stop.take());
+        running.closing.send_replace(true);
         if timeout(STOP_TIME_MAX, running.serving.join_next()).await.is_err() {
+            info!("calls that are still under way are cut off");
             running.serving.shutdown().await;
         }
         if let Err(error) = self.raft.shutdown().await {

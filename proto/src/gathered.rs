@@ -5,7 +5,8 @@
 //! more to say: that costs a turn of the scheduler, and no time that anybody set.
 //!
 //! That turn comes when the thread has nothing else to do, and wakes another one. So the end of a request or an answer, for which
-//! somebody waits, is sent at once, with all that was said before it.
+//! somebody waits, is sent at once, with all that was said before it. So is a probe, and a message of a call that had begun
+//! before: nothing follows these.
 
 use std::{
     io,
@@ -36,7 +37,9 @@ const HEAD_BYTES: usize = 9;
 /// The types of frames that may end a stream: data, and headers.
 const DATA: u8 = 0;
 const HEADERS: u8 = 1;
-/// The flag by which they do.
+/// The type of a probe, and of its answer.
+const PING: u8 = 6;
+/// The flag by which a frame ends a stream.
 const END_STREAM: u8 = 1;
 
 /// Does work that may take long. What was put off on this thread would else wait for its end: another thread goes on with it.
@@ -67,8 +70,10 @@ struct Frames {
     head: Vec<u8>,
     /// How many bytes are to come before it.
     left: usize,
-    /// Whether a stream has ended since that was last asked.
+    /// Whether something is whole that was written since the last flush.
     has_end: bool,
+    /// Whether there are headers among that.
+    has_headers: bool,
 }
 
 impl Frames {
@@ -84,6 +89,8 @@ impl Frames {
                     _ => u32::from_be_bytes([0, one, two, three]) as usize,
                 };
                 self.has_end |= matches!(kind, DATA | HEADERS) && flags & END_STREAM != 0;
+                self.has_end |= matches!(kind, DATA | PING) && !self.has_headers;
+                self.has_headers |= kind == HEADERS;
                 self.head.clear();
             }
             bytes = rest;
@@ -154,7 +161,7 @@ impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
             let _ = pin!(yield_now()).poll(&mut Context::from_waker(&Waker::from(Arc::new(reminder))));
             return Poll::Ready(Ok(()));
         }
-        self.put_off = 0;
+        (self.put_off, self.frames.has_headers) = (0, false);
         self.is_owed.store(false, Ordering::Relaxed);
         Pin::new(&mut self.stream).poll_flush(cx)
     }
@@ -208,13 +215,27 @@ mod tests {
         }
     }
 
+    #[tokio::test]
+    async fn a_later_message_of_a_call_and_a_probe_wait_for_nothing() {
+        let (near, mut far) = duplex(1 << 16);
+        let (mut near, mut arrived) = (Gathered::new(near), [0; 64]);
+        let [headers, message, ping] = [HEADERS, DATA, PING].map(|kind| [0, 0, 1, kind, 0, 0, 0, 0, 1, 7]);
+        for (part, sent) in [(&headers[..], 0), (&message, 0), (&[], 20), (&message, 10), (&ping, 10)] {
+            near.write_all(part).await.unwrap();
+            turn(&mut near).await;
+            let read = futures::FutureExt::now_or_never(far.read(&mut arrived));
+            assert_eq!(read.map_or(0, Result::unwrap), sent);
+        }
+    }
+
     #[test]
     fn frames_are_followed_in_whatever_pieces_they_are_written() {
         // Its payload looks like the end of a stream.
         let data = [0, 0, 9, DATA, 0, 0, 0, 0, 1, 0, 0, 0, DATA, END_STREAM, 0, 0, 0, 1];
-        let ping = [0, 0, 0, 6, 1, 0, 0, 0, 0];
+        let (headers, ping) = ([0, 0, 0, HEADERS, 4, 0, 0, 0, 1], [0, 0, 0, PING, 1, 0, 0, 0, 0]);
         let end = [0, 0, 0, HEADERS, 4 | END_STREAM, 0, 0, 0, 1];
-        let (open, whole) = ([&data[..], &ping].concat(), [&data[..], &ping, &end].concat());
+        let open = [&headers[..], &data, &ping].concat();
+        let whole = [&open[..], &end].concat();
         for size in 1..whole.len() {
             let has_end = |bytes: &[u8]| {
                 let mut frames = Frames::default();

@@ -11,6 +11,7 @@ use proto::{
 use serde_json::{Value, json};
 use std::{fs, path::Path};
 use tests::cluster::{SOON, TestCluster};
+use tokio::{runtime::Runtime, task::JoinHandle};
 
 /// More than the log needs until the disk is filled up.
 const ROOM: &str = "size=64m";
@@ -209,6 +210,21 @@ fn stand(cluster: &TestCluster, (membership, material): &(Value, Material)) -> R
     }))?
 }
 
+/// Opens the call by which a leader sends entries, and says nothing in it; the task ends with the call.
+fn keep_silent(cluster: &TestCluster, material: &Material) -> Result<(Runtime, JoinHandle<bool>)> {
+    let (credentials, to) =
+        (Credentials::new(material.clone())?, format!("{}:2377", cluster.node("m1").addr()));
+    cluster.on(cluster.node("m1").exec_in_netns(move || {
+        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let mut answers = runtime.block_on(async {
+            let mut client = RaftClient::new(pki::channel(&to, Peer::AnyManager, &credentials)?);
+            anyhow::Ok(client.append_each(tokio_stream::pending()).await?.into_inner())
+        })?;
+        let call = runtime.spawn(async move { answers.message().await.is_ok() });
+        anyhow::Ok((runtime, call))
+    }))?
+}
+
 /// As managers make their numbers from their nodes' ids.
 fn manager_number(node: NodeId, incarnation: u64) -> u64 {
     let bits = node.bits();
@@ -224,12 +240,15 @@ fn a_manager_that_was_removed_is_not_heard_with_the_certificate_it_kept() -> Res
     other.0["incarnation"] = json!(u64::from(u32::MAX) * 2);
     ensure!(stand(&cluster, &other)?.contains("a number that is not its own"));
 
+    let (_runtime, call) = keep_silent(&cluster, &kept.1)?;
     cluster.on(cluster.node("m3").kill())?;
+    ensure!(!call.is_finished(), "a member's call lasts");
     cluster.wait_until("it is demoted", SOON, || Ok(cluster.shoal(&["node", "demote", "m3"]).is_ok()))?;
     cluster
         .wait_until("it is removed", SOON, || Ok(cluster.shoal(&["node", "rm", "--force", "m3"]).is_ok()))?;
     let told = stand(&cluster, &kept)?;
     ensure!(told.contains("the managers' group has let it go"), "{told}");
+    cluster.wait_until("the call that it had open is ended", SOON, || Ok(call.is_finished()))?;
     cluster.finish()
 }
 

@@ -115,3 +115,14 @@ fn relabel(cluster: &TestCluster, counts: std::ops::Range<u32>) -> Result<()> {
         Ok(())
     })
 }
+
+#[test]
+fn a_manager_that_stops_does_not_wait_for_the_leader_to_hang_up() -> Result<()> {
+    let cluster = TestCluster::start(3, 0)?;
+    relabel(&cluster, 0..3)?;
+    cluster.on(cluster.node("m3").stop())?;
+    let log = std::fs::read_to_string(cluster.node("m3").log())?;
+    ensure!(log.contains("manager stopped") && !log.contains("are cut off"), "{log}");
+    cluster.on(cluster.node("m3").start())?;
+    cluster.finish()
+}

@@ -7,6 +7,7 @@ mod contacts;
 mod damage_tests;
 mod dial;
 mod following;
+mod line;
 mod network;
 mod news;
 mod older_program;

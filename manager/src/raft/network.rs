@@ -4,6 +4,7 @@ use super::{
     AddressBook, Contacts, Dial, Member, Promises, RaftId, TypeConfig,
     appending::{Answer, Appending},
     entry_id,
+    line::{Line, within},
     news::News,
     pieces::{Pieces, Taken},
     vote_id,
@@ -29,7 +30,7 @@ use std::{
     time::Duration,
 };
 use tokio::time::Instant;
-use tonic::{Response, Status, transport::Channel};
+use tonic::{Status, transport::Channel};
 
 /// The largest message between managers, in bytes.
 pub(super) const MESSAGE_BYTES_MAX: usize = 64 << 20;
@@ -110,7 +111,7 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: RaftId, member: &Member) -> Connection {
-        let way = Way { network: self.clone(), target, member: member.clone() };
+        let way = Way { network: self.clone(), target, member: member.clone(), line: Line::default() };
         Connection { way, appending: Appending::default(), news: News::default() }
     }
 }
@@ -128,6 +129,7 @@ struct Way {
     network: Network,
     target: RaftId,
     member: Member,
+    line: Line,
 }
 
 /// Why a message to another manager has no answer.
@@ -137,23 +139,17 @@ impl Way {
     async fn call<Q, A, E, F>(
         &self,
         request: &Q,
-        time_max: Duration,
-        send: impl FnOnce(RaftClient<Channel>, tonic::Request<RaftMessage>) -> F,
+        send: impl FnOnce(RaftClient<Channel>, RaftMessage) -> F,
     ) -> Result<A, Failure<E>>
     where
         Q: Serialize,
         A: DeserializeOwned,
         E: std::error::Error + DeserializeOwned,
-        F: Future<Output = Result<Response<RaftMessage>, Status>>,
+        F: Future<Output = Result<RaftMessage, Status>>,
     {
         let payload =
             rmp_serde::to_vec_named(request).map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
-        let mut message = tonic::Request::new(RaftMessage {
-            payload,
-            to: self.target,
-            promises: self.network.promises.told(),
-        });
-        message.set_timeout(time_max);
+        let message = RaftMessage { payload, to: self.target, promises: self.network.promises.told() };
         let client = self.network.client(self.target, &self.member);
         let client = client.map_err(|error| RPCError::Unreachable(Unreachable::new(&error)))?;
         let answer = send(client, message).await.map_err(|status| match status.code() {
@@ -162,7 +158,7 @@ impl Way {
             _ => RPCError::Network(NetworkError::new(&status)),
         })?;
         self.network.contacts.answered(self.target);
-        let result: Result<A, E> = rmp_serde::from_slice(&answer.into_inner().payload)
+        let result: Result<A, E> = rmp_serde::from_slice(&answer.payload)
             .map_err(|error| RPCError::Network(NetworkError::new(&error)))?;
         result.map_err(|error| RPCError::RemoteError(RemoteError::new(self.target, error)))
     }
@@ -181,7 +177,7 @@ impl Way {
         // Entries are not to wait: the others write them at the same time.
         let longest = if request.entries.is_empty() { SYNC_TIME_MAX } else { Duration::ZERO };
         request.leader_commit = self.committed(request.leader_commit, longest).await;
-        self.call(&request, time_max, |mut client, message| async move { client.append(message).await }).await
+        self.call(&request, |client, message| self.line.append(client, message, time_max)).await
     }
 }
 
@@ -227,8 +223,8 @@ impl RaftNetwork<TypeConfig> for Connection {
         }
         let taken: Taken = self
             .way
-            .call(&request, option.hard_ttl(), |mut client, message| async move {
-                client.install_snapshot(message).await
+            .call(&request, |mut client, message| async move {
+                Ok(client.install_snapshot(within(option.hard_ttl(), message)).await?.into_inner())
             })
             .await;
         pieces.note(target, &request, &taken);
@@ -240,10 +236,11 @@ impl RaftNetwork<TypeConfig> for Connection {
         request: VoteRequest<RaftId>,
         option: RPCOption,
     ) -> Result<VoteResponse<RaftId>, Failure<RaftError<RaftId>>> {
-        let time_max = option.hard_ttl();
         let answer: VoteResponse<RaftId> = self
             .way
-            .call(&request, time_max, |mut client, message| async move { client.vote(message).await })
+            .call(&request, |mut client, message| async move {
+                Ok(client.vote(within(option.hard_ttl(), message)).await?.into_inner())
+            })
             .await?;
         if answer.vote_granted {
             // The end of its log may yet be replaced.

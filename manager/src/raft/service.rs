@@ -9,17 +9,18 @@ use super::{
     vote_id,
 };
 use crate::{
-    access::CallerKind,
+    access::{Caller, CallerKind},
     elections::{Voter, take_over},
     status::caller_of,
     store::Store,
 };
+use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use manager_core::{
     fence::{self, Fenced},
     promise::Promise,
 };
 use openraft::{
-    Vote,
+    ServerState, Vote,
     raft::{AppendEntriesRequest, InstallSnapshotRequest, VoteRequest},
 };
 use proto::{
@@ -27,22 +28,30 @@ use proto::{
     wire::{CanvassRequest, CanvassResponse, RaftMessage, TakeOverRequest, TakeOverResponse, raft_server},
 };
 use serde::{Serialize, de::DeserializeOwned};
-use std::sync::Once;
-use tonic::{Request, Response, Status};
+use std::sync::{Arc, Once};
+use tokio::sync::watch;
+use tonic::{Request, Response, Status, Streaming};
 use tracing::{debug, error, info};
 
 /// Hands the messages of other managers to openraft.
+#[derive(Clone)]
 pub struct RaftService {
     voter: Voter,
     store: Store,
     /// Whether the log has told that this program is too old.
-    told: Once,
+    told: Arc<Once>,
+    /// Whether the listener waits for calls to end.
+    closing: watch::Receiver<bool>,
 }
 
 impl RaftService {
     /// The service for a listener.
-    pub fn server(voter: Voter, store: Store) -> raft_server::RaftServer<Self> {
-        raft_server::RaftServer::new(Self { voter, store, told: Once::new() })
+    pub fn server(
+        voter: Voter,
+        store: Store,
+        closing: watch::Receiver<bool>,
+    ) -> raft_server::RaftServer<Self> {
+        raft_server::RaftServer::new(Self { voter, store, told: Arc::new(Once::new()), closing })
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX)
     }
@@ -51,15 +60,27 @@ impl RaftService {
 #[tonic::async_trait]
 impl raft_server::Raft for RaftService {
     async fn append(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let message: AppendEntriesRequest<TypeConfig> = self.read(request).await?;
-        self.note_promise(&message);
-        check_entries(&message.entries).map_err(|older| self.too_old(older))?;
-        self.note(&message.vote);
-        answer(&follow(&self.voter.raft, message).await)
+        self.take_entries(caller_of(&request)?, request.into_inner()).await.map(Response::new)
+    }
+
+    type AppendEachStream = BoxStream<'static, Result<RaftMessage, Status>>;
+
+    async fn append_each(
+        &self,
+        request: Request<Streaming<RaftMessage>>,
+    ) -> Result<Response<Self::AppendEachStream>, Status> {
+        let (caller, service) = (caller_of(&request)?, Arc::new(self.clone()));
+        self.node_of(caller)?;
+        let answers =
+            request.into_inner().take_until(service.clone().end_of_call(caller)).and_then(move |message| {
+                let service = service.clone();
+                async move { service.take_entries(caller, message).await }
+            });
+        Ok(Response::new(answers.boxed()))
     }
 
     async fn vote(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let message: VoteRequest<RaftId> = self.read(request).await?;
+        let message: VoteRequest<RaftId> = self.read(caller_of(&request)?, request.into_inner()).await?;
         self.voter.inquire().await;
         if self.voter.owed().is_some_and(|owed| entry_id(message.last_log_id) < owed) {
             return Err(Status::unavailable(
@@ -70,17 +91,18 @@ impl raft_server::Raft for RaftService {
         if answered.as_ref().is_ok_and(|answer| answer.vote_granted) {
             self.voter.signs.heard();
         }
-        answer(&answered)
+        answer(&answered).map(Response::new)
     }
 
     async fn install_snapshot(&self, request: Request<RaftMessage>) -> Result<Response<RaftMessage>, Status> {
-        let message: InstallSnapshotRequest<TypeConfig> = self.read(request).await?;
+        let message: InstallSnapshotRequest<TypeConfig> =
+            self.read(caller_of(&request)?, request.into_inner()).await?;
         self.note(&message.vote);
-        answer(&self.voter.raft.install_snapshot(message).await)
+        answer(&self.voter.raft.install_snapshot(message).await).map(Response::new)
     }
 
     async fn canvass(&self, request: Request<CanvassRequest>) -> Result<Response<CanvassResponse>, Status> {
-        let node = self.caller(&request)?;
+        let node = self.node_of(caller_of(&request)?)?;
         let mut request = request.into_inner();
         self.check(node, Some(request.from))?;
         self.voter.hear(std::mem::take(&mut request.promises)).await;
@@ -97,7 +119,7 @@ impl raft_server::Raft for RaftService {
         &self,
         request: Request<TakeOverRequest>,
     ) -> Result<Response<TakeOverResponse>, Status> {
-        let node = self.caller(&request)?;
+        let node = self.node_of(caller_of(&request)?)?;
         let from = request.into_inner().from;
         self.check(node, Some(from))?;
         if self.voter.raft.server_metrics().borrow().current_leader != Some(from) {
@@ -111,10 +133,38 @@ impl raft_server::Raft for RaftService {
 }
 
 impl RaftService {
+    /// Waits until a lasting call is to end: it would keep the listener and the database of a manager that stops, and one who is
+    /// removed could hold it for ever by saying nothing.
+    async fn end_of_call(self: Arc<Self>, caller: Caller) {
+        let (mut metrics, mut closing) = (self.voter.raft.server_metrics(), self.closing.clone());
+        let mut changes = self.store.cluster_changes();
+        let removed = async { while self.node_of(caller).is_ok() && changes.changed().await.is_ok() {} };
+        // In a fixed order, as simulations replay their histories.
+        tokio::select! {
+            biased;
+            _ = metrics.wait_for(|it| it.state == ServerState::Shutdown) => {}
+            _ = closing.wait_for(|is_closing| *is_closing) => {}
+            () = removed => {}
+        }
+    }
+
+    /// Answers entries or a heartbeat. Each message of a call is checked as if it were the only one: who calls may have been removed since.
+    async fn take_entries(&self, caller: Caller, message: RaftMessage) -> Result<RaftMessage, Status> {
+        let message: AppendEntriesRequest<TypeConfig> = self.read(caller, message).await?;
+        self.note_promise(&message);
+        check_entries(&message.entries).map_err(|older| self.too_old(older))?;
+        self.note(&message.vote);
+        answer(&follow(&self.voter.raft, message).await)
+    }
+
     /// Reads a message, if who sent it may speak for the manager that it speaks for.
-    async fn read<T: DeserializeOwned + Spoken>(&self, request: Request<RaftMessage>) -> Result<T, Status> {
-        let node = self.caller(&request)?;
-        let RaftMessage { payload, to, promises } = request.into_inner();
+    async fn read<T: DeserializeOwned + Spoken>(
+        &self,
+        caller: Caller,
+        message: RaftMessage,
+    ) -> Result<T, Status> {
+        let node = self.node_of(caller)?;
+        let RaftMessage { payload, to, promises } = message;
         if to != 0 && to != self.voter.me {
             // What the former one had acknowledged this one may not have: the leader would take that for a broken promise.
             return Err(Status::unavailable(
@@ -135,8 +185,8 @@ impl RaftService {
     }
 
     /// The node that calls, if its certificate still makes it a manager.
-    fn caller<T>(&self, request: &Request<T>) -> Result<NodeId, Status> {
-        let CallerKind::Node { node, issued, .. } = caller_of(request)?.kind else {
+    fn node_of(&self, caller: Caller) -> Result<NodeId, Status> {
+        let CallerKind::Node { node, issued, .. } = caller.kind else {
             return Err(Status::unauthenticated("this call is for nodes only"));
         };
         fence::check_certificate(&self.store.latest(), node, issued).map_err(refused)?;
@@ -205,8 +255,8 @@ impl Spoken for InstallSnapshotRequest<TypeConfig> {
     }
 }
 
-fn answer<T: Serialize, E: Serialize>(result: &Result<T, E>) -> Result<Response<RaftMessage>, Status> {
+fn answer<T: Serialize, E: Serialize>(result: &Result<T, E>) -> Result<RaftMessage, Status> {
     let payload = rmp_serde::to_vec_named(result)
         .map_err(|error| Status::internal(format!("cannot write an answer to another manager: {error}")))?;
-    Ok(Response::new(RaftMessage { payload, ..RaftMessage::default() }))
+    Ok(RaftMessage { payload, ..RaftMessage::default() })
 }

@@ -10,31 +10,42 @@ pub trait Writer {
     async fn write(&mut self) -> Result<()>;
 }
 
-/// What came of many writes.
-pub struct Figures {
-    /// Acknowledged writes in a second.
-    pub each_second: f64,
-    /// How long half of them took at most.
-    pub median: Duration,
-    /// How long all but one in a hundred took at most.
-    pub slowest: Duration,
+/// The writes of one kind, in all their turns.
+#[derive(Default)]
+pub struct Writes {
+    /// How long each took, the shortest first.
+    taken: Vec<Duration>,
+    /// How long the turns took.
+    turns: Duration,
 }
 
-/// Lets all of them write for that long.
-pub async fn closed_loop(writers: &mut [impl Writer], measured: Duration) -> Result<Figures> {
-    let begun = Instant::now();
-    let writing = writers.iter_mut().map(|writer| async move {
-        let mut taken = Vec::new();
-        while begun.elapsed() < measured {
-            let asked = Instant::now();
-            writer.write().await?;
-            taken.push(asked.elapsed());
-        }
-        anyhow::Ok(taken)
-    });
-    let mut taken = try_join_all(writing).await?.concat();
-    let each_second = taken.len() as f64 / begun.elapsed().as_secs_f64();
-    taken.sort_unstable();
-    let at = |part: usize| taken.get(taken.len() * part / 100).copied().context("nothing was written");
-    Ok(Figures { each_second, median: at(50)?, slowest: at(99)? })
+impl Writes {
+    /// Lets all of them write for that long.
+    pub async fn turn(&mut self, writers: &mut [impl Writer], measured: Duration) -> Result<()> {
+        let begun = Instant::now();
+        let writing = writers.iter_mut().map(|writer| async move {
+            let mut taken = Vec::new();
+            while begun.elapsed() < measured {
+                let asked = Instant::now();
+                writer.write().await?;
+                taken.push(asked.elapsed());
+            }
+            anyhow::Ok(taken)
+        });
+        self.taken.extend(try_join_all(writing).await?.concat());
+        self.turns += begun.elapsed();
+        self.taken.sort_unstable();
+        Ok(())
+    }
+
+    /// Acknowledged writes in a second.
+    pub fn each_second(&self) -> f64 {
+        self.taken.len() as f64 / self.turns.as_secs_f64()
+    }
+
+    /// How long so many percent of them took at most, in milliseconds.
+    pub fn ms(&self, percent: usize) -> Result<f64> {
+        let taken = self.taken.get(self.taken.len() * percent / 100).context("nothing was written")?;
+        Ok(taken.as_secs_f64() * 1e3)
+    }
 }

@@ -59,16 +59,15 @@ pub struct Etcd {
 }
 
 impl Etcd {
-    /// Starts a member on each node of a cluster whose daemons have ended; `None` if etcd is not installed.
-    pub async fn start(cluster: &TestCluster, tls: bool) -> Result<Option<Self>> {
-        let scheme = if tls { "https" } else { "http" };
-        let url = |name: &str| format!("{scheme}://{}:{PEER_PORT}", cluster.node(name).addr());
+    /// Starts a member beside each daemon of a cluster; `None` if etcd is not installed.
+    pub async fn start(cluster: &TestCluster) -> Result<Option<Self>> {
+        let url = |name: &str| format!("https://{}:{PEER_PORT}", cluster.node(name).addr());
         let names = cluster.names();
         let peers: Vec<String> = names.iter().map(|name| format!("{name}={}", url(name))).collect();
         let mut etcd = Self { members: Vec::new(), leader: PathBuf::new() };
         let mut sockets = Vec::new();
         for name in &names {
-            let folder = cluster.dir().join(format!("etcd-{scheme}-{name}"));
+            let folder = cluster.dir().join(format!("etcd-{name}"));
             fs::create_dir(&folder)?;
             sockets.push(folder.join(SOCKET));
             let mut command = Command::new("etcd");
@@ -79,7 +78,7 @@ impl Etcd {
                 // Nobody goes there.
                 .args(["--advertise-client-urls", "http://localhost:2379"])
                 .args(["--listen-peer-urls", &url(name), "--initial-advertise-peer-urls", &url(name)])
-                .args(tls.then_some("--peer-auto-tls"))
+                .arg("--peer-auto-tls")
                 .stdout(Stdio::null())
                 .stderr(Stdio::null());
             match cluster.node(name).exec_in_netns(move || command.spawn()).await? {
