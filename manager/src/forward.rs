@@ -16,7 +16,7 @@ use http_body_util::Full;
 use manager_core::people::Proof;
 use proto::model::{NodeId, Role, Timestamp};
 use std::{error::Error, str::FromStr};
-use tonic::{Code, ConnectError, Status, body::Body, transport::Channel};
+use tonic::{ConnectError, Status, body::Body, metadata::MetadataValue, transport::Channel};
 use tower::{Service, ServiceExt};
 
 /// Who made the call, in a call that is passed on.
@@ -31,6 +31,8 @@ const CALLER_LATE: &str = "shoal-caller-late";
 const CALLER_SHOWN: &str = "shoal-caller-shown";
 /// In a refusal: the call has not run.
 const NOT_RUN: &str = "shoal-not-run";
+/// In a refusal: it is about who has passed the call on, and says nothing of who has made it.
+const NO_MANAGER: &str = "shoal-no-manager";
 
 /// A call on its way to the leader.
 pub struct Call {
@@ -115,10 +117,7 @@ pub async fn pass_on(caller: &Caller, call: &mut Call, mut leader: Channel) -> R
         Err(error) => Err(error),
     };
     match answer {
-        Ok(response) if response.headers().contains_key(NOT_RUN) => {
-            Ok(Passed::Repeat(Status::from_header_map(response.headers()).unwrap_or_else(leader_is_changing)))
-        }
-        Ok(response) => Ok(Passed::Answered(response)),
+        Ok(response) => of_answer(response),
         Err(error) => {
             let status =
                 Status::unavailable(format!("the cluster's leader can't be reached ({error}); try again"));
@@ -128,6 +127,20 @@ pub async fn pass_on(caller: &Caller, call: &mut Call, mut leader: Channel) -> R
             }
         }
     }
+}
+
+fn of_answer(response: Response<Body>) -> Result<Passed, Status> {
+    let headers = response.headers();
+    if headers.contains_key(NO_MANAGER) {
+        // A node that was demoted gets a worker's certificate before its manager stops. The caller has done nothing wrong.
+        return Err(Status::unavailable(
+            "this node is no manager any more; nothing was done: ask another manager",
+        ));
+    }
+    Ok(match headers.contains_key(NOT_RUN) {
+        true => Passed::Repeat(Status::from_header_map(headers).unwrap_or_else(leader_is_changing)),
+        false => Passed::Answered(response),
+    })
 }
 
 fn has_not_connected(error: &tonic::transport::Error) -> bool {
@@ -143,8 +156,11 @@ fn has_not_connected(error: &tonic::transport::Error) -> bool {
 
 /// The refusal of one who was taken for the leader.
 pub fn leader_is_changing() -> Status {
-    let mut status = Status::new(Code::Unavailable, "the cluster's leader is changing; try again");
-    status.metadata_mut().insert(NOT_RUN, tonic::metadata::MetadataValue::from_static("1"));
+    marked(Status::unavailable("the cluster's leader is changing; try again"), NOT_RUN)
+}
+
+fn marked(mut status: Status, mark: &'static str) -> Status {
+    status.metadata_mut().insert(mark, MetadataValue::from_static("1"));
     status
 }
 
@@ -152,7 +168,7 @@ pub fn leader_is_changing() -> Status {
 pub fn passed_on_for(caller: &Caller, headers: &HeaderMap) -> Result<Option<Caller>, Status> {
     let Some(named) = headers.get(CALLER) else { return Ok(None) };
     if !matches!(caller.kind, CallerKind::Node { role: Role::Manager, .. }) {
-        return Err(Status::permission_denied("only managers pass calls on"));
+        return Err(marked(Status::permission_denied("only managers pass calls on"), NO_MANAGER));
     }
     let malformed = || Status::invalid_argument("the call was passed on with a malformed caller");
     let named = named.to_str().map_err(|_| malformed())?;
@@ -271,6 +287,16 @@ mod tests {
             let refused = passed_on_for(&caller, &headers("local")).unwrap_err();
             assert_eq!(refused.code(), Code::PermissionDenied);
         }
+    }
+
+    #[test]
+    fn who_asks_at_a_node_that_has_just_been_demoted_is_sent_to_another_manager() {
+        let refused = passed_on_for(&node(2, Role::Worker), &headers("local")).unwrap_err();
+        let told = of_answer(refused.into_http()).err().unwrap();
+        assert_eq!(told.code(), Code::Unavailable, "{told}");
+        // What the caller may not do stays refused.
+        let denied = of_answer(Status::permission_denied("viewers change nothing").into_http());
+        assert!(matches!(denied, Ok(Passed::Answered(_))));
     }
 
     #[test]
