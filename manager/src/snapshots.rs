@@ -86,7 +86,9 @@ pub(crate) async fn run(raft: Raft, store: Store, mut course: Course) {
                 let _ = raft.trigger().purge_log(applied.saturating_sub(ENTRIES_KEPT)).await;
             }
         }
-        if metrics.changed().await.is_err() {
+        // They also change with each answer to a heartbeat.
+        if metrics.wait_for(|metrics| metrics.last_applied.map_or(0, |id| id.index) != applied).await.is_err()
+        {
             return;
         }
         sleep(GATHER).await;

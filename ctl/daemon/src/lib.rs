@@ -9,6 +9,7 @@ mod agent;
 mod backups;
 mod config;
 mod containers;
+mod dial_turns;
 mod docker;
 mod docker_host;
 mod enrol;

@@ -2,6 +2,7 @@
 
 use crate::{
     config::DEFAULT_PORT,
+    dial_turns::DialTurns,
     identity::{IdentityStore, Membership},
     silence::Silence,
 };
@@ -10,7 +11,7 @@ use pki::{Credentials, Peer};
 use proto::model::Role;
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
-    atomic::{AtomicBool, AtomicUsize, Ordering},
+    atomic::{AtomicBool, Ordering},
 };
 use std::time::{Duration, Instant};
 use tokio::sync::watch;
@@ -20,6 +21,8 @@ use worker::{ConnectError, Connector, ManagerPeer};
 
 /// How many addresses are remembered of managers that are none any more, or have moved.
 const FORMER_MAX: usize = 8;
+/// A node's own manager is probed no more often than this: it is in the same process, and is neither cut off nor stopped alone.
+const OWN_PROBE_PERIOD: Duration = Duration::from_secs(10);
 
 /// What people decided this node is to be, as the managers last told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -54,8 +57,7 @@ struct Inner {
     told: watch::Sender<Option<Told>>,
     /// The root certificates to trust (PEM), as the managers last told; `None` before that.
     roots: watch::Sender<Option<String>>,
-    /// Counts the dials, so that each goes to another manager than the one before.
-    dials: AtomicUsize,
+    turns: Mutex<DialTurns>,
     /// How often managers want to hear this node, as they last told.
     heartbeat_period: Mutex<Duration>,
     /// The agent's calls since it last had a session.
@@ -81,7 +83,7 @@ impl Managers {
             further,
             told: watch::Sender::new(None),
             roots: watch::Sender::new(None),
-            dials: AtomicUsize::new(0),
+            turns: Mutex::default(),
             heartbeat_period: Mutex::default(),
             silence: watch::Sender::default(),
             refusals: Mutex::default(),
@@ -138,11 +140,10 @@ impl Managers {
     }
 
     fn dial_next(&self, addrs: &[String]) -> Result<Channel, ConnectError> {
-        let turn = self.inner.dials.fetch_add(1, Ordering::Relaxed);
-        let addr = addrs
-            .get(turn % addrs.len().max(1))
-            .ok_or("this node knows no manager to call: join it again")?;
+        let addr = self.turns().next(addrs).ok_or("this node knows no manager to call: join it again")?;
         let period = *self.inner.heartbeat_period.lock().unwrap_or_else(PoisonError::into_inner);
+        let is_own = addr == self.lock().advertise_addr;
+        let period = if is_own { period.max(OWN_PROBE_PERIOD) } else { period };
         Ok(pki::patient_channel(addr, Peer::AnyManager, &self.inner.credentials, period)?)
     }
 
@@ -211,7 +212,7 @@ impl Managers {
     pub fn go_by(&self, manager: String) -> Result<(), crate::identity::IdentityError> {
         self.change(|membership| remember(membership, vec![manager]))?;
         // It is the next to be dialled.
-        self.inner.dials.store(0, Ordering::Relaxed);
+        *self.turns() = DialTurns::default();
         self.inner.silence.send_modify(Silence::begin_anew);
         Ok(())
     }
@@ -223,6 +224,10 @@ impl Managers {
     /// Says whether this node is leaving the cluster: its agent then opens no session any more.
     pub fn set_leaving(&self, leaving: bool) {
         self.inner.leaving.store(leaving, Ordering::Relaxed);
+    }
+
+    fn turns(&self) -> MutexGuard<'_, DialTurns> {
+        self.inner.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn refusals(&self) -> MutexGuard<'_, Refusals> {
@@ -341,7 +346,7 @@ impl Connector for Managers {
         }
         if self.membership().role == Role::Manager {
             // What was dialled last works; the next time the own listener is the first again.
-            self.inner.dials.store(0, Ordering::Relaxed);
+            *self.turns() = DialTurns::default();
         }
         let told = Told { role, in_group };
         if self.inner.told.send_replace(Some(told)) != Some(told) {

@@ -14,6 +14,7 @@ use rustls::{
     crypto::{WebPkiSupportedAlgorithms, verify_tls12_signature, verify_tls13_signature},
     pki_types::{CertificateDer, ServerName, UnixTime},
 };
+use socket2::{SockRef, TcpKeepalive};
 use std::{io, sync::Arc, time::Duration};
 use tokio::{
     io::{AsyncRead, AsyncWrite},
@@ -28,6 +29,8 @@ const CONNECT_TIME_MAX: Duration = Duration::from_secs(5);
 const KEEPALIVE_PERIOD: Duration = Duration::from_secs(2);
 /// A probe not answered in this time ends the connection.
 const KEEPALIVE_TIME_MAX: Duration = Duration::from_secs(3);
+/// The kernel sends so many in that time, since one may be lost.
+const PROBES: u32 = 3;
 
 /// The longest `HOST:PORT`: a name as in DNS, and a port.
 const ADDR_BYTES_MAX: usize = 255 + 6;
@@ -192,19 +195,28 @@ fn dial(addr: &str, peer: Peer, trust: Trust, period: Duration) -> Result<Channe
     let name = ServerName::try_from(name).map_err(|_| refuse())?;
     let trust = Arc::new(trust);
     let addr = addr.to_owned();
+    let (silence, answer) = patience(period);
     let connect = tower::service_fn(move |_: Uri| {
         let (addr, name, trust) = (addr.clone(), name.clone(), trust.clone());
         async move {
             let connected =
                 tokio::time::timeout(CONNECT_TIME_MAX, connect(&addr, name, trust.config())).await;
-            connected
-                .unwrap_or_else(|_| Err(silent()))
-                .map(|stream| TokioIo::new(Gathered::new(Explained(stream))))
+            let stream = connected.map_err(|_| silent())??;
+            have_kernel_probe(stream.get_ref().0, silence, answer)?;
+            io::Result::Ok(TokioIo::new(Gathered::new(Explained(stream))))
         }
     });
-    let (silence, answer) = patience(period);
     let endpoint = endpoint(uri).http2_keep_alive_interval(silence).keep_alive_timeout(answer);
-    Ok(endpoint.connect_with_connector_lazy(connect))
+    Ok(endpoint.keep_alive_while_idle(false).connect_with_connector_lazy(connect))
+}
+
+/// While nobody waits for an answer it is enough to know that the other machine still has the connection, and the kernels tell each
+/// other that without waking a daemon (tcp(7)). Whether its program goes on is asked as long as a call is under way.
+fn have_kernel_probe(stream: &TcpStream, silence: Duration, answer: Duration) -> io::Result<()> {
+    // The kernel counts whole seconds, and no more than these.
+    let seconds = |span: Duration| span.clamp(Duration::from_secs(1), Duration::from_secs(32_767));
+    let probes = TcpKeepalive::new().with_time(seconds(silence)).with_interval(seconds(answer / PROBES));
+    SockRef::from(stream).set_tcp_keepalive(&probes.with_retries(PROBES))
 }
 
 /// How connections to other nodes are kept, whatever carries them.
@@ -278,6 +290,21 @@ impl ServerCertVerifier for AnyCertificate {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[tokio::test]
+    async fn the_kernel_gives_a_silent_connection_up_when_the_program_would() {
+        let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let stream = TcpStream::connect(listener.local_addr().unwrap()).await.unwrap();
+        for (period, expected) in [(0, (2, 1)), (30, (30, 20)), (1_000_000, (32_767, 32_767))] {
+            let (silence, answer) = patience(Duration::from_secs(period));
+            have_kernel_probe(&stream, silence, answer).unwrap();
+            let socket = SockRef::from(&stream);
+            let (first, next) =
+                (socket.tcp_keepalive_time().unwrap(), socket.tcp_keepalive_interval().unwrap());
+            assert_eq!((first.as_secs(), next.as_secs()), expected);
+            assert!(socket.keepalive().unwrap() && socket.tcp_keepalive_retries().unwrap() == PROBES);
+        }
+    }
 
     #[test]
     fn an_address_is_a_host_and_a_port_and_nothing_else() {
