@@ -141,22 +141,19 @@ fn workers_whose_manager_loses_power_keep_their_tasks() -> Result<()> {
     let cluster = TestCluster::start(3, 1)?;
     cluster.load_busybox()?;
     cluster.shoal(&["swarm", "update", "--dispatcher-heartbeat", "1s"])?;
+    let leader = cluster.shoal(&["node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"])?;
+    let leader = leader.lines().find_map(|line| line.strip_suffix(" Leader")).context("nobody leads")?;
+    // A worker calls another manager when it has lost one, and stays there.
+    let no_way = format!("prohibit {}", cluster.node(leader).addr());
+    cluster.sh_on("w1", "host", &format!("ip route add {no_way}"))?;
+    cluster.wait_until("the worker's session passes another manager than the leader", SOON, || {
+        Ok(manager_of(&cluster, "w1")?.is_some_and(|manager| manager != leader))
+    })?;
+    cluster.sh_on("w1", "host", &format!("ip route delete {no_way}"))?;
     let on_worker = ["--constraint", "node.hostname==w1"];
     let create = ["service", "create", "-q", "--name", "app", "--replicas", "2"];
     cluster.shoal(&[&create[..], &on_worker, &["test:1"]].concat())?;
-    // A worker calls another manager when it has lost one, and stays there.
-    let leader = cluster.shoal(&["node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"])?;
-    let leader = leader.lines().find_map(|line| line.strip_suffix(" Leader")).context("nobody leads")?;
-    if manager_of(&cluster, "w1")?.as_deref() == Some(leader) {
-        cluster.on(cluster.node("w1").cut())?;
-        cluster
-            .wait_until("it has given its manager up", SOON, || Ok(manager_of(&cluster, "w1")?.is_none()))?;
-        cluster.on(cluster.node("w1").heal())?;
-    }
-    cluster.wait_until("the worker's session passes another manager than the leader", SOON, || {
-        let is_passed_on = manager_of(&cluster, "w1")?.is_some_and(|manager| manager != leader);
-        Ok(is_passed_on && cluster.running_via(leader, "app")?.len() == 2)
-    })?;
+    cluster.wait_until("both tasks run", SOON, || Ok(cluster.running_via(leader, "app")?.len() == 2))?;
     let lost = manager_of(&cluster, "w1")?.context("it has a manager")?;
     let before = cluster.running_via(leader, "app")?;
 
