@@ -20,7 +20,7 @@ use tracing::debug;
 /// A daemon has started by then.
 const FIRST_AFTER: Duration = Duration::from_secs(20);
 /// How often it is done afterwards. Each time costs a daemon without work a millisecond.
-const PERIOD: Duration = Duration::from_secs(600);
+const PERIOD: Duration = Duration::from_secs(60);
 
 /// Gives back what is not needed, again and again.
 pub async fn keep_few() {

@@ -13,6 +13,12 @@ const MEASURED: Duration = Duration::from_secs(30);
 const PERCENT_MAX: f64 = 0.3;
 /// What it may have in memory, in MiB, on a manager and on a worker.
 const RESIDENT_MAX: [f64; 2] = [40.0, 20.0];
+/// A worker may have so much more for each container, its shim included, in MiB.
+const EACH_CONTAINER_MAX: f64 = 1.0;
+/// How many containers the workers get.
+const CONTAINERS: [(&str, u32); 2] = [("w1", 1), ("w2", 50)];
+/// By then a daemon has given back the parts of its program that started them.
+const GIVEN_BACK: Duration = Duration::from_secs(70);
 
 pub fn measure(cluster: &TestCluster, goals: &mut Goals) -> Result<()> {
     sleep(SETTLED);
@@ -32,4 +38,31 @@ pub fn measure(cluster: &TestCluster, goals: &mut Goals) -> Result<()> {
         );
     }
     Ok(())
+}
+
+/// Workers whose containers run and do nothing.
+pub fn measure_with_containers(cluster: &TestCluster, goals: &mut Goals) -> Result<()> {
+    cluster.load_busybox()?;
+    for (name, count) in CONTAINERS {
+        let (replicas, there) = (count.to_string(), format!("node.hostname=={name}"));
+        let create = ["service", "create", "-q", "--name", name, "--replicas", &replicas];
+        cluster.shoal(&[&create[..], &["--constraint", &there, "test:1"]].concat())?;
+    }
+    for (when, after) in [("just started", Duration::ZERO), ("a minute later", GIVEN_BACK)] {
+        sleep(after);
+        for (name, count) in CONTAINERS {
+            let (resident, shims) =
+                (cluster.memory_mib(name, "VmRSS")?, cluster.shims_kib(name)? as f64 / 1024.0);
+            let [_, alone] = RESIDENT_MAX;
+            let most = alone + f64::from(count) * EACH_CONTAINER_MAX;
+            let goal = match after.is_zero() {
+                true => String::new(),
+                false => format!(" (together {})", goals.at_most(resident as f64 + shims, most)),
+            };
+            println!(
+                "{name} with {count} containers, {when}: {resident} MiB resident, shims {shims:.1} MiB{goal}"
+            );
+        }
+    }
+    CONTAINERS.iter().try_for_each(|(name, _)| cluster.shoal(&["service", "rm", name]).map(drop))
 }

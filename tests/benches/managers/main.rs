@@ -22,6 +22,7 @@ fn main() -> Result<ExitCode> {
     let mut goals = Goals::default();
     idle::measure(&cluster, &mut goals)?;
     watchers::measure(&cluster)?;
+    idle::measure_with_containers(&cluster, &mut goals)?;
     drop(cluster);
     restart::measure(&TestCluster::start(1, 0)?, &mut goals)?;
     Ok(goals.outcome())
