@@ -7,6 +7,7 @@ use std::{
     os::unix::fs::{FileTypeExt, MetadataExt},
     path::Path,
 };
+use tracing::warn;
 use worker_core::oci_spec::DiskRate;
 
 /// The disks of a node.
@@ -79,7 +80,12 @@ fn disk_of_partition(major: u64, minor: u64) -> Option<String> {
 
 /// The share that was asked for, where the kernel shares disks out. Elsewhere it means nothing, as with docker.
 pub(super) fn weight(limits: &IoLimits) -> Option<u16> {
-    limits.weight.filter(|_| SHARES.iter().any(|file| Path::new(file).exists()) || has_sharing_scheduler())
+    let weight = limits.weight?;
+    let is_shared = SHARES.iter().any(|file| Path::new(file).exists()) || has_sharing_scheduler();
+    if !is_shared {
+        warn!(weight, "--blkio-weight does nothing on this node: its kernel does not share disks out");
+    }
+    is_shared.then_some(weight)
 }
 
 fn has_sharing_scheduler() -> bool {

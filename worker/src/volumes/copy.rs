@@ -1,6 +1,9 @@
 //! Copies a folder with owners, permissions, times, extended attributes, links and special files.
 
-use nix::sys::stat::{Mode, SFlag, mknod};
+use nix::{
+    errno::Errno,
+    sys::stat::{Mode, SFlag, mknod},
+};
 use std::{
     ffi::OsStr,
     fs::{self, File, FileTimes, Metadata},
@@ -102,7 +105,11 @@ pub(super) fn dress(from: &Path, to: &Path, like: &Metadata) -> io::Result<()> {
     fs::set_permissions(to, fs::Permissions::from_mode(like.mode() & 0o7777))?;
     for name in xattr::list(from)?.filter(|name| !name.to_string_lossy().starts_with(OF_OVERLAYFS)) {
         if let Some(value) = xattr::get(from, &name)? {
-            xattr::set(to, &name, &value)?;
+            match xattr::set(to, &name, &value) {
+                // NFS before 4.2 and most CIFS shares have none. Docker passes them over as well.
+                Err(error) if error.raw_os_error() == Some(Errno::EOPNOTSUPP as i32) => {}
+                set => set?,
+            }
         }
     }
     if like.is_file() || like.is_dir() {
@@ -142,5 +149,26 @@ mod tests {
         assert_eq!((file.nlink(), fs::read_dir(&to).unwrap().count()), (2, 4), "nothing else is left");
         assert_eq!(fs::read_link(to.join("dangling")).unwrap(), Path::new("nowhere"));
         assert!(fs::metadata(to.join("pipe")).unwrap().file_type().is_fifo());
+    }
+
+    #[test]
+    fn attributes_are_left_out_where_a_volume_can_have_none() {
+        let (from, to) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        fs::write(from.path().join("file"), "text").unwrap();
+        xattr::set(from.path().join("file"), "user.note", b"lost").unwrap();
+        let copy = || {
+            super::super::image_root::enter_own_mounts().unwrap();
+            nix::mount::mount(
+                Some("none"),
+                to.path(),
+                Some("ramfs"),
+                nix::mount::MsFlags::empty(),
+                None::<&str>,
+            )
+            .unwrap();
+            tree(from.path(), to.path()).unwrap();
+            fs::read_to_string(to.path().join("file")).unwrap()
+        };
+        assert_eq!(std::thread::scope(|scope| scope.spawn(copy).join().unwrap()), "text");
     }
 }

@@ -63,7 +63,7 @@ pub(super) fn within<T: Send>(
     })
 }
 
-fn enter_own_mounts() -> nix::Result<()> {
+pub(super) fn enter_own_mounts() -> nix::Result<()> {
     unshare(CloneFlags::CLONE_NEWNS)?;
     mount(None::<&str>, "/", None::<&str>, MsFlags::MS_REC | MsFlags::MS_SLAVE, None::<&str>)
 }
