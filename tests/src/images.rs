@@ -49,7 +49,8 @@ pub fn stand_in(path: &Path, references: &[&str]) -> Result<()> {
     named_archive(path, references, &layer, &config)
 }
 
-fn busybox_layer() -> Result<tar::Builder<Vec<u8>>> {
+/// A layer with busybox, to which more can be added.
+pub fn busybox_layer() -> Result<tar::Builder<Vec<u8>>> {
     let mut layer = tar::Builder::new(Vec::new());
     for folder in ["bin", "tmp", "etc", "data"] {
         let mut header = tar::Header::new_ustar();

@@ -126,6 +126,22 @@ fn each_option_reaches_the_kernel_once_the_cluster_allows_it() -> Result<()> {
 }
 
 #[test]
+fn a_container_does_not_run_without_the_apparmor_profile_that_it_asks_for() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    cluster.shoal(&["swarm", "update", "--allow", "all"])?;
+    let refused =
+        cluster.refused(&["run", "--rm", "--security-opt", "apparmor=not-loaded", "test:1", "true"])?;
+    let has_apparmor =
+        fs::read_to_string("/sys/module/apparmor/parameters/enabled").is_ok_and(|it| it.trim() == "Y");
+    ensure!(
+        has_apparmor || refused.contains("runs no AppArmor") && refused.contains("not-loaded"),
+        "{refused}"
+    );
+    cluster.finish()
+}
+
+#[test]
 fn a_node_without_the_device_rejects_the_task_with_the_reason() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     cluster.load_busybox()?;

@@ -14,6 +14,8 @@ use tests::{
 
 /// More than all that could be on its way somewhere in between.
 const MUCH: usize = 24 << 20;
+/// capabilities(7).
+const CAP_SYS_ADMIN: u64 = 1 << 21;
 
 /// A cluster with a service `app` of one task on the worker.
 fn cluster(managers: u8) -> Result<TestCluster> {
@@ -57,6 +59,9 @@ fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<
     cluster.shoal(&near)?;
     let refused = cluster.refused(&["exec", "--privileged", "near", "id"])?;
     ensure!(refused.contains("shoal swarm update --allow privileged"), "{refused}");
+    // Root of a worker is not root of the cluster.
+    let refused = cluster.refused_on("w1", &["exec", "near", "id"])?;
+    ensure!(refused.contains("manager"), "{refused}");
     if let Some(client) = docker_clients()?.pop() {
         let socket = cluster.node("m1").docker_socket();
         let refused = docker(&client, &socket, &["exec", "--privileged", "near.1", "id"]);
@@ -71,6 +76,14 @@ fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<
         let log = fs::read_to_string(worker.log())?;
         ensure!(log.contains(&format!("container=\"{task}\" did=\"exec\"")), "{log}");
     }
+    cluster.shoal(&["swarm", "update", "--allow", "privileged"])?;
+    let capabilities = |options: &[&str]| {
+        let said =
+            cluster.shoal(&[&["exec"], options, &["app", "grep", "CapEff", "/proc/self/status"]].concat())?;
+        anyhow::Ok(u64::from_str_radix(said.trim_start_matches("CapEff:").trim(), 16)?)
+    };
+    let (usual, privileged) = (capabilities(&[])?, capabilities(&["--privileged"])?);
+    ensure!(usual & CAP_SYS_ADMIN == 0 && privileged & CAP_SYS_ADMIN != 0, "{usual:x}, {privileged:x}");
     cluster.shoal(&["service", "scale", "-d", "app=0"])?;
     cluster.wait_until("nothing runs any more", SOON, || Ok(cluster.running("app")?.is_empty()))?;
     let refused = cluster.refused(&["exec", "app", "id"])?;

@@ -136,3 +136,19 @@ fn graylog_and_fluentd_get_what_a_container_says_and_the_node_keeps_it_unless_it
     cluster.shoal(&["rm", "gelf", "fluentd", "local", "none"])?;
     cluster.finish()
 }
+
+#[test]
+fn lines_in_json_files_have_the_labels_and_variables_that_were_asked_for() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let run = "run --name told -l team=blue -l other=1 -e STAGE=test -e PASSWORD=hidden \
+        --log-driver json-file --log-opt labels=team --log-opt env=STAGE test:1 echo hello";
+    cluster.shoal(&run.split_whitespace().collect::<Vec<_>>())?;
+    let mut grep = std::process::Command::new("grep");
+    let found =
+        grep.args(["-rh", "--include=0*.json", "hello"]).arg(cluster.node("m1").data_dir()).output()?;
+    let line: serde_json::Value =
+        serde_json::from_slice(&found.stdout).with_context(|| format!("{found:?}"))?;
+    ensure!(line["attrs"] == serde_json::json!({ "team": "blue", "STAGE": "test" }), "{line}");
+    cluster.finish()
+}

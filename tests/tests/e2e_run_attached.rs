@@ -55,6 +55,18 @@ fn all_that_is_said_and_written_gets_through_in_the_foreground() -> Result<()> {
     kill(Pid::from_raw(waits.id().cast_signed()), Signal::SIGINT)?;
     let ended = waits.wait_with_output()?;
     ensure!(ended.status.code() == Some(6) && ended.stdout == b"caught\n", "{ended:?}");
+
+    // Who passes neither signals nor input on only looks.
+    let ticks = "trap 'exit 6' INT; while true; do echo tick; read -r -t 1 word && exit 7; done";
+    cluster.shoal(&["run", "-di", "--name", "ticks", "test:1", "sh", "-c", ticks])?;
+    let mut looks =
+        cluster.spawn_with_input("m1", &["attach", "--sig-proxy=false", "--no-stdin", "ticks"])?;
+    typed(&mut looks, "word\n")?;
+    shown_until(&mut looks, "tick\ntick\n")?;
+    kill(Pid::from_raw(looks.id().cast_signed()), Signal::SIGINT)?;
+    looks.wait()?;
+    cluster.shoal(&["stop", "--time", "0", "ticks"])?;
+    ensure!(cluster.shoal(&["wait", "ticks"])? == "137\n", "it got the signal or the input");
     cluster.finish()
 }
 
@@ -69,6 +81,12 @@ fn a_shell_in_a_new_container_can_be_left_and_joined_again() -> Result<()> {
     let left = with_input(shell, b"\x10\x11".into())?;
     ensure!(left.status.success(), "{left:?}");
     ensure!(cluster.shoal(&["inspect", "--format", "{{.State.Status}}", "shell"])?.trim() == "running");
+
+    let mut other_keys = shoal(&cluster, "attach --detach-keys ctrl-x,y shell")?;
+    typed(&mut other_keys, "\n")?;
+    shown_until(&mut other_keys, "# ")?;
+    let left = with_input(other_keys, b"\x18y".into())?;
+    ensure!(left.status.success(), "{left:?}");
 
     let mut again = shoal(&cluster, "attach shell")?;
     typed(&mut again, "\n")?;

@@ -1,10 +1,12 @@
 //! How long `shoal run --rm IMAGE /bin/true` takes, from the call until it is back, with a network of the container's own and
-//! nothing left of it; beside Docker in the same run.
+//! nothing left of it; beside Docker in the same run. Then a hundred tasks at once, and a container that writes much.
 //!
 //! `cargo build --release -p ctl && SHOAL_BIN=target/release/shoal cargo bench -p tests --bench runs`, as root, on a machine
 //! that does nothing else. Docker's line needs its programs in `PATH` (`apt install docker.io`); its daemon need not run.
 
 mod docker;
+mod hundred;
+mod output;
 
 use anyhow::{Result, ensure};
 use docker::Docker;
@@ -43,12 +45,15 @@ fn main() -> Result<ExitCode> {
     let ours = print("shoal run --rm IMAGE /bin/true", ours);
     let mut goals = Goals::default();
     println!("{:>40} {}", "in milliseconds", goals.at_most(ours.as_secs_f64() * 1e3, GOAL_MS));
-    if docker.is_none() {
-        println!("docker is not installed: nothing to compare with");
-        return Ok(goals.outcome());
+    match docker {
+        Some(_) => {
+            let dockers = print("docker run --rm IMAGE /bin/true", dockers);
+            println!("{:>40} {:>8.2}", "ratio", ours.div_duration_f64(dockers));
+        }
+        None => println!("docker is not installed: nothing to compare with"),
     }
-    let dockers = print("docker run --rm IMAGE /bin/true", dockers);
-    println!("{:>40} {:>8.2}", "ratio", ours.div_duration_f64(dockers));
+    hundred::measure(&cluster, &mut goals)?;
+    output::measure(&cluster, &mut goals)?;
     Ok(goals.outcome())
 }
 

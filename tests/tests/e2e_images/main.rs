@@ -3,6 +3,7 @@
 mod disk_full;
 mod docker;
 mod following;
+mod hostile;
 mod loading;
 mod making_room;
 mod plugins;

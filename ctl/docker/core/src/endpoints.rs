@@ -47,7 +47,7 @@ endpoints! {
     ContainerCreate "POST" "/containers/create" Partly("without a restart policy; the cluster chooses addresses in its networks");
     ContainerInspect "GET" "/containers/{id}/json" Yes;
     ContainerTop "GET" "/containers/{id}/top" Partly("as by `ps -ef` only");
-    ContainerLogs "GET" "/containers/{id}/logs" Yes;
+    ContainerLogs "GET" "/containers/{id}/logs" Partly("`details` adds nothing: what the log options `labels` and `env` name is in the files only");
     ContainerChanges "GET" "/containers/{id}/changes" No("compare with the image by `docker exec`");
     ContainerExport "GET" "/containers/{id}/export" No("use `docker cp ID:/ -`");
     ContainerStats "GET" "/containers/{id}/stats" Yes;
