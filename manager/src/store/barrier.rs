@@ -7,7 +7,7 @@ use openraft::error::{CheckIsLeaderError, RaftError};
 use std::time::Duration;
 use tokio::{
     sync::{mpsc, oneshot},
-    time::Instant,
+    time::{Instant, sleep_until},
 };
 
 /// Reads that may wait; further ones wait for room.
@@ -15,6 +15,8 @@ const READS_WAITING: usize = 1_024;
 /// How long the others may take to say that this manager leads. A busy machine is late, a manager that is cut off hears
 /// nothing.
 const ANSWER_TIME_MAX: Duration = Duration::from_secs(2);
+/// They are asked no more often than this. Those whose processes are gone refuse at once.
+const ASK_PERIOD: Duration = Duration::from_millis(20);
 
 type Reader = oneshot::Sender<Result<(), ProposeError>>;
 
@@ -57,12 +59,16 @@ async fn answer(raft: Raft, mut waiting: mpsc::Receiver<Reader>) {
 async fn confirm(raft: &Raft) -> Result<(), ProposeError> {
     let begun = Instant::now();
     loop {
+        let asked = Instant::now();
         match raft.ensure_linearizable().await {
             Ok(_) => return Ok(()),
             Err(RaftError::Fatal(fatal)) => return Err(ProposeError::Storage(fatal.to_string())),
             // openraft waits for a third of a second only.
             Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_)))
-                if begun.elapsed() < ANSWER_TIME_MAX => {}
+                if begun.elapsed() < ANSWER_TIME_MAX =>
+            {
+                sleep_until(asked + ASK_PERIOD).await
+            }
             Err(RaftError::APIError(_)) => return Err(ProposeError::NotLeader),
         }
     }
