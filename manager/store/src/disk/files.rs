@@ -19,6 +19,7 @@ use std::{
 
 use super::DiskError;
 use nix::fcntl::{PosixFadviseAdvice, posix_fadvise};
+use rustix::fs::{IFlags, ioctl_getflags, ioctl_setflags};
 
 /// Where the files of one database are.
 #[derive(Debug)]
@@ -110,20 +111,32 @@ impl Files {
     /// whose segments have been used again since.
     pub(super) fn settle(&self) -> Result<File, DiskError> {
         let sled = self.sled();
-        for path in [sled.join("conf"), sled.join("db"), self.blobs(), sled.clone(), self.dir.clone()] {
+        let db = sled.join("db");
+        let log = File::open(&db).map_err(prepare(&db))?;
+        if let Err(error) = sync_each_write(&log) {
+            tracing::debug!(path = %db.display(), %error, "its file system syncs it with each batch only");
+        }
+        for path in [sled.join("conf"), db, self.blobs(), sled.clone(), self.dir.clone()] {
             sync(&path)?;
         }
         if let Some(parent) = self.dir.parent().filter(|parent| !parent.as_os_str().is_empty()) {
             sync(parent)?;
         }
-        let db = sled.join("db");
-        File::open(&db).map_err(prepare(&db))
+        Ok(log)
     }
 
     /// Says whether sled has moved data out of its log.
     pub(super) fn spilled(&self) -> io::Result<bool> {
         Ok(fs::read_dir(self.blobs())?.next().transpose()?.is_some())
     }
+}
+
+/// Has each write to a file wait until it is durable, whoever makes it (`S` of chattr(1): ext4, XFS, btrfs and f2fs have it).
+///
+/// sled takes what it has written for durable, and writes over what that has replaced. Between batches nobody syncs, and sled
+/// writes then too: it splits, merges and moves pages as it reads.
+fn sync_each_write(file: &File) -> io::Result<()> {
+    Ok(ioctl_setflags(file, ioctl_getflags(file)? | IFlags::SYNC)?)
 }
 
 /// Has a file show what is on the device, with all that a process had written which was killed.

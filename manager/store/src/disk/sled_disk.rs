@@ -9,10 +9,9 @@
 //!
 //! Small batches are first written to a journal, which takes one sync (see `journal.rs`), and reach the database together.
 //!
-//! sled writes new data over segments of its log that it has freed. That is safe although it does not
-//! sync in between: a batch holds back the mark up to which sled takes its log for stable, and only
-//! that mark frees segments; so what took their data's place was written, and synced, by an earlier
-//! batch.
+//! sled writes new data over segments of its log that it has freed. A batch holds back the mark up to which
+//! sled takes its log for stable, and only that mark frees segments. Nothing holds it back for what sled
+//! writes as it reads, so the file system is told to sync each write to the log (see `files.rs`).
 //!
 //! The log does not grow without end: it stayed below six times the most that was alive at once, plus
 //! 8 MiB (see `tests/bounds.rs`), so there is nothing to compact.

@@ -10,9 +10,10 @@ mod writer;
 
 use std::{
     env, fs,
+    panic::{self, AssertUnwindSafe},
     process::Command,
     thread,
-    time::{Duration, SystemTime},
+    time::{Duration, Instant, SystemTime},
 };
 
 use image::{Image, unshare_mounts};
@@ -30,7 +31,7 @@ fn with_own_mounts(test: impl FnOnce() + Send + 'static) {
         test();
     });
     if let Err(panic) = thread.join() {
-        std::panic::resume_unwind(panic);
+        panic::resume_unwind(panic);
     }
 }
 
@@ -117,6 +118,36 @@ fn a_power_cut_while_the_database_is_created_leaves_one_that_opens() {
             Acknowledged::nothing(seed).survive(&mut image, writer);
             fs::remove_dir_all(image.data()).unwrap();
         }
+    });
+}
+
+#[test]
+fn what_sled_writes_between_batches_is_as_durable_as_it_believes() {
+    with_own_mounts(|| {
+        let mut image = Image::create(48);
+        drop(SledDisk::open(&image.data()).unwrap());
+        let open = |image: &Image| {
+            let config = sled::Config::new().path(image.data().join("sled")).flush_every_ms(None);
+            let deadline = Instant::now() + Duration::from_secs(30);
+            // Threads of the one before may still hold its lock.
+            loop {
+                match config.open() {
+                    Ok(db) => return db,
+                    Err(error) => assert!(Instant::now() < deadline, "{error}"),
+                }
+                thread::yield_now();
+            }
+        };
+        let db = open(&image);
+        // More than the file had room for.
+        (0..400u32).for_each(|row| drop(db.insert(row.to_be_bytes(), vec![7; 4000]).unwrap()));
+        db.flush().unwrap();
+        image.disk.cut_power().unwrap();
+        // sled panics as it can't sync once more.
+        drop(panic::catch_unwind(AssertUnwindSafe(|| drop(db))));
+        image.disk.reboot().unwrap();
+        let db = open(&image);
+        assert_eq!((0..400u32).filter(|row| db.contains_key(row.to_be_bytes()).unwrap()).count(), 400);
     });
 }
 
