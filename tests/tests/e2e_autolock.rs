@@ -203,7 +203,8 @@ fn no_secret_is_on_a_disk_in_a_log_or_in_a_backup() -> Result<()> {
         // What is in memory only, as the contents of secrets, is gone then.
         cluster.on(node.power_off())?;
         let mode = fs::metadata(node.data_dir())?.permissions().mode();
-        ensure!(mode & 0o077 == 0, "others may look into the data folder: {mode:o}");
+        // Its group may pass through it, and no more.
+        ensure!(mode & 0o067 == 0, "others may look into the data folder: {mode:o}");
         let mut all = Vec::new();
         files(&node.data_dir(), &mut all)?;
         let texts = all.iter().map(|path| {

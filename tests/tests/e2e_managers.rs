@@ -23,8 +23,15 @@ fn a_manager_that_missed_more_than_the_log_holds_catches_up_by_snapshot() -> Res
         let file = large.display().to_string();
         cluster.shoal(&["config", "create", &format!("large{number}"), &file])?;
     }
-    // Until there is a snapshot that has them.
-    relabel(&cluster, CHANGES..CHANGES + 110)?;
+    // The next snapshot has them, and is saved when the one after it is begun.
+    let begun = |name| {
+        anyhow::Ok(std::fs::read_to_string(cluster.node(name).log())?.matches("taking a snapshot").count())
+    };
+    let before = [begun("m1")?, begun("m2")?];
+    cluster.wait_until("there is a snapshot that has them", SOON, || {
+        relabel(&cluster, CHANGES..CHANGES + 20)?;
+        Ok(begun("m1")? >= before[0] + 2 && begun("m2")? >= before[1] + 2)
+    })?;
 
     cluster.on(cluster.node("m3").start())?;
     // Only the two of them are left to answer, so what m3 knows is what is asked for.
@@ -43,7 +50,7 @@ fn a_manager_that_missed_more_than_the_log_holds_catches_up_by_snapshot() -> Res
     cluster.wait_until("with m2 gone it is needed for every answer, and has them right", SOON, || {
         let labels = cluster
             .shoal_on("m3", &["node", "inspect", "--format", "{{index .Spec.Labels \"count\"}}", "m1"])?;
-        Ok(labels.trim() == (CHANGES + 109).to_string())
+        Ok(labels.trim() == (CHANGES + 19).to_string())
     })?;
     cluster.finish()
 }
