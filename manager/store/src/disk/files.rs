@@ -114,7 +114,10 @@ impl Files {
         let db = sled.join("db");
         let log = File::open(&db).map_err(prepare(&db))?;
         if let Err(error) = sync_each_write(&log) {
-            tracing::debug!(path = %db.display(), %error, "its file system syncs it with each batch only");
+            tracing::warn!(
+                path = %db.display(), %error,
+                "this file system can't be told to sync each write, so a power cut may damage the database: use ext4 or XFS"
+            );
         }
         for path in [sled.join("conf"), db, self.blobs(), sled.clone(), self.dir.clone()] {
             sync(&path)?;
