@@ -59,9 +59,8 @@ impl LogEntry {
         attributes: Option<&str>,
         text: &[u8],
     ) {
-        let log = String::from_utf8_lossy(text);
         lines.extend_from_slice(b"{\"log\":");
-        serde_json::to_writer(&mut *lines, &*log).expect("memory takes everything");
+        let is_whole = quote(lines, text);
         lines.extend_from_slice(match stream {
             Stream::Stdout => b",\"stream\":\"stdout\"",
             Stream::Stderr => b",\"stream\":\"stderr\"",
@@ -73,7 +72,7 @@ impl LogEntry {
         lines.extend_from_slice(b",\"time\":\"");
         lines.extend_from_slice(time.as_bytes());
         lines.push(b'"');
-        if matches!(log, Cow::Owned(_)) {
+        if !is_whole {
             lines.extend_from_slice(b",\"raw\":\"");
             lines.extend_from_slice(STANDARD.encode(text).as_bytes());
             lines.push(b'"');
@@ -89,9 +88,37 @@ impl LogEntry {
     }
 }
 
+/// Adds a text as a string of JSON, and says whether that has all of it: what is not UTF-8 is replaced.
+fn quote(lines: &mut Vec<u8>, text: &[u8]) -> bool {
+    let is_plain = |byte: &u8| matches!(byte, b' '..=b'~') & (*byte != b'"') & (*byte != b'\\');
+    // Most lines need no escape but that of their end. A look that does not stop early takes many bytes at a time.
+    if let Some(line) = text.strip_suffix(b"\n")
+        && line.iter().fold(true, |all, byte| all & is_plain(byte))
+    {
+        lines.push(b'"');
+        lines.extend_from_slice(line);
+        lines.extend_from_slice(b"\\n\"");
+        return true;
+    }
+    // The first is several times as fast as the second.
+    let log = str::from_utf8(text).map_or_else(|_| String::from_utf8_lossy(text), Cow::Borrowed);
+    serde_json::to_writer(lines, &*log).expect("memory takes everything");
+    matches!(log, Cow::Borrowed(_))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn whatever_byte_a_line_has_it_is_quoted_as_json_has_it() {
+        for (byte, end) in (0..=u8::MAX).flat_map(|byte| [(byte, "\n"), (byte, "")]) {
+            let text = [b"a line of some length, with ", &[byte][..], b" in it", end.as_bytes()].concat();
+            let mut quoted = Vec::new();
+            assert_eq!(quote(&mut quoted, &text), byte.is_ascii(), "{byte}");
+            assert_eq!(quoted, serde_json::to_vec(&String::from_utf8_lossy(&text)).unwrap(), "{byte}");
+        }
+    }
 
     #[test]
     fn a_line_is_written_as_docker_does() {
