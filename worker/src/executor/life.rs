@@ -19,7 +19,9 @@ use std::{error::Error, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::{debug, error, info, warn};
-use worker_core::{agent::Outcome, health::Finding, oci_spec::exec::size_terminal, payloads::Known};
+use worker_core::{
+    agent::Outcome, health::Finding, oci_spec::exec::size_terminal, own_task, payloads::Known,
+};
 use worker_runtime::{ExitRecord, Outcome as Ending, Running, RuntimeError, Stdin};
 
 /// What the agent wants done for a task.
@@ -50,6 +52,8 @@ pub(super) struct Life {
     pub place: Place,
     /// Probes its container, while it is to run.
     pub probes: Option<AbortOnDropHandle<()>>,
+    /// Takes back the network of a container of the node's own that has ended.
+    pub unplugging: Option<AbortOnDropHandle<bool>>,
     /// What it was last prepared as.
     pub task: Option<Box<Task>>,
     /// What is known of secrets and configs.
@@ -102,6 +106,9 @@ impl Life {
                 },
                 Place::Empty | Place::Prepared(_) => self.orders.recv().await,
             };
+            if !matches!(order, Some(Order::Remove)) {
+                OptionFuture::from(self.unplugging.take()).await;
+            }
             match order {
                 Some(Order::Prepare(task)) => {
                     self.prepare(&task).await;
@@ -313,8 +320,13 @@ impl Life {
             self.tell(Outcome::Wrote(last_lines(&self.node, self.id).await)).await;
         }
         self.tell(outcome).await;
-        // The task's next order waits for it.
-        self.node.detach(self.id).await;
+        if !self.task.as_deref().is_some_and(own_task::is_own) {
+            // The task's next order waits for it.
+            return self.node.detach(self.id).await;
+        }
+        let (node, id) = (self.node.clone(), self.id);
+        self.unplugging = Some(AbortOnDropHandle::new(tokio::spawn(async move { node.unplug(id).await })));
+        self.node.strike_out(id).await;
     }
 
     async fn fail(&mut self, what: &'static str, error: &(dyn Error + Send + Sync + 'static)) {
@@ -333,10 +345,18 @@ impl Life {
         self.tell(outcome(error)).await;
     }
 
+    /// Somebody waits for the removal of a container of the node's own, and need not wait for the kernel to remove its link: its id
+    /// never comes again, and its address stays taken until then.
     async fn remove(&mut self) {
-        self.node.give_back(self.id).await;
+        let unplugging = self.unplugging.take_if(|unplugging| !unplugging.is_finished());
+        if unplugging.is_none() {
+            self.node.give_back(self.id).await;
+        }
         remove(&self.node, self.id).await;
         self.tell(Outcome::Removed).await;
+        if OptionFuture::from(unplugging).await.is_some() {
+            self.node.give_back(self.id).await;
+        }
     }
 }
 

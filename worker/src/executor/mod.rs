@@ -125,7 +125,7 @@ impl Executor {
         let (sender, orders) = mpsc::unbounded_channel();
         let (node, outcomes) = (self.node.clone(), self.outcomes.clone());
         let known = node.payloads.known();
-        let life = Life { id, known, node, place, task, probes: None, orders, outcomes };
+        let life = Life { id, known, node, place, task, probes: None, unplugging: None, orders, outcomes };
         self.lives.spawn(life.run());
         self.orders.entry(id).insert_entry(sender).into_mut()
     }

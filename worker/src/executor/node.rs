@@ -127,10 +127,22 @@ impl Node {
 
     /// Takes back the rest, which nobody waits for: the container's own namespace and addresses, and the note of them.
     pub(crate) async fn detach(self: &Arc<Self>, task: TaskId) {
-        if let Err(error) = self.network.detach(&task.to_string()).await {
-            warn!(%task, error = %crate::chain::Chain(&error), "container's network could not be given back");
-            return;
+        if self.unplug(task).await {
+            self.strike_out(task).await;
         }
+    }
+
+    /// Takes back a container's own namespace and addresses, and says whether they are gone. The kernel takes 10 to 30 ms for it.
+    pub(crate) async fn unplug(&self, task: TaskId) -> bool {
+        let detached = self.network.detach(&task.to_string()).await;
+        if let Err(error) = &detached {
+            warn!(%task, error = %crate::chain::Chain(error), "container's network could not be given back");
+        }
+        detached.is_ok()
+    }
+
+    /// Notes that a container holds nothing. What is left of its network all the same is removed when the daemon starts again.
+    pub(crate) async fn strike_out(self: &Arc<Self>, task: TaskId) {
         let node = self.clone();
         if let Err(error) = blocking(move || node.ledger.release(task)).await {
             warn!(%task, error = %crate::chain::Chain(&error), "what the container held could not be struck out");
