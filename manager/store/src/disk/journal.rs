@@ -60,8 +60,6 @@ impl Journal {
         read_from_device(&file)?;
         let mut bytes = Vec::with_capacity(JOURNAL_BYTES);
         (&file).take(JOURNAL_BYTES as u64 + 1).read_to_end(&mut bytes)?;
-        // What was read ahead is kept in pieces of up to 2 MiB, and ext4 goes through all blocks of one for each write and sync.
-        read_from_device(&file)?;
         if bytes.len() != JOURNAL_BYTES {
             return Err(EngineError::Foreign("its journal has another length than it was given"));
         }
