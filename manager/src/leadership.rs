@@ -15,7 +15,7 @@ use tonic::{Status, transport::Channel};
 /// A manager that has not answered for this long counts as unreachable.
 const REACHABLE_TIME: Duration = Duration::from_secs(3);
 /// How often a leader looks whether it reaches the others.
-pub(crate) const REACH_PERIOD: Duration = Duration::from_millis(500);
+pub(crate) const REACH_PERIOD: Duration = Duration::from_secs(1);
 
 /// The cluster's leader.
 #[derive(Debug, Clone)]
@@ -127,7 +127,7 @@ impl Leadership {
     /// Waits until a majority is reached again, or [`Leadership::my_term`] is something else.
     pub async fn heard_again(&self, term: Option<u64>) {
         while !self.reaches_majority() && self.my_term() == term {
-            tokio::time::sleep(REACH_PERIOD).await;
+            tokio::time::sleep(REACH_PERIOD / 2).await;
         }
     }
 

@@ -14,7 +14,7 @@ use crate::{
 use futures::future::{LocalBoxFuture, join_all};
 use manager::lock::VaultError;
 use nix::sys::prctl;
-use proto::nap::nap;
+use proto::nap::{self, nap};
 use std::{fs::Permissions, io, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -82,6 +82,7 @@ pub fn run(
 }
 
 async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result<(), DaemonError> {
+    nap::together();
     if !nix::unistd::geteuid().is_root() {
         return Err(DaemonError::NotRoot);
     }

@@ -1,28 +1,29 @@
 //! When a manager stands for election, and whom it would vote for.
 //!
-//! A leader whose process is gone is replaced at once, and one that nobody hears after one and a half seconds. One that is
+//! A leader whose process is gone is replaced at once, and one that nobody hears within two seconds. One that is
 //! only late never is: it is asked first whether it still leads, and nobody stands whom a majority would not vote for,
 //! since standing alone unseats a leader.
 //!
 //! ```text
-//! heard -- 0.7 s, or it hangs up --> ask the leader --- it leads ------------------> heard
+//! heard -- 1.1 s, or it hangs up --> ask the leader --- it leads ------------------> heard
 //!                                         |`--- its process is gone --- at once ---> ask the others --> stand
-//!                                          `--- nothing --------------- at 1.6 s --> ask the others --> stand
+//!                                          `--- nothing --------------- at 1.7 s --> ask the others --> stand
 //! ```
 
 use std::{collections::BTreeSet, time::Duration};
 
-/// How often a leader tells that it is there.
+/// How often a leader tells that it is there. One whose timers have long been punctual does so half as often.
 pub const HEARTBEAT: Duration = Duration::from_millis(500);
-/// For so long after its last word a leader is taken for alive: nobody votes for another one who does not know better, and it
-/// is asked only if it has hung up. One heartbeat is missing then.
+/// For so long after its last word nobody votes for another leader who does not know better.
 pub const LEASE: Duration = Duration::from_millis(700);
+/// After so long a heartbeat is missing, even of a calm leader. Until then it is asked only if it has hung up.
+const MISSED: Duration = Duration::from_millis(1_100);
 /// How long somebody who stands for election may take to win, the disks of those who vote included.
 pub const CANDIDACY: Duration = Duration::from_millis(400);
 /// Not all hear the same at the same moment.
 const APART: Duration = Duration::from_millis(25);
 /// The silence after which a leader is replaced that does not answer: it may be cut off, stopped, or on a busy machine.
-const SILENT_AFTER: Duration = Duration::from_millis(1_600);
+const SILENT_AFTER: Duration = Duration::from_millis(1_700);
 /// What a question to the leader is given at least. A manager that was itself stopped for a while finds the leader's
 /// messages only now.
 const ANSWER_TIME_MIN: Duration = Duration::from_millis(300);
@@ -79,7 +80,7 @@ pub enum Step {
 /// Decides what a voter that does not lead does next.
 pub fn next(view: &View) -> Step {
     let (waited, due) = match view.leader {
-        Leader::Heard if view.silence < LEASE => return Step::Wait(LEASE - view.silence),
+        Leader::Heard if view.silence < MISSED => return Step::Wait(MISSED - view.silence),
         Leader::Heard | Leader::HungUp => {
             return Step::AskLeader(SILENT_AFTER.saturating_sub(view.silence).max(ANSWER_TIME_MIN));
         }
@@ -102,7 +103,7 @@ pub fn would_vote<L: PartialOrd>(leader: Leader, silence: Duration, mine: &L, th
     let is_free = match leader {
         Leader::Gone { .. } => true,
         // It is being asked, and one that is only late answers before that.
-        Leader::Heard | Leader::HungUp => silence >= LEASE + ANSWER_TIME_MIN,
+        Leader::Heard | Leader::HungUp => silence >= MISSED + ANSWER_TIME_MIN,
         Leader::Silent => silence >= LEASE,
         Leader::Unknown => silence + APART >= CANDIDACY,
     };

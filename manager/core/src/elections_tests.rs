@@ -12,19 +12,19 @@ fn a_leader_is_asked_before_anyone_stands() {
     let next = |silence, leader, rank, backed| next(&View { silence: ms(silence), leader, rank, backed });
     let gone = |since| Leader::Gone { since: ms(since) };
     let table = [
-        (next(100, Leader::Heard, 0, None), Step::Wait(ms(600))),
-        (next(700, Leader::Heard, 0, None), Step::AskLeader(ms(900))),
+        (next(100, Leader::Heard, 0, None), Step::Wait(ms(1_000))),
+        (next(1_100, Leader::Heard, 0, None), Step::AskLeader(ms(600))),
         (next(9_000, Leader::Heard, 0, None), Step::AskLeader(ms(300))),
-        (next(100, Leader::HungUp, 1, None), Step::AskLeader(ms(1_500))),
+        (next(100, Leader::HungUp, 1, None), Step::AskLeader(ms(1_600))),
         (next(110, gone(0), 0, None), Step::Canvass),
         (next(110, gone(0), 1, None), Step::Wait(ms(60))),
         (next(170, gone(60), 1, None), Step::Canvass),
         (next(115, gone(5), 0, Some(true)), Step::Stand),
         (next(115, gone(5), 0, Some(false)), Step::Wait(ms(20))),
         (next(9_000, gone(8_000), 0, Some(false)), Step::Wait(ms(500))),
-        (next(900, Leader::Silent, 0, None), Step::Wait(ms(700))),
-        (next(1_720, Leader::Silent, 2, None), Step::Canvass),
-        (next(1_600, Leader::Silent, 0, Some(false)), Step::Wait(ms(200))),
+        (next(900, Leader::Silent, 0, None), Step::Wait(ms(800))),
+        (next(1_820, Leader::Silent, 2, None), Step::Canvass),
+        (next(2_000, Leader::Silent, 0, Some(false)), Step::Wait(ms(250))),
         (next(100, Leader::Unknown, 0, None), Step::Wait(ms(300))),
         (next(460, Leader::Unknown, 1, None), Step::Canvass),
     ];
@@ -37,9 +37,9 @@ fn a_leader_is_asked_before_anyone_stands() {
 fn nobody_votes_for_a_shorter_log_or_while_there_may_be_a_leader() {
     let gone = Leader::Gone { since: ms(0) };
     let table = [
-        (Leader::Heard, ms(1_000), true),
-        (Leader::Heard, ms(990), false),
-        (Leader::HungUp, ms(990), false),
+        (Leader::Heard, ms(1_400), true),
+        (Leader::Heard, ms(1_390), false),
+        (Leader::HungUp, ms(1_390), false),
         (Leader::Silent, LEASE, true),
         (Leader::Silent, ms(600), false),
         (gone, ms(0), true),
@@ -125,7 +125,9 @@ struct Group {
     voters: Vec<Voter>,
     fate: Fate,
     delay: u64,
-    /// How late each heartbeat is.
+    /// How far heartbeats are apart.
+    period: Duration,
+    /// How late each is.
     late: Vec<u64>,
 }
 
@@ -159,7 +161,7 @@ impl Group {
     fn has_heartbeat(&self, now: u64) -> bool {
         let (Fate::Late(_) | Fate::Unheard(_)) = self.fate else { return false };
         let mut beats = self.late.iter().zip(1..);
-        beats.any(|(late, beat)| now == beat * u64::try_from(HEARTBEAT.as_millis()).unwrap() + late)
+        beats.any(|(late, beat)| now == beat * u64::try_from(self.period.as_millis()).unwrap() + late)
     }
 
     /// Has a voter take its next step, if it is time to; tells whether it stands.
@@ -230,7 +232,7 @@ fn group(fate: Fate) -> impl Strategy<Value = Group> {
             looks: heard,
             log,
         };
-        Group { voters: voters.into_iter().map(voter).collect(), fate, delay, late }
+        Group { voters: voters.into_iter().map(voter).collect(), fate, delay, period: HEARTBEAT, late }
     })
 }
 
@@ -246,12 +248,17 @@ proptest! {
     fn a_leader_that_is_cut_off_is_replaced_soon_by_the_first_who_stands(group in group(Fate::CutOff)) {
         let stood = group.elect();
         prop_assert_eq!(stood.len(), 1, "{:?}", stood);
-        prop_assert!((1_600..1_900).contains(&stood[0].0), "{:?}", stood);
+        prop_assert!((1_700..2_000).contains(&stood[0].0), "{:?}", stood);
     }
 
     #[test]
-    fn nobody_stands_while_the_leader_is_only_late(group in group(Fate::Late(890))) {
+    fn nobody_stands_while_the_leader_is_only_late(group in group(Fate::Late(1_190))) {
         prop_assert_eq!(group.elect(), vec![]);
+    }
+
+    #[test]
+    fn nobody_stands_when_a_calm_leader_is_suddenly_late(group in group(Fate::Late(690))) {
+        prop_assert_eq!(Group { period: 2 * HEARTBEAT, ..group }.elect(), vec![]);
     }
 
     #[test]

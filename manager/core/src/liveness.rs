@@ -39,8 +39,8 @@ use std::{
 /// How long beyond a heartbeat period a node whose connection broke may take to call again.
 pub const RECONNECT: Duration = Duration::from_millis(500);
 
-/// How long a manager has not answered that is late. It does so twice a second.
-pub const LATE: Duration = Duration::from_secs(1);
+/// How long a manager has not answered that is late. It is asked once a second at least.
+pub const LATE: Duration = Duration::from_millis(1_500);
 
 /// How long a node may be away that said it restarts, such as for an upgrade.
 pub const PLANNED_RESTART: Duration = Duration::from_secs(60);

@@ -33,10 +33,10 @@ use tonic::Status;
 pub type Outbound = mpsc::Sender<Result<ManagerMessage, Status>>;
 
 /// How often a leader notes that its process runs.
-pub const AWAKE_PERIOD: Duration = Duration::from_millis(500);
+pub const AWAKE_PERIOD: Duration = Duration::from_secs(1);
 
 /// A process that is so late to do so was stopped, or had no processor.
-const STANDSTILL: Duration = Duration::from_millis(500);
+const STANDSTILL: Duration = Duration::from_millis(250);
 
 /// After such a silence agents end their connections.
 const HUNG_UP: Duration = Duration::from_secs(5);

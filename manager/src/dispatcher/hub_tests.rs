@@ -121,13 +121,13 @@ fn time_in_which_the_manager_stood_still_does_not_count_against_nodes() {
     hub.heard(NODE, Timestamp(900), PERIOD);
     hub.awake(Timestamp(1_000));
     let heard = |hub: &Hub| hub.contacts()[&NODE].last_heard;
-    hub.awake(Timestamp(1_999));
+    hub.awake(Timestamp(2_249));
     assert_eq!(heard(&hub), Some(Timestamp(900)), "it was a little late");
-    hub.awake(Timestamp(3_199));
-    assert_eq!(heard(&hub), Some(Timestamp(1_600)), "for half a second it would have slept anyway");
-    hub.awake(Timestamp(63_699));
+    hub.awake(Timestamp(3_949));
+    assert_eq!(heard(&hub), Some(Timestamp(1_600)), "for a second it would have slept anyway");
+    hub.awake(Timestamp(64_949));
     assert_eq!(heard(&hub), Some(Timestamp(61_600)));
     assert!(hub.contacts()[&NODE].goodbye, "it has hung up, and may take its time");
-    hub.heard(NODE, Timestamp(63_700), PERIOD);
+    hub.heard(NODE, Timestamp(64_950), PERIOD);
     assert!(!hub.contacts()[&NODE].goodbye, "it has not");
 }

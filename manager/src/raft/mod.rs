@@ -13,6 +13,7 @@ mod news;
 mod older_program;
 mod pieces;
 mod promises;
+mod runtime;
 #[cfg(test)]
 mod samples;
 mod service;

@@ -4,6 +4,8 @@ use manager_core::elections::{CANDIDACY, HEARTBEAT, LEASE};
 use openraft::{Config, ConfigError, SnapshotPolicy};
 use std::time::Duration;
 
+/// openraft sends no heartbeat sooner after the last. It looks only every one and a half times that whether it is time for one.
+pub(super) const HEARTBEATS_APART: Duration = Duration::from_millis(HEARTBEAT.as_millis() as u64 * 2 / 3);
 /// How long one piece of a snapshot may take.
 const SNAPSHOT_PIECE_MS: u64 = 10_000;
 /// Size of a piece of a snapshot in bytes; well below what a gRPC message may hold.
@@ -17,8 +19,7 @@ const ENTRIES_KEPT: u64 = 500;
 pub fn settings(cluster: &str) -> Result<Config, ConfigError> {
     Config {
         cluster_name: cluster.to_owned(),
-        // openraft looks only every one and a half intervals whether it is time to send one.
-        heartbeat_interval: millis(HEARTBEAT) * 2 / 3,
+        heartbeat_interval: millis(HEARTBEATS_APART),
         // `elections` says when to stand. openraft takes these two for the time that a vote may take, and for the lease.
         enable_elect: false,
         election_timeout_min: millis(CANDIDACY),

@@ -1,6 +1,6 @@
 //! The types openraft is built with.
 
-use super::Written;
+use super::{Written, runtime::Runtime};
 use manager_core::state::{Refusal, Transaction};
 use proto::model::NodeId;
 use serde::{Deserialize, Serialize};
@@ -49,6 +49,7 @@ openraft::declare_raft_types!(
         NodeId = RaftId,
         Node = Member,
         SnapshotData = Cursor<Vec<u8>>,
+        AsyncRuntime = Runtime,
 );
 
 /// The consensus group as one manager sees it.

@@ -5,10 +5,10 @@ use proto::testing::Goals;
 use std::{thread::sleep, time::Duration};
 use tests::cluster::TestCluster;
 
-/// What a new cluster does at first is over by then.
-const SETTLED: Duration = Duration::from_secs(10);
-/// How long their time is counted.
-const MEASURED: Duration = Duration::from_secs(30);
+/// What a new cluster does at first is over by then, and its leader is calm.
+const SETTLED: Duration = Duration::from_secs(40);
+/// How long their time is counted: with all that they do once a minute.
+const MEASURED: Duration = Duration::from_secs(60);
 /// What a node's daemon may take of a core, in percent.
 const PERCENT_MAX: f64 = 0.3;
 /// What it may have in memory, in MiB, on a manager and on a worker.
