@@ -230,3 +230,16 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
     // What the backup does not know runs on for minutes, so there would be something left.
     Ok(())
 }
+
+#[test]
+fn every_manager_writes_a_backup_that_falls_due_though_nobody_asks() -> Result<()> {
+    let cluster = TestCluster::start(3, 0)?;
+    cluster.shoal(&["swarm", "update", "--backup-interval", "1m"])?;
+    for manager in ["m1", "m2", "m3"] {
+        // The leader takes up to a minute to see the new interval.
+        cluster.wait_until(&format!("{manager} has a backup"), 3 * SOON, || {
+            Ok(!cluster.shoal_on(manager, &["swarm", "backup", "ls", "-q"])?.is_empty())
+        })?;
+    }
+    cluster.finish()
+}

@@ -4,7 +4,7 @@
 //! certificate that the managers gave it, a TLS connection and a session of its own, and the worker's own agent. Only containers
 //! are made up, and what nodes write to their disks is left out.
 //!
-//! `cargo build --release -p ctl && SHOAL_BIN=target/release/shoal cargo bench -p tests --bench agents`, as root, on a machine that
+//! `cargo build --release -p ctl && cargo bench -p tests --bench agents`, as root, on a machine that
 //! does nothing else. With `-- 1000 100 1000` there are 1,000 nodes and 100 services of 1,000 tasks, which takes seconds.
 
 mod agent;

@@ -1,7 +1,7 @@
 //! What managers and workers need while nothing happens, how soon many watchers hear of a change, and how long a manager with many
 //! tasks takes to start.
 //!
-//! `cargo build --release -p ctl && SHOAL_BIN=target/release/shoal cargo bench -p tests --bench managers`, as root, on a machine
+//! `cargo build --release -p ctl && cargo bench -p tests --bench managers`, as root, on a machine
 //! that does nothing else. With `SHOAL_GOALS=1` it fails if a goal is missed.
 
 mod idle;

@@ -1,7 +1,7 @@
 //! How long `shoal run --rm IMAGE /bin/true` takes, from the call until it is back, with a network of the container's own and
 //! nothing left of it; beside Docker in the same run. Then a hundred tasks at once, and a container that writes much.
 //!
-//! `cargo build --release -p ctl && SHOAL_BIN=target/release/shoal cargo bench -p tests --bench runs`, as root, on a machine
+//! `cargo build --release -p ctl && cargo bench -p tests --bench runs`, as root, on a machine
 //! that does nothing else. Docker's line needs its programs in `PATH` (`apt install docker.io`); its daemon need not run.
 
 mod docker;

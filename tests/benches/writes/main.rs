@@ -1,7 +1,7 @@
 //! How many changes three managers take in a second, each on the disks of two before it is acknowledged, beside etcd with TLS
 //! between its members, as managers have. They take turns: a shared machine is a fifth faster in one minute than in the next.
 //!
-//! `cargo build --release -p ctl && SHOAL_BIN=target/release/shoal cargo bench -p tests --bench writes`, as root, on a machine
+//! `cargo build --release -p ctl && cargo bench -p tests --bench writes`, as root, on a machine
 //! that does nothing else. etcd's lines need the program `etcd`. With `SHOAL_GOALS=1` it fails if a goal is missed.
 
 mod closed_loop;

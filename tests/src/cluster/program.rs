@@ -11,7 +11,11 @@ pub fn program() -> Result<PathBuf> {
     let own = env::current_exe()?;
     // target/debug/deps/TEST -> target/debug/shoal
     let built = own.parent().and_then(|deps| deps.parent()).context("no target folder")?.join("shoal");
-    ensure!(built.exists(), "{} is missing: run `cargo build --workspace` first", built.display());
+    ensure!(
+        built.exists(),
+        "{} is missing: run `cargo build --workspace` first, with `--release` for benchmarks",
+        built.display()
+    );
     Ok(built)
 }
 

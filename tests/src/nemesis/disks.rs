@@ -10,7 +10,7 @@ use nix::{
 use std::{
     collections::BTreeMap,
     fs::{self, File},
-    path::Path,
+    path::{Path, PathBuf},
     process::Command,
     time::Duration,
 };
@@ -98,6 +98,18 @@ impl Disks {
             text += &format!("--- {name}, in KiB:\n{}\n", lines.join("\n"));
         }
         Ok(text)
+    }
+
+    /// Copies what is on each disk to a new folder that outlasts the test, and names that.
+    pub fn keep(&self) -> Result<PathBuf> {
+        let kept = tempfile::Builder::new().prefix("shoal-disks").tempdir()?.keep();
+        for (name, disk) in &self.0 {
+            // Of a disk without power, or one that is being written, as much as can be read.
+            if let Err(error) = copy(disk.root(), &kept.join(name)) {
+                eprintln!("not all of {name}'s disk is kept: {error:#}");
+            }
+        }
+        Ok(kept)
     }
 
     fn disk(&mut self, name: &str) -> Result<&mut DiskImage> {

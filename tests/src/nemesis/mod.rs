@@ -124,9 +124,10 @@ impl<'a> Nemesis<'a> {
         self.managers.iter().position(leads)
     }
 
-    /// What takes most of the room on the managers' disks.
-    pub fn largest_files(&self) -> Result<String> {
-        self.disks.largest_files()
+    /// Keeps copies of the managers' disks, for a manager that does not come back; says where, and what takes most of their room.
+    pub fn keep_disks(&self) -> Result<String> {
+        let kept = self.disks.keep()?;
+        Ok(format!("the managers' disks are kept in {}\n{}", kept.display(), self.disks.largest_files()?))
     }
 
     /// Gives the managers their own disks back.

@@ -2,7 +2,7 @@
 //! run; and how much memory its supervisor takes.
 //!
 //! `cargo bench -p worker-runtime`, as root, on a machine that does nothing else, with busybox-static. runc's line needs the
-//! program `runc`. `SHOAL_BIN=target/release/shoal` measures the supervisor as nodes run it, in the whole program.
+//! program `runc`. `SHOAL_BIN=$PWD/target/release/shoal` measures the supervisor as nodes run it, in the whole program.
 #![allow(clippy::unwrap_used, reason = "there is nobody to be told but who runs it")]
 
 #[path = "../tests/containers/support.rs"]
