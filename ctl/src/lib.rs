@@ -86,7 +86,7 @@ fn run_with(
     // The grammar is the same, so what it let through fits.
     let cli = Cli::from_arg_matches(matches).unwrap_or_else(|error| error.exit());
     let mut session = Session { host: Host::Usual, printer: Printer::from_environment(name) };
-    match find(cli.host) {
+    match find(cli.target.host) {
         Ok(host) => session.host = host,
         Err(_) if asks_nobody(&cli.command) => {}
         Err(error) => return finish(&session, Err(error)),

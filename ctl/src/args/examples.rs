@@ -2,8 +2,9 @@
 //!
 //! They are one story, `examples.txt`: a test runs all of it on a real cluster, so no help shows what does not work.
 
-use super::{Cli, advice::advised};
-use clap::{ArgMatches, Command, CommandFactory};
+use super::{Cli, Target, advice::advised, run::RunArgs};
+use clap::{ArgMatches, Args, Command, CommandFactory};
+use std::env;
 
 /// All examples, in the order in which they can be run.
 pub const STORY: &str = include_str!("examples.txt");
@@ -11,9 +12,15 @@ pub const STORY: &str = include_str!("examples.txt");
 /// Reads this program's arguments by its grammar, or by what is made of that. The examples are added only for who is told
 /// something of it, such as its help: that takes longer than to read the arguments.
 pub fn arguments(grammar: fn(Command) -> Command) -> ArgMatches {
-    let read = grammar(Cli::command()).try_get_matches();
+    let is_run = env::args_os().nth(1).is_some_and(|command| command == "run");
+    let read = grammar(if is_run { only_run() } else { Cli::command() }).try_get_matches();
     let read = read.or_else(|_| grammar(shown(Cli::command())).try_get_matches());
     read.unwrap_or_else(|error| advised(error).exit())
+}
+
+/// The grammar without other commands than `run`: to make the whole takes a tenth of a short container's life.
+fn only_run() -> Command {
+    Target::augment_args(Command::new("shoal")).subcommand(RunArgs::augment_args(Command::new("run")))
 }
 
 /// The command with each example in the help of the command that it shows.
@@ -42,7 +49,14 @@ fn shown_in(command: Command, words: &[&str], example: &str) -> Command {
 mod tests {
     use super::*;
     use crate::parse::words;
-    use clap::Parser;
+    use clap::{FromArgMatches, Parser};
+
+    #[test]
+    fn run_is_read_by_its_own_grammar_as_by_the_whole() {
+        let words = words::split("shoal run --rm -it -e A=b --pids-limit -1 app:1 sh -c 'exit 3'").unwrap();
+        let read = Cli::from_arg_matches(&only_run().try_get_matches_from(&words).unwrap()).unwrap();
+        assert_eq!(format!("{read:?}"), format!("{:?}", Cli::try_parse_from(&words).unwrap()));
+    }
 
     #[test]
     fn each_example_is_a_command_and_stands_in_its_help() {

@@ -30,13 +30,25 @@ pub mod user;
 pub mod views;
 pub mod volume;
 
-use clap::{Parser, Subcommand};
+use clap::{Args, Parser, Subcommand};
 
 /// Runs services on a cluster of machines, as Docker Swarm does.
 #[derive(Debug, Parser)]
 #[command(name = "shoal", version, arg_required_else_help = true, max_term_width = 100)]
 #[command(after_help = "Run 'shoal COMMAND --help' for more on a command.")]
 pub struct Cli {
+    /// Whom to ask.
+    #[command(flatten)]
+    pub target: Target,
+    /// What to do.
+    #[command(subcommand)]
+    pub command: Command,
+}
+
+/// The daemon that a command is for.
+#[derive(Debug, Args)]
+#[group(skip)]
+pub struct Target {
     /// Daemon to talk to: unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT [default: /run/shoal/shoal.sock, else a
     /// development cluster's]
     // Before the command only, as in docker: services have a --host of their own.
@@ -45,9 +57,6 @@ pub struct Cli {
     /// Context whose cluster to talk to, made by 'context create'
     #[arg(short, long, env = "SHOAL_CONTEXT", value_name = "NAME", hide_env_values = true)]
     pub context: Option<String>,
-    /// What to do.
-    #[command(subcommand)]
-    pub command: Command,
 }
 
 /// The nouns, and docker's short forms.

@@ -23,6 +23,11 @@ use std::{
 
 /// So many are kept: containers differ in few ways that matter to their filters.
 const KEPT_MAX: usize = 16;
+/// With more calls than this a filter finds them by a binary search. Before it takes a filter the kernel runs it for every call there
+/// is (`seccomp_cache_prepare`), which takes 4 ms with a list as long as docker's. libseccomp up to 2.5.4 makes a wrong tree of no calls.
+const LISTED_MAX: usize = 32;
+/// That, as `SCMP_FLTATR_CTL_OPTIMIZE` has it.
+const BINARY_TREE: u32 = 2;
 /// What a call that is refused without a reason fails with.
 const EPERM: i32 = 1;
 
@@ -84,19 +89,24 @@ enum CompileError {
     Number(#[from] std::num::TryFromIntError),
 }
 
-/// Compiles a profile to what libcontainer would load for it.
+/// Compiles a profile to what decides as libcontainer's filter for it would.
 fn compile(profile: &LinuxSeccomp) -> Result<Vec<u8>, CompileError> {
     let usual = action(profile.default_action(), profile.default_errno_ret())?;
     let mut filter = ScmpFilterContext::new(usual)?;
     for &arch in profile.architectures().iter().flatten() {
         filter.add_arch(architecture(arch))?;
     }
+    let mut calls = 0;
     for call in profile.syscalls().iter().flatten() {
         let action = action(call.action(), call.errno_ret())?;
         // Libseccomp refuses rules that change nothing.
         if action != usual {
             add(&mut filter, call, action)?;
+            calls += known(call).count();
         }
+    }
+    if calls > LISTED_MAX {
+        filter.set_ctl_optimize(BINARY_TREE)?;
     }
     let mut file = File::from(memfd_create("filter", MemfdFlags::CLOEXEC).map_err(io::Error::from)?);
     filter.export_bpf(&file)?;
@@ -106,13 +116,17 @@ fn compile(profile: &LinuxSeccomp) -> Result<Vec<u8>, CompileError> {
     Ok(program)
 }
 
+/// The calls of a rule. One that this version of libseccomp has not heard of has no number that could be looked for.
+fn known(call: &LinuxSyscall) -> impl Iterator<Item = ScmpSyscall> {
+    call.names().iter().filter_map(|name| ScmpSyscall::from_name(name).ok())
+}
+
 fn add(filter: &mut ScmpFilterContext, call: &LinuxSyscall, action: ScmpAction) -> Result<(), SeccompError> {
     let conditions: Vec<ScmpArgCompare> = call.args().iter().flatten().map(condition).collect();
     let mut places: Vec<usize> = call.args().iter().flatten().map(LinuxSeccompArg::index).collect();
     places.sort_unstable();
     places.dedup();
-    // One that this version of libseccomp has not heard of has no number that could be looked for.
-    for number in call.names().iter().filter_map(|name| ScmpSyscall::from_name(name).ok()) {
+    for number in known(call) {
         if places.len() == conditions.len() {
             filter.add_rule_conditional(action, number, &conditions)?;
         } else {

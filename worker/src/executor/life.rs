@@ -345,18 +345,19 @@ impl Life {
         self.tell(outcome(error)).await;
     }
 
-    /// Somebody waits for the removal of a container of the node's own, and need not wait for the kernel to remove its link: its id
-    /// never comes again, and its address stays taken until then.
+    /// Somebody waits for the removal of a container of the node's own, and need not wait for the kernel to remove its link and its
+    /// folder: its id never comes again, and its address stays taken until then.
     async fn remove(&mut self) {
-        let unplugging = self.unplugging.take_if(|unplugging| !unplugging.is_finished());
-        if unplugging.is_none() {
+        let Some(unplugging) = self.unplugging.take_if(|unplugging| !unplugging.is_finished()) else {
             self.node.give_back(self.id).await;
-        }
-        remove(&self.node, self.id).await;
+            remove(&self.node, self.id).await;
+            return self.tell(Outcome::Removed).await;
+        };
+        let_go(&self.node, self.id).await;
         self.tell(Outcome::Removed).await;
-        if OptionFuture::from(unplugging).await.is_some() {
-            self.node.give_back(self.id).await;
-        }
+        remove_folder(&self.node, self.id).await;
+        let _ = unplugging.await;
+        self.node.give_back(self.id).await;
     }
 }
 
@@ -373,16 +374,25 @@ pub(super) fn outcome_of(record: &ExitRecord) -> Outcome {
 /// Removes everything of a task that is on disk, its folder last: what a crash interrupts is found by
 /// that folder. Faults are logged; what is left then is removed when the daemon starts again.
 pub(crate) async fn remove(node: &Arc<Node>, id: TaskId) {
+    let_go(node, id).await;
+    remove_folder(node, id).await;
+}
+
+/// Removes what it has beside its folder, some of which others may want.
+async fn let_go(node: &Arc<Node>, id: TaskId) {
     node.log_senders.finish(id).await;
-    let fault = |error: &(dyn Error + 'static)| warn!(task = %id, error = %Chain(error), "cannot remove all of the task");
-    if let Err(error) = node.images.release(&id.to_string()).await {
-        fault(&error);
-    }
+    node.images.release(&id.to_string()).await.unwrap_or_else(|error| not_removed(id, &error));
     let this = node.clone();
-    let (volumes, files, container) =
-        blocking(move || (this.volumes.remove_of_task(id), this.files.remove(id), this.runtime.remove(id)))
-            .await;
-    volumes.unwrap_or_else(|error| fault(&error));
-    files.unwrap_or_else(|error| fault(&error));
-    container.unwrap_or_else(|error| fault(&error));
+    let (volumes, files) = blocking(move || (this.volumes.remove_of_task(id), this.files.remove(id))).await;
+    volumes.unwrap_or_else(|error| not_removed(id, &error));
+    files.unwrap_or_else(|error| not_removed(id, &error));
+}
+
+async fn remove_folder(node: &Arc<Node>, id: TaskId) {
+    let this = node.clone();
+    blocking(move || this.runtime.remove(id)).await.unwrap_or_else(|error| not_removed(id, &error));
+}
+
+fn not_removed(id: TaskId, error: &(dyn Error + 'static)) {
+    warn!(task = %id, error = %Chain(error), "cannot remove all of the task");
 }
