@@ -51,9 +51,30 @@ pub struct RandomIds;
 impl IdSource for RandomIds {
     fn next_bits(&mut self) -> u128 {
         let mut bytes = [0; 16];
-        getrandom::fill(&mut bytes).expect("Linux always has randomness for a running process");
+        fill(&mut bytes);
         u128::from_ne_bytes(bytes)
     }
+}
+
+/// The same for who may need a hundred thousand at once: they are fetched many at a time. Not for secrets, as they lie in memory.
+#[derive(Debug, Default)]
+pub(crate) struct ManyIds(Vec<[u8; 16]>);
+
+impl IdSource for ManyIds {
+    fn next_bits(&mut self) -> u128 {
+        const AT_ONCE: usize = 64;
+        loop {
+            if let Some(bytes) = self.0.pop() {
+                return u128::from_ne_bytes(bytes);
+            }
+            self.0.resize(AT_ONCE, [0; 16]);
+            fill(self.0.as_flattened_mut());
+        }
+    }
+}
+
+fn fill(bytes: &mut [u8]) {
+    getrandom::fill(bytes).expect("Linux always has randomness for a running process");
 }
 
 /// A random secret of 25 base-36 characters.

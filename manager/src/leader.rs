@@ -2,7 +2,7 @@
 
 use crate::{
     autoscaling, backup,
-    clock::{Clock, RandomIds},
+    clock::{Clock, ManyIds},
     dispatcher::{AWAKE_PERIOD, Hub},
     elections::Succession,
     image_watch::{self, LookUp},
@@ -15,7 +15,7 @@ use crate::{
 };
 use manager_core::{
     liveness::Liveness,
-    reconcile::{PAUSE_MAX, Reconciler},
+    reconcile::{Backlog, PAUSE_MAX, Reconciler},
 };
 use proto::{gathered::aside, model::Availability, nap::nap};
 use std::{
@@ -220,7 +220,7 @@ impl LeaderLoop {
             let liveness = Liveness { leader_since: since, contacts, managers, late, wall_ahead_ms };
             let begun = Instant::now();
             let mut decide = || {
-                let decision = reconciler.pass(&state, now, &mut RandomIds, &liveness);
+                let decision = reconciler.pass(&state, now, &mut ManyIds::default(), &liveness);
                 rebalancing.after(decision, &state, now, &liveness)
             };
             let decision = if is_long { aside(decide) } else { decide() };
@@ -233,7 +233,16 @@ impl LeaderLoop {
                 false if is_long => took.min(REST_MAX),
                 false => Duration::ZERO,
             };
+            let backlog = Backlog::of(&decision.transactions);
             let refused = self.propose(decision.transactions).await;
+            if let Some(backlog) = backlog.filter(|_| !refused) {
+                // Whatever comes of it, the next pass sees that.
+                let _ = timeout(
+                    Backlog::WAIT_MAX,
+                    self.store.watch().wait_for(|state| backlog.is_worked_off(state)),
+                )
+                .await;
+            }
             let wake_at = decision.wake_at.map_or(PAUSE_MAX, |at| at.since(self.clock.now()));
             let sleep = if refused { RETRY_PAUSE } else { wake_at.min(PAUSE_MAX) };
             tokio::select! {

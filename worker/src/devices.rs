@@ -207,7 +207,7 @@ mod tests {
     use super::*;
     use manager_store::disk::MemDisk;
     use proto::{
-        model::{ServiceId, parse_generic_resources},
+        model::{ServiceId, Unusual, parse_generic_resources},
         testing,
     };
     use std::path::Path;
@@ -255,7 +255,11 @@ mod tests {
         let task = |bits: u128, device: &str| Task {
             id: TaskId::from_bits(bits),
             service: ServiceId::from_bits(9),
-            generic: parse_generic_resources([device]).unwrap().into(),
+            unusual: Unusual {
+                generic: parse_generic_resources([device]).unwrap().into(),
+                ..Unusual::default()
+            }
+            .into(),
             ..testing::sample(testing::task())
         };
         let (one, other) = (task(1, "a.example/x=before"), task(2, "a.example/x=after"));

@@ -15,6 +15,7 @@ mod docker_host;
 mod enrol;
 mod follow;
 mod following;
+mod huge_pages;
 mod identity;
 mod image_archives;
 mod image_lookup;

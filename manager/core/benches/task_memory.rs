@@ -1,9 +1,9 @@
 //! What each task takes of a leader's memory at rest, in bytes.
 //!
-//! `cargo bench -p manager-core --features testing --bench task_memory`, with a number of tasks behind `--`, and the most nodes. The tasks of large and
-//! of small services run, and each has an address in a network that ten services share. `state` is what every manager has of them, `networks`
-//! what nodes are to know of these, `sessions` what was told to each node, and `passes` what the leader keeps to decide faster. What comes with
-//! a node, such as its connection, is not counted.
+//! `cargo bench -p manager-core --features testing --bench task_memory`, with a number of tasks behind `--`, and one of nodes. The tasks of large and
+//! of small services run, with constraints and reservations; then a tenth of them on a tenth of the nodes, each with an address in a network that ten
+//! services share. `state` is what every manager has of them, `networks` what nodes are to know of these, `sessions` what was told to each node, and
+//! `passes` what the leader keeps to decide faster. Services themselves are not counted, nor what comes with a node, such as its connection.
 
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
@@ -15,49 +15,54 @@ use manager_core::{
     testing::{Bench, network_spec, node, service},
 };
 use proto::{
-    model::{NetworkId, NodeId},
+    model::{NetworkId, NodeId, Task},
     testing::{Counted, held_bytes},
 };
 
 #[global_allocator]
 static MEMORY: Counted = Counted;
 
-/// The numbers of nodes.
-const NODES: [u32; 3] = [100, 1_000, 10_000];
 /// Services that share a network.
 const STACK: u32 = 10;
 
 fn main() {
     let mut asked = std::env::args().filter_map(|word| word.parse().ok());
-    let (tasks, nodes_max) = (asked.next().unwrap_or(100_000), asked.next().unwrap_or(u32::MAX));
+    let (tasks, nodes) = (asked.next().unwrap_or(1_000_000), asked.next().unwrap_or(10_000));
     println!(
         "{:>9} {:>8} {:>8} {:>9} {:>9} {:>9} {:>9} {:>9}",
         "tasks", "services", "nodes", "state", "networks", "sessions", "passes", "together"
     );
     for each in [1_000, 10] {
-        for nodes in NODES.into_iter().filter(|&nodes| nodes <= nodes_max) {
-            measure(tasks, each, nodes);
-        }
+        measure(tasks, each, nodes, false);
+    }
+    println!("in networks:");
+    for each in [1_000, 10] {
+        measure(tasks / 10, each, nodes.div_ceil(10), true);
     }
 }
 
-fn measure(tasks: u32, each: u32, nodes: u32) {
+fn measure(tasks: u32, each: u32, nodes: u32, in_networks: bool) {
     let (mut bench, services) = (Bench::new(), tasks / each);
     // Room for an address of each task, and of each of as many nodes.
     let length = 31 - (3 * STACK * each).ilog2();
     bench.edit_cluster(|cluster| cluster.spec.address_pools.mask_length = length as u8);
+    let stacks = if in_networks { services.div_ceil(STACK) } else { 0 };
     let networks: Vec<NetworkId> =
-        (0..services.div_ceil(STACK)).map(|n| bench.add_network(network_spec(&format!("net{n}")))).collect();
-    let nodes: Vec<NodeId> = (1..=nodes).map(|n| bench.add(node(n))).collect();
+        (0..stacks).map(|n| bench.add_network(network_spec(&format!("net{n}")))).collect();
+    let nodes: Vec<NodeId> = (1..=nodes).map(|n| bench.add(node(n).resources(1_000, 1 << 40))).collect();
     for n in 0..services {
-        let network = networks[(n / STACK) as usize];
-        bench.create(service(&format!("s{n}")).replicas(each).network(network));
+        let service = service(&format!("s{n}")).replicas(each).constraint("node.platform.os==linux").cpus(10);
+        bench.create(match networks.get((n / STACK) as usize) {
+            Some(&network) => service.network(network),
+            None => service,
+        });
     }
 
     let before = held_bytes();
     let mut reconciler = Reconciler::default();
     bench.come_to_rest(&mut reconciler);
-    assert!(bench.state.tasks().all(|task| !task.addresses.is_empty()), "each has an address");
+    let is_placed = |task: &Task| task.node.is_some() && task.addresses.len() == usize::from(in_networks);
+    assert!(bench.state.tasks().all(|task| is_placed(task)), "there is room for all");
     let tables = Tables::default().next(&bench.state);
     let tell = |&node: &NodeId| {
         let mut told = Told::default();

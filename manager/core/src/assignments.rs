@@ -9,7 +9,7 @@ use crate::{
     audience::News,
     networks::{Table, Tables},
     payloads,
-    state::State,
+    state::{Map, State},
 };
 use proto::model::{
     DesiredState, NetworkId, NetworkUpdate, NodeId, PayloadDelivery, PayloadId, Seldom, Task, TaskConnection,
@@ -55,7 +55,7 @@ impl Assignments {
 #[derive(Debug, Clone, Default)]
 pub struct Told {
     sequence: u64,
-    tasks: BTreeMap<TaskId, Wish>,
+    tasks: Wishes,
     /// Those that are to stop and were not told so yet.
     held: BTreeSet<TaskId>,
     networks: BTreeMap<NetworkId, Arc<Table>>,
@@ -74,6 +74,13 @@ struct Wish {
     connections: Seldom<Vec<TaskConnection>>,
 }
 
+/// Those of a node's tasks. A leader may have a million, and most are connected to nothing.
+#[derive(Debug, Clone, Default)]
+struct Wishes {
+    all: Map<TaskId, (DesiredState, bool)>,
+    connections: BTreeMap<TaskId, Seldom<Vec<TaskConnection>>>,
+}
+
 impl Told {
     /// What to tell the node now, which counts as told then; `None` if it knows everything. What a
     /// session is told first is full, even if it is nothing. The tables are those of the state; a task that
@@ -89,23 +96,23 @@ impl Told {
         let is_its = |task: &&Arc<Task>| task.node == Some(node) && task.status.state >= TaskState::Assigned;
         let changed: BTreeSet<TaskId> = match news.tasks() {
             Some(tasks) => tasks.union(&self.held).copied().collect(),
-            None => state.tasks_on(node).map(|task| task.id).chain(self.tasks.keys().copied()).collect(),
+            None => state.tasks_on(node).map(|task| task.id).chain(self.tasks.all.keys().copied()).collect(),
         };
         let (mut put, mut remove) = (Vec::new(), Vec::new());
         for &id in &changed {
             self.held.remove(&id);
-            let known = self.tasks.get(&id);
+            let known = self.tasks.get(id);
             let Some(task) = state.task(id).filter(is_its) else {
                 remove.extend(known.map(|_| id));
                 continue;
             };
             // A stop that was told is not taken back: the node has begun it.
-            let was_told = known.is_some_and(|wish| wish.desired > DesiredState::Running);
+            let was_told = known.as_ref().is_some_and(|wish| wish.desired > DesiredState::Running);
             let wish = Wish::of(task, is_held(id) && !was_told);
             if wish.desired != task.desired {
                 self.held.insert(id);
             }
-            if known != Some(&wish) {
+            if known.as_ref() != Some(&wish) {
                 put.push(wish.upon(task));
             }
         }
@@ -130,8 +137,8 @@ impl Told {
             return None;
         }
         self.sequence += 1;
-        remove.iter().for_each(|id| _ = self.tasks.remove(id));
-        self.tasks.extend(put.iter().map(|task| (task.id, Wish::of(task, false))));
+        remove.iter().for_each(|id| self.tasks.remove(*id));
+        put.iter().for_each(|task| self.tasks.insert(task.id, Wish::of(task, false)));
         let sequence = self.sequence;
         Some(Assignments {
             full,
@@ -197,6 +204,30 @@ impl Told {
         let gone = self.networks.keys().filter(|id| !present.contains_key(id)).copied().collect();
         self.networks = present;
         (updates, gone)
+    }
+}
+
+impl Wishes {
+    fn get(&self, task: TaskId) -> Option<Wish> {
+        let &(desired, orphaned) = self.all.get(&task)?;
+        Some(Wish {
+            desired,
+            orphaned,
+            connections: self.connections.get(&task).cloned().unwrap_or_default(),
+        })
+    }
+
+    fn insert(&mut self, task: TaskId, Wish { desired, orphaned, connections }: Wish) {
+        self.all.insert_mut(task, (desired, orphaned));
+        match connections.is_empty() {
+            true => self.connections.remove(&task),
+            false => self.connections.insert(task, connections),
+        };
+    }
+
+    fn remove(&mut self, task: TaskId) {
+        self.all.remove_mut(&task);
+        self.connections.remove(&task);
     }
 }
 

@@ -11,6 +11,7 @@ mod line;
 mod network;
 mod news;
 mod older_program;
+mod packed;
 mod pieces;
 mod promises;
 mod runtime;

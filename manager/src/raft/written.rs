@@ -3,6 +3,7 @@
 //! Each manager writes these bytes to its log and sends them to the others as they are. A transaction is so written once and read once
 //! by each of the others, however many logs and messages it goes through.
 
+use super::packed;
 use manager_core::state::Transaction;
 use serde::{
     Deserialize, Deserializer, Serialize, Serializer,
@@ -27,7 +28,9 @@ impl Written {
     /// there are in any case.
     pub fn new(transaction: Transaction, as_bytes: bool) -> (Self, usize) {
         // What can't be written is found out when the log is; it has no size that would matter.
-        let bytes = rmp_serde::to_vec_named(&transaction).ok().map(Zeroizing::new);
+        let bytes =
+            if as_bytes { packed::write(&transaction) } else { rmp_serde::to_vec_named(&transaction) };
+        let bytes = bytes.ok().map(Zeroizing::new);
         let size = bytes.as_ref().map_or(0, |bytes| bytes.len());
         (Self { transaction, bytes: bytes.filter(|_| as_bytes) }, size)
     }
@@ -79,7 +82,7 @@ impl<'de> Visitor<'de> for Reading {
     }
 
     fn visit_bytes<E: de::Error>(self, bytes: &[u8]) -> Result<Written, E> {
-        let transaction = rmp_serde::from_slice(bytes).map_err(E::custom)?;
+        let transaction = packed::read(bytes).map_err(E::custom)?;
         Ok(Written { transaction, bytes: Some(Zeroizing::new(bytes.to_vec())) })
     }
 

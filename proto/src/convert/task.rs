@@ -8,7 +8,7 @@ use super::{
 use crate::{
     model::{
         DesiredState, ExitStatus, HealthStatus, ServiceSpec, SlotKey, Task, TaskState, TaskStatus, Timestamp,
-        task::LAST_LINES_MAX,
+        Unusual, task::LAST_LINES_MAX,
     },
     wire,
 };
@@ -96,6 +96,13 @@ impl TryFrom<wire::Task> for Task {
 
     fn try_from(wire: wire::Task) -> Result<Self, WireError> {
         let node = Some(wire.node_id).filter(|id| !id.is_empty());
+        let unusual = Unusual {
+            start_after: wire.start_after.map(Timestamp),
+            preempted_by: wire.preempted_by.map(TryInto::try_into).transpose()?.map(Box::new),
+            connections: wire.connections.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
+            generic: generic_resource::from_wire(wire.generic)?.into(),
+            moved: wire.moved.map(|moved| moved.try_into().map(Box::new)).transpose()?,
+        };
         Ok(Task {
             id: well_formed("id", wire.id.parse())?,
             version: wire.version,
@@ -106,13 +113,9 @@ impl TryFrom<wire::Task> for Task {
             task_version: wire.task_version,
             node: node.map(|id| well_formed("node_id", id.parse())).transpose()?,
             desired: known::<wire::DesiredState>("desired", wire.desired)?.into(),
-            start_after: wire.start_after.map(Timestamp),
-            preempted_by: wire.preempted_by.map(TryInto::try_into).transpose()?.map(Box::new),
             status: present("status", wire.status)?.try_into()?,
             addresses: wire.addresses.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-            connections: wire.connections.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
-            generic: generic_resource::from_wire(wire.generic)?.into(),
-            moved: wire.moved.map(|moved| moved.try_into().map(Box::new)).transpose()?,
+            unusual: unusual.into(),
         })
     }
 }

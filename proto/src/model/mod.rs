@@ -150,7 +150,7 @@ pub use sysctl::Sysctl;
 pub use tag_range::{TagRange, TagRangeError};
 pub use taint::{Taint, TaintAge, TaintEffect, Toleration};
 pub use task::{
-    DesiredState, ExitStatus, GivenUp, HealthStatus, RestartHistory, Slot, SlotKey, Task, TaskStatus,
+    DesiredState, ExitStatus, GivenUp, HealthStatus, RestartHistory, Slot, SlotKey, Task, TaskStatus, Unusual,
 };
 pub use task_state::TaskState;
 pub use template::{Template, TemplateField};

@@ -39,9 +39,16 @@ impl<T: Empty> DerefMut for Seldom<T> {
     }
 }
 
+impl<T> Seldom<T> {
+    /// An empty one.
+    pub const fn none() -> Self {
+        Self(None)
+    }
+}
+
 impl<T> Default for Seldom<T> {
     fn default() -> Self {
-        Self(None)
+        Self::none()
     }
 }
 

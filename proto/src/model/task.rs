@@ -2,10 +2,10 @@
 
 use super::{
     GenericResources, Moved, NetworkAddress, NodeId, Preemptor, Remark, Seldom, ServiceId, ServiceSpec,
-    TaskConnection, TaskId, TaskState, Timestamp,
+    TaskConnection, TaskId, TaskState, Timestamp, seldom::Empty,
 };
 use serde::{Deserialize, Serialize};
-use std::{fmt, sync::Arc};
+use std::{fmt, ops::Deref, sync::Arc};
 
 /// The place of a task in its service. Several tasks may have the same slot: the one that runs, and
 /// those before it.
@@ -43,16 +43,25 @@ pub struct Task {
     pub node: Option<NodeId>,
     /// What the managers want of it.
     pub desired: DesiredState,
-    /// Not to be started before then, because a task before it failed.
-    pub start_after: Option<Timestamp>,
-    /// For whom it was stopped, if it had to make room.
-    #[serde(default)]
-    pub preempted_by: Option<Box<Preemptor>>,
     /// What was observed of it.
     pub status: TaskStatus,
     /// Its addresses, once it is assigned: one in each of its networks.
     #[serde(default)]
     pub addresses: Vec<NetworkAddress>,
+    /// What most tasks lack. It is read as if it were among these fields.
+    #[serde(flatten)]
+    pub unusual: Seldom<Unusual>,
+}
+
+/// What few tasks have. Without room for it a task and its counts of holders are 256 bytes, which is one of the allocator's sizes; the
+/// next one is 320.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub struct Unusual {
+    /// Not to be started before then, because a task before it failed.
+    pub start_after: Option<Timestamp>,
+    /// For whom it was stopped, if it had to make room.
+    #[serde(default)]
+    pub preempted_by: Option<Box<Preemptor>>,
     /// The networks that it was connected to by hand; those come last among its addresses.
     #[serde(default)]
     pub connections: Seldom<Vec<TaskConnection>>,
@@ -62,6 +71,24 @@ pub struct Task {
     /// Why it took the place of the one before it, if that was moved to spread tasks better.
     #[serde(default)]
     pub moved: Option<Box<Moved>>,
+}
+
+impl Empty for Unusual {
+    const EMPTY: &'static Self = &Self {
+        start_after: None,
+        preempted_by: None,
+        connections: Seldom::none(),
+        generic: Seldom::none(),
+        moved: None,
+    };
+}
+
+impl Deref for Task {
+    type Target = Unusual;
+
+    fn deref(&self) -> &Unusual {
+        &self.unusual
+    }
 }
 
 impl Task {
@@ -242,5 +269,15 @@ impl TryFrom<String> for SlotKey {
             (_, Ok(node)) => Ok(SlotKey::Node(node)),
             _ => Err(SlotError(text)),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_task_that_is_shared_takes_256_bytes() {
+        assert!(size_of::<Task>() + 2 * size_of::<usize>() <= 256, "{}", size_of::<Task>());
     }
 }

@@ -41,6 +41,18 @@ proptest! {
     }
 
     #[test]
+    fn any_schedule_is_survived(text in near(&[
+        "*/5 * * * *", "0 8 * * 1-5", "30 2 L FEB,MAR ?", "*/20 * * * * *", "@daily", "0 0 * * 5#2", "Europe/Berlin", "UTC",
+    ])) {
+        // It is quoted with single blanks, and there is nothing to quote of none.
+        let fields = text.split_whitespace().collect::<Vec<_>>().join(" ");
+        if !fields.is_empty() {
+            survives::<CronExpression>(&fields)?;
+        }
+        survives::<ZoneName>(&text)?;
+    }
+
+    #[test]
     fn any_template_is_survived(text in near(&[
         "{{.Node.Hostname}}-{{.Task.Slot}}", "x{{ .Service.Labels.tier }}", "{{index .Service.Labels \"a.b\"}}", "}}{{", "plain",
     ])) {

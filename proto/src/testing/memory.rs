@@ -36,9 +36,10 @@ thread_local! {
     static MOST: Cell<isize> = const { Cell::new(0) };
 }
 
-/// Counts what the allocator sets aside for so many bytes: 8 more for itself, in steps of 16.
+/// Counts what the program's allocator sets aside for so many bytes: it has four sizes for each doubling, at least 16 bytes apart
+/// (jemalloc(3), "Size classes").
 fn count(bytes: usize, sign: isize) {
-    let bytes = (bytes + 8).next_multiple_of(16).max(32);
+    let bytes = bytes.next_multiple_of((bytes.next_power_of_two() / 8).max(16));
     // A thread that is ending has nothing to count with any more.
     let _ = NOW.try_with(|now| {
         now.set(now.get().wrapping_add(sign * bytes.cast_signed()));

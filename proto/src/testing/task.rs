@@ -2,7 +2,7 @@
 
 use super::{cluster::generic_resources, id, service::service_spec, timestamp};
 use crate::model::{
-    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskState, TaskStatus,
+    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskState, TaskStatus, Unusual,
     task::LAST_LINES_MAX,
 };
 use proptest::{collection, option, prelude::*, sample::select};
@@ -38,13 +38,16 @@ pub fn task() -> impl Strategy<Value = Task> {
             task_version,
             node,
             desired,
-            start_after,
-            preempted_by: preempted_by.map(Box::new),
             status,
             addresses: Vec::new(),
-            connections: Default::default(),
-            generic: generic.into(),
-            moved,
+            unusual: Unusual {
+                start_after,
+                preempted_by: preempted_by.map(Box::new),
+                connections: Default::default(),
+                generic: generic.into(),
+                moved,
+            }
+            .into(),
         },
     )
 }

@@ -48,6 +48,8 @@ pub struct SimulatedNode {
     crowd: Arc<Crowd>,
     agent: Agent,
     started: Instant,
+    /// Up to when it has done what was due.
+    reached: Instant,
     /// What comes of the containers that are under way, and when.
     steps: VecDeque<(Instant, TaskId, Outcome)>,
     /// The tasks that managers know to run.
@@ -64,6 +66,7 @@ impl SimulatedNode {
             crowd,
             agent: Agent::new(),
             started: Instant::now(),
+            reached: Instant::now(),
             steps: VecDeque::new(),
             running: BTreeSet::new(),
         }
@@ -149,6 +152,10 @@ impl SimulatedNode {
     }
 
     fn take(&mut self, message: ManagerMessage, line: &mut Line) -> Result<()> {
+        self.crowd.told.fetch_add(1, Relaxed);
+        if !self.steps.is_empty() {
+            self.go_on(line)?;
+        }
         match message.kind {
             Some(Kind::Assignments(told)) => {
                 line.carried_out(told.full, told.sequence);
@@ -169,34 +176,50 @@ impl SimulatedNode {
     /// When there is something to do, if nothing is heard before.
     fn next_at(&self) -> Instant {
         let step = self.steps.front().map(|(at, ..)| *at);
+        if let Some(at) = step.filter(|at| *at <= self.reached) {
+            return at;
+        }
         let tick = self.agent.deadline().map(|elapsed| self.started + elapsed);
         step.into_iter().chain(tick).min().unwrap_or_else(|| Instant::now() + Duration::from_secs(3600))
     }
 
+    /// Does what is due, each at its time. Nodes have processors of their own, while these may have waited long for one that ten thousand
+    /// share: their containers have not taken any longer for that.
     fn go_on(&mut self, line: &mut Line) -> Result<()> {
-        let now = Instant::now();
-        while self.steps.front().is_some_and(|(at, ..)| *at <= now) {
-            let (_, task, outcome) = self.steps.pop_front().context("there is one")?;
-            self.tell(Event::Step { task, outcome }, line)?;
+        let until = Instant::now();
+        loop {
+            let at = self.next_at();
+            if at > until {
+                return Ok(());
+            }
+            self.reached = self.reached.max(at);
+            let step = self.steps.pop_front_if(|(due, ..)| *due <= at);
+            self.handle(step.map_or(Event::Tick, |(_, task, outcome)| Event::Step { task, outcome }), line)?;
         }
-        if self.agent.deadline().is_some_and(|elapsed| self.started + elapsed <= now) {
-            self.tell(Event::Tick, line)?;
-        }
-        Ok(())
     }
 
+    /// The time that the node has reached.
     fn now(&self) -> Now {
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        let wall =
+            (SystemTime::now() - self.reached.elapsed()).duration_since(UNIX_EPOCH).unwrap_or_default();
         let millis = i64::try_from(wall.as_millis()).unwrap_or(i64::MAX);
-        Now { wall: Timestamp(millis), elapsed: self.started.elapsed() }
+        Now { wall: Timestamp(millis), elapsed: self.reached - self.started }
     }
 
-    /// Tells the agent what has happened, and does what it wants.
+    /// Tells the agent what has happened just now.
     fn tell(&mut self, event: Event, line: &mut Line) -> Result<()> {
+        self.reached = Instant::now();
+        self.handle(event, line)
+    }
+
+    /// Tells the agent something, and does what it wants.
+    fn handle(&mut self, event: Event, line: &mut Line) -> Result<()> {
         let now = self.now();
         for action in self.agent.handle(event, now) {
             let (task, outcome) = match action {
                 Action::Report(report) => {
+                    self.crowd.reports.fetch_add(1, Relaxed);
+                    self.crowd.statuses.fetch_add(report.tasks.len(), Relaxed);
                     line.report(&report);
                     continue;
                 }
@@ -210,7 +233,7 @@ impl SimulatedNode {
                 Action::Remove(task) => (task, Outcome::Removed),
                 other => bail!("the tasks of this benchmark do not need that: {other:?}"),
             };
-            self.steps.push_back((Instant::now() + STEP, task, outcome));
+            self.steps.push_back((self.reached + STEP, task, outcome));
         }
         Ok(())
     }

@@ -27,6 +27,11 @@ pub struct Crowd {
     pub sessions: AtomicUsize,
     /// How many sessions have ended that should not have.
     pub lost: AtomicUsize,
+    /// How many messages they have had.
+    pub told: AtomicUsize,
+    /// How many reports they have made, and how many statuses were in these.
+    pub reports: AtomicUsize,
+    pub statuses: AtomicUsize,
     /// The tasks that run, as far as managers have written it down.
     pub running: AtomicUsize,
     /// Why a session ended last.
@@ -41,6 +46,9 @@ impl Crowd {
             opening: Semaphore::new(OPENING_MAX),
             sessions: AtomicUsize::new(0),
             lost: AtomicUsize::new(0),
+            told: AtomicUsize::new(0),
+            reports: AtomicUsize::new(0),
+            statuses: AtomicUsize::new(0),
             running: AtomicUsize::new(0),
             reason: Mutex::default(),
             specs: Mutex::default(),

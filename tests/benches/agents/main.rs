@@ -23,6 +23,10 @@ use std::{sync::atomic::Ordering::Relaxed, thread::sleep, time::Duration};
 use tests::cluster::TestCluster;
 use tokio::runtime::{Builder, Runtime};
 
+/// As nodes have it.
+#[global_allocator]
+static MEMORY: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+
 /// How long it is looked at what sessions cost in which nothing happens.
 const IDLE: Duration = Duration::from_secs(20);
 /// Where managers listen.
@@ -82,7 +86,10 @@ fn main() -> Result<()> {
         rate(Duration::ZERO, tenths[0]),
         rate(tenths[8], tenths[9])
     );
-    println!("sessions lost: {}", crowd.lost.load(Relaxed));
+    let [told, reports, statuses, lost] =
+        [&crowd.told, &crowd.reports, &crowd.statuses, &crowd.lost].map(|count| count.load(Relaxed));
+    println!("{told} messages to nodes, {reports} reports of {statuses} statuses; {lost} sessions lost");
+    println!("each tenth ran after {tenths:.1?}");
     services::check(&cluster, services, tasks)
 }
 

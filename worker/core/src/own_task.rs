@@ -3,7 +3,7 @@
 use proto::model::{
     Alias, DesiredState, GenericResources, NetworkAddress, NodeId, PortMode, PortProtocol, PortTraffic,
     Problems, PublishedPort, ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskId, TaskNetwork,
-    TaskState, TaskStatus, Timestamp,
+    TaskState, TaskStatus, Timestamp, Unusual,
 };
 use std::{collections::BTreeSet, num::NonZeroU16, ops::RangeInclusive, sync::Arc};
 
@@ -84,17 +84,13 @@ pub fn task(
         task_version: 0,
         node: Some(node),
         desired: DesiredState::Ready,
-        start_after: None,
-        preempted_by: None,
         status: TaskStatus {
             state: TaskState::Assigned,
             connections_version: version,
             ..TaskStatus::new(created_at)
         },
         addresses: joined.iter().map(|joined| joined.address).collect(),
-        connections,
-        generic: devices.into(),
-        moved: None,
+        unusual: Unusual { connections, generic: devices.into(), ..Unusual::default() }.into(),
     }
 }
 

@@ -111,7 +111,7 @@ mod tests {
         task.slot = SlotKey::Replica(3);
         (task.id, task.service) = (TaskId::from_bits(5), ServiceId::from_bits(6));
         task.node = Some(NodeId::from_bits(7));
-        task.generic.clear();
+        task.unusual.generic.clear();
         task
     }
 
@@ -144,7 +144,7 @@ mod tests {
     #[test]
     fn a_task_is_told_which_generic_resources_are_its_own() {
         let mut task = with(|_| {});
-        task.generic =
+        task.unusual.generic =
             parse_generic_resources(["a.example/card=x", "gpu=b", "gpu=a", "ssd=2"]).unwrap().into();
         let filled = fill(&task, &node()).unwrap().unwrap().task.container;
         let expected =

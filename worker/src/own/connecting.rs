@@ -38,7 +38,12 @@ impl OwnContainers {
             }
             task.addresses.push(joined.address);
             let aliases = joined.aliases;
-            task.connections.push(TaskConnection { network: place, aliases, version: 0, leaving: false });
+            task.unusual.connections.push(TaskConnection {
+                network: place,
+                aliases,
+                version: 0,
+                leaving: false,
+            });
         }
         self.wish_connected(task).await?;
         drop(joining);
@@ -70,11 +75,11 @@ impl OwnContainers {
             id.to_string() == network
                 || known.get(id).is_some_and(|table| table.info.name.as_str() == network)
         };
-        task.connections.iter_mut().find(|connection| is_meant(connection.network))
+        task.unusual.connections.iter_mut().find(|connection| is_meant(connection.network))
     }
 
-    async fn wish_connected(&self, Task { id, addresses, connections, .. }: Task) -> Result<(), OwnError> {
-        self.wish(Wish::Connect { task: id, addresses, connections }).await
+    async fn wish_connected(&self, Task { id, addresses, unusual, .. }: Task) -> Result<(), OwnError> {
+        self.wish(Wish::Connect { task: id, addresses, connections: unusual.connections.clone() }).await
     }
 
     /// Waits until a container has the networks that it is to have, or does not run.

@@ -116,9 +116,11 @@ impl OwnContainers {
     async fn renew(&self, task: Task) -> bool {
         let wished = match self.ask(task.id, &task.spec, held(&task)).await {
             // The network may have been taken down here meanwhile.
-            Ok(_) => {
-                Wish::Connect { task: task.id, addresses: task.addresses, connections: task.connections }
-            }
+            Ok(_) => Wish::Connect {
+                task: task.id,
+                connections: task.connections.clone(),
+                addresses: task.addresses,
+            },
             Err(PlaceError::Refused(reason)) => {
                 warn!(container = %task.spec.name, reason, "container is stopped, as its address is not its own any more");
                 Wish::Stop { task: task.id, grace: None }

@@ -327,8 +327,6 @@ impl TaskBuilder {
             job: Default::default(),
         };
         Task {
-            generic: Default::default(),
-            moved: None,
             id: TaskId::from_bits(random()),
             version: 1,
             created_at: Timestamp(0),
@@ -338,11 +336,9 @@ impl TaskBuilder {
             task_version: 1,
             node: Some(NodeId::from_bits(random())),
             desired: DesiredState::Running,
-            start_after: None,
-            preempted_by: None,
             status: TaskStatus { state: TaskState::Assigned, ..TaskStatus::new(Timestamp(0)) },
             addresses: Vec::new(),
-            connections: Default::default(),
+            unusual: Default::default(),
         }
     }
 }

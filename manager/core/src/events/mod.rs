@@ -12,7 +12,7 @@ mod services;
 pub use nodes::leader_change;
 
 use crate::state::{Event, ObjectId, State};
-use proto::model::{Network, Payload, PayloadKind, Task};
+use proto::model::{Network, Payload, PayloadKind, Task, TaskId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt,
@@ -140,9 +140,15 @@ pub fn between(old: &State, new: &State, changed: &[Event]) -> Vec<ClusterEvent>
     if old.version() == new.version() {
         return Vec::new();
     }
-    let mut objects: BTreeSet<ObjectId> = changed.iter().map(|event| event.object).collect();
+    // There may be thousands of tasks, which are found sooner side by side than one by one: one stands for all.
+    let some_task = ObjectId::Task(TaskId::from_bits(0));
+    let object =
+        |event: &Event| if matches!(event.object, ObjectId::Task(_)) { some_task } else { event.object };
+    let mut objects = BTreeSet::new();
+    objects.extend(changed.iter().map(object));
     if objects.is_empty() {
         objects = differing(old, new);
+        objects.insert(some_task);
     }
     // Most tasks that change are still on their way to their container.
     let has_news = |task: &&Arc<Task>| task.moved.is_some() || containers::may_tell(task);
@@ -157,9 +163,9 @@ pub fn between(old: &State, new: &State, changed: &[Event]) -> Vec<ClusterEvent>
                 events.extend(nodes::change(old.node(id), new.node(id), new.version()));
                 events.extend(new.node(id).and_then(|node| nodes::reclaimed(old.node(id), node)));
             }
-            ObjectId::Task(id) => {
-                if let Some(task) = new.task(id).filter(has_news) {
-                    let before = old.task(id);
+            ObjectId::Task(_) => {
+                for (before, task) in new.tasks_since(old) {
+                    let Some(task) = task.filter(has_news) else { continue };
                     events.extend(moves::begun(new, before, task));
                     events.extend(containers::changes(before, task));
                 }
@@ -189,16 +195,15 @@ pub fn between(old: &State, new: &State, changed: &[Event]) -> Vec<ClusterEvent>
             ObjectId::Cluster | ObjectId::ServiceSpec(_) | ObjectId::Spare(_) | ObjectId::Stack(_) => {}
         }
     }
-    events.sort_by_key(|event| event.version);
+    events.sort_by_cached_key(|event| event.version);
     events
 }
 
-/// The objects that may not be the same in two states. What these share of many objects is not looked at.
+/// The objects other than tasks that may not be the same in two states. What these share of many objects is not looked at.
 fn differing(old: &State, new: &State) -> BTreeSet<ObjectId> {
     let mut objects = BTreeSet::new();
     objects.extend(new.nodes_since(old).filter_map(|(was, is)| Some(ObjectId::Node(is.or(was)?.id))));
     objects.extend(new.services_since(old).filter_map(|(was, is)| Some(ObjectId::Service(is.or(was)?.id))));
-    objects.extend(new.tasks_since(old).filter_map(|(was, is)| Some(ObjectId::Task(is.or(was)?.id))));
     for state in [old, new] {
         objects.extend(state.networks().map(|network| ObjectId::Network(network.id)));
         objects.extend(state.payloads().map(|payload| ObjectId::Payload(payload.id)));

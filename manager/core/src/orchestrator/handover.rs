@@ -36,7 +36,9 @@ pub(crate) fn decide(state: &State, scope: &Scope, moment: Moment) -> Decision {
         for slot in scope.slots(state, service.id).iter() {
             decision.turn_to_slot(service.id, slot.key);
             start_ready(state, service, &slot, moment, &mut decision);
-            stop_replaced(state, service, &slot, moment, &mut decision);
+            if slot.tasks.len() > 1 {
+                stop_replaced(state, service, &slot, moment, &mut decision);
+            }
         }
     }
     decision

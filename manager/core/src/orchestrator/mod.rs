@@ -38,8 +38,12 @@ use slots::SlotTasks;
 
 /// Whether the task was given a node that is gone or down now.
 pub(crate) fn is_lost(state: &State, task: &Task) -> bool {
-    let node = task.node.and_then(|node| state.node(node));
-    task.status.state >= TaskState::Assigned && node.is_none_or(|node| node.status.state == NodeState::Down)
+    // A node is not removed before its tasks have ended. Few are away, while one among thousands takes long to look up.
+    let is_there = |node| !task.status.state.is_terminal() && !state.is_away(node);
+    let node = || task.node.and_then(|node| state.node(node));
+    task.status.state >= TaskState::Assigned
+        && !task.node.is_some_and(is_there)
+        && node().is_none_or(|node| node.status.state == NodeState::Down)
 }
 
 /// Whether the task's node is there, and the task may not stay on it.

@@ -5,11 +5,13 @@
 //! left to do. So applying what a pass answers and passing again yields nothing. What is kept from one
 //! pass to the next saves work and decides nothing (`focus`): it makes no difference whether the same leader makes it.
 
+mod backlog;
 mod focus;
 #[cfg(test)]
 mod properties;
 mod scope;
 
+pub use backlog::Backlog;
 pub(crate) use scope::Scope;
 
 use crate::{

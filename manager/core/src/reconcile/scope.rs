@@ -114,6 +114,10 @@ impl Concerned {
             all.networks.extend(ingress(now).map(|network| (network.id, None)));
         }
         for (was, is) in now.tasks_since(before) {
+            // It has come about as it was decided.
+            if was.zip(is).is_some_and(|(was, is)| is_same_but_for_version(was, is)) {
+                continue;
+            }
             for task in was.into_iter().chain(is) {
                 task.addresses.iter().for_each(|address| all.add_nodes(address.network, task.node));
             }
@@ -202,6 +206,28 @@ impl Part {
             self.tasks = None;
         }
     }
+}
+
+fn is_same_but_for_version(before: &Task, now: &Task) -> bool {
+    let Task {
+        id: _,
+        version: _,
+        created_at,
+        service,
+        slot,
+        spec,
+        task_version,
+        node,
+        desired,
+        status,
+        addresses,
+        unusual,
+    } = before;
+    (status, desired, node, addresses, unusual)
+        == (&now.status, &now.desired, &now.node, &now.addresses, &now.unusual)
+        && (*created_at, *service, *slot, *task_version)
+            == (now.created_at, now.service, now.slot, now.task_version)
+        && Arc::ptr_eq(spec, &now.spec)
 }
 
 /// Whether nothing has changed of a service but what the managers note of single slots, which they see to themselves.

@@ -383,7 +383,7 @@ impl Work {
         };
         if let Err(ServiceError::ScaledByLoad { min, max, .. }) = updated {
             let message = format!(
-                "deploy.replicas can't be changed while deploy.x-autoscale has between {min} and {max} tasks, by what they have to do: \
+                "deploy.replicas can't be changed while deploy.autoscale has between {min} and {max} tasks, by what they have to do: \
                  take `replicas` out"
             );
             self.problems.add(field, message);

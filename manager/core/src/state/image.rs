@@ -4,7 +4,7 @@ use super::{AuditRecord, Home, HomeKey, State, TaskKey, audit::Audit};
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
     Preemptor, Seldom, Service, ServiceId, ServiceSpec, SlotKey, Stack, Task, TaskConnection, TaskId,
-    TaskStatus, Timestamp,
+    TaskStatus, Timestamp, Unusual,
 };
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeSeq};
 use std::{collections::BTreeMap, sync::Arc};
@@ -209,14 +209,11 @@ impl BareTask {
             task_version,
             node,
             desired,
-            start_after,
-            preempted_by,
             status,
             addresses,
-            connections,
-            generic,
-            moved,
+            unusual,
         } = task;
+        let Unusual { start_after, preempted_by, connections, generic, moved } = &**unusual;
         Self {
             id: *id,
             version: *version,
@@ -264,13 +261,9 @@ impl BareTask {
             task_version,
             node,
             desired,
-            start_after,
-            preempted_by,
             status,
             addresses,
-            connections,
-            generic,
-            moved,
+            unusual: Unusual { start_after, preempted_by, connections, generic, moved }.into(),
         }
     }
 }

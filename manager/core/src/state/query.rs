@@ -66,6 +66,11 @@ impl State {
         self.nodes_away.iter().filter_map(|&id| self.node(id))
     }
 
+    /// Whether a node is there, and not ready.
+    pub(crate) fn is_away(&self, node: NodeId) -> bool {
+        self.nodes_away.contains(&node)
+    }
+
     /// The nodes that have taints with an age, or were made managers in the place of others, by id.
     pub(crate) fn nodes_aging(&self) -> impl Iterator<Item = &Arc<Node>> {
         self.nodes_aging.iter().filter_map(|&id| self.node(id))
@@ -215,6 +220,10 @@ impl State {
 
     /// The tasks of one slot of a service.
     pub fn tasks_in(&self, service: ServiceId, slot: SlotKey) -> impl Iterator<Item = &Arc<Task>> {
+        self.task_ids_in(service, slot).filter_map(|id| self.task(id))
+    }
+
+    pub(super) fn task_ids_in(&self, service: ServiceId, slot: SlotKey) -> impl Iterator<Item = TaskId> {
         let (first, last) = (Id::from_bits(FIRST), Id::from_bits(LAST));
         let (of_number, of_node) = match slot {
             SlotKey::Replica(slot) => {
@@ -227,7 +236,7 @@ impl State {
             }
         };
         let ids = of_number.into_iter().flatten().map(|(_, id)| id);
-        ids.chain(of_node.into_iter().flatten().map(|(_, id)| id)).filter_map(|id| self.task(*id))
+        ids.chain(of_node.into_iter().flatten().map(|(_, id)| id)).copied()
     }
 
     /// The tasks on a node, ended ones included.

@@ -47,8 +47,14 @@ impl State {
         if before == now {
             return;
         }
+        // As a rule each task has a slot of its own, and then none has to be looked up.
+        if before.filled > 0 && self.served(task.service).filled == self.count_tasks_of(task.service) {
+            let [before, now] = [before, now].map(|own| own.unless_lost(self, task));
+            return self.count_slot(task.service, before, now);
+        }
         let state = &*self;
-        let others = state.tasks_in(task.service, task.slot).filter(|other| other.id != task.id);
+        let others = state.task_ids_in(task.service, task.slot).filter(|&other| other != task.id);
+        let others = others.filter_map(|other| state.task(other));
         let others = others.map(|other| Served::by(other).unless_lost(state, other));
         let others = others.fold(Served::default(), Served::or);
         let [before, now] = [before, now].map(|own| others.or(own.unless_lost(state, task)));
@@ -66,7 +72,7 @@ impl State {
         slots.into_iter().map(|(service, slot)| (service, slot, self.served_in(service, slot))).collect()
     }
 
-    /// Counts these slots anew, once the node is in that state.
+    /// Counts these slots anew, once the node is in that state, and among those that are away or not.
     pub(super) fn count_anew(&mut self, slots: Vec<(ServiceId, SlotKey, Served)>) {
         for (service, slot, before) in slots {
             let now = self.served_in(service, slot);
@@ -83,14 +89,14 @@ impl State {
         if before == now {
             return;
         }
-        let all = self.served(service);
-        let filled = all.filled + now.filled - before.filled;
-        let serving = all.serving + now.serving - before.serving;
+        let mut filled = 0;
+        self.served.change_or_default(service, |all| {
+            filled = all.filled + now.filled - before.filled;
+            *all = Served { filled, serving: all.serving + now.serving - before.serving };
+        });
         // None is served that is not filled.
         if filled == 0 {
             self.served.remove_mut(&service);
-        } else {
-            self.served.insert_mut(service, Served { filled, serving });
         }
     }
 }

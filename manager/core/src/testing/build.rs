@@ -465,12 +465,8 @@ pub fn task(number: u32, service_name: &str) -> Task {
         task_version: 1,
         node: None,
         desired: DesiredState::Running,
-        start_after: None,
-        preempted_by: None,
         status: TaskStatus::new(Timestamp(0)),
         addresses: Vec::new(),
-        connections: Default::default(),
-        generic: Default::default(),
-        moved: None,
+        unusual: Default::default(),
     }
 }

@@ -10,6 +10,9 @@ pub const REPORT_INTERVAL: Duration = Duration::from_millis(100);
 /// How far urgent reports may run ahead of that: three of them follow another at once.
 const AHEAD: Duration = Duration::from_millis(300);
 
+/// How long what is urgent waits for tasks that are on their way and were not reported yet: those that came together mostly run together.
+const COMPANY: Duration = Duration::from_millis(10);
+
 /// How many tasks one report names at most; so many waiting are reported without delay. Even with long
 /// error texts this stays below the 4 MiB of a gRPC message.
 pub const REPORT_TASKS_MAX: usize = 500;
@@ -21,8 +24,10 @@ const ACK_TIMEOUT: Duration = Duration::from_secs(5);
 pub(super) struct Reports {
     /// Tasks whose newest status has not been sent.
     waiting: BTreeSet<TaskId>,
-    /// Whether clients or a rollout wait for what one of them has to say.
-    is_urgent: bool,
+    /// Those of them that are on their way.
+    coming: BTreeSet<TaskId>,
+    /// Since when clients or a rollout wait for what one of the others has to say.
+    urgent_since: Option<Duration>,
     unacked: Option<Unacked>,
     /// Since when there is something waiting; `None` if it has waited long enough.
     waits_since: Option<Duration>,
@@ -47,12 +52,18 @@ impl Reports {
             self.waits_since = Some(now);
         }
         self.waiting.insert(task);
-        self.is_urgent |= state >= TaskState::Running;
+        if state < TaskState::Running {
+            self.coming.insert(task);
+        } else {
+            self.coming.remove(&task);
+            self.urgent_since.get_or_insert(now);
+        }
     }
 
     /// Notes that the managers want to hear nothing of a task any more.
     pub(super) fn forget(&mut self, task: TaskId) {
         self.waiting.remove(&task);
+        self.coming.remove(&task);
         if let Some(unacked) = &mut self.unacked {
             unacked.tasks.remove(&task);
         }
@@ -79,8 +90,16 @@ impl Reports {
             (None, _) if self.waiting.is_empty() => None,
             (None, Some(_)) if self.waiting.len() >= REPORT_TASKS_MAX => Some(Duration::ZERO),
             (None, None) => Some(Duration::ZERO),
-            (None, Some(_)) if self.is_urgent => Some(self.paid_until.saturating_sub(AHEAD)),
-            (None, Some(since)) => Some(since.saturating_add(REPORT_INTERVAL)),
+            (None, Some(since)) => {
+                let usual = since.saturating_add(REPORT_INTERVAL);
+                let Some(urgent) = self.urgent_since else { return Some(usual) };
+                let together = if self.coming.is_empty() {
+                    Duration::ZERO
+                } else {
+                    urgent.saturating_add(COMPANY).min(usual)
+                };
+                Some(together.max(self.paid_until.saturating_sub(AHEAD)))
+            }
         }
     }
 
@@ -113,7 +132,8 @@ impl Reports {
         self.waits_since = None;
         self.sequence += 1;
         self.paid_until = self.paid_until.max(now).saturating_add(REPORT_INTERVAL);
-        self.is_urgent &= !self.waiting.is_empty();
+        self.coming.retain(|task| self.waiting.contains(task));
+        self.urgent_since = self.urgent_since.filter(|_| !self.waiting.is_empty());
         let repeat_at = now.saturating_add(ACK_TIMEOUT);
         Unacked { sequence: self.sequence, tasks, sent_at: now, repeat_at }
     }
@@ -169,6 +189,20 @@ mod tests {
         add(&mut reports, 1, ON_ITS_WAY, 1110);
         assert_eq!(due(&mut reports, 1209), None, "nothing urgent is left");
         assert_eq!(due(&mut reports, 1210), Some((6, 1)));
+    }
+
+    #[test]
+    fn tasks_that_came_together_are_reported_together_unless_one_takes_long() {
+        let mut reports = Reports::default();
+        (1..=2).for_each(|number| add(&mut reports, number, ON_ITS_WAY, 1000));
+        add(&mut reports, 1, TaskState::Running, 1040);
+        assert_eq!(due(&mut reports, 1040), None);
+        add(&mut reports, 2, TaskState::Running, 1042);
+        assert_eq!(due(&mut reports, 1042), Some((1, 2)));
+        reports.acked(1);
+        (3..=4).for_each(|number| add(&mut reports, number, ON_ITS_WAY, 2000));
+        add(&mut reports, 3, TaskState::Running, 2040);
+        assert_eq!((due(&mut reports, 2049), due(&mut reports, 2050)), (None, Some((2, 2))));
     }
 
     #[test]
@@ -229,9 +263,9 @@ mod tests {
         let mut reports = Reports::default();
         add(&mut reports, 1, ON_ITS_WAY, 0);
         add(&mut reports, 2, TaskState::Running, 0);
-        due(&mut reports, 0);
+        due(&mut reports, 10);
         reports.forget(task(1));
         reports.resend();
-        assert_eq!(due(&mut reports, 1), Some((2, 1)));
+        assert_eq!(due(&mut reports, 11), Some((2, 1)));
     }
 }

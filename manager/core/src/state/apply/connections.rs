@@ -1,7 +1,10 @@
 //! Applying changes of the networks that one task is connected to by hand.
 
 use super::Refusal;
-use crate::state::{Event, Holder, ObjectId, State};
+use crate::{
+    homes::kept_volumes,
+    state::{Event, Holder, ObjectId, State},
+};
 use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskStatus};
 use std::collections::BTreeSet;
 
@@ -23,7 +26,7 @@ impl State {
         let version = self.version();
         Ok(self.change_task(id, |task| {
             task.addresses.push(address);
-            task.connections.push(TaskConnection {
+            task.unusual.connections.push(TaskConnection {
                 network,
                 aliases: aliases.clone(),
                 version,
@@ -39,7 +42,8 @@ impl State {
         let version = self.version();
         let mut left = Vec::new();
         let event = self.change_task(id, |task| {
-            let Some(connection) = task.connections.iter_mut().find(|it| it.network == network) else {
+            let Some(connection) = task.unusual.connections.iter_mut().find(|it| it.network == network)
+            else {
                 return false;
             };
             if !connection.leaving {
@@ -70,19 +74,20 @@ impl State {
             return None;
         }
         let mut left = Vec::new();
-        let mut has_begun = false;
+        let (mut has_begun, mut has_data) = (false, false);
         let mut is_told = false;
         let event = self.change_task(id, |task| {
             let (had_begun, connections) = (task.status.running_at.is_some(), task.connections.len());
             super::tasks::advance(task, status);
             has_begun = !had_begun && task.status.running_at.is_some();
+            has_data = kept_volumes(&task.spec.task).next().is_some();
             note_carried_out(task, status.connections_version, &mut left);
             // How far its container is the node knows, and not what comes of its end, or of a network that it has left.
             is_told = task.status.state.is_terminal() || task.connections.len() != connections;
             true
         });
         self.give_all_up(id, left);
-        if has_begun {
+        if has_begun && has_data {
             self.note_home(id);
         }
         event.map(|event| Event { node: event.node.filter(|_| is_told), ..event })
@@ -106,7 +111,7 @@ fn note_carried_out(task: &mut Task, version: u64, left: &mut Vec<NetworkAddress
     let done: Vec<NetworkId> = task.connections.iter().filter(is_done).map(|it| it.network).collect();
     for network in done {
         take_out(task, network, left);
-        task.connections.retain(|connection| connection.network != network);
+        task.unusual.connections.retain(|connection| connection.network != network);
     }
 }
 

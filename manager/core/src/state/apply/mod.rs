@@ -225,8 +225,8 @@ impl State {
         let spec_version = same.map_or(version, |present| present.spec_version);
         let served = self.served_from(node.id, node.status.state);
         self.nodes.insert_mut(node.id, Arc::new(Node { version, spec_version, ..node.clone() }));
-        self.count_anew(served);
         self.index_node(node);
+        self.count_anew(served);
         self.touch_node(node.id);
         put(ObjectId::Node(node.id))
     }
@@ -257,9 +257,9 @@ impl State {
         let node = Arc::make_mut(self.nodes.get_mut(&id)?);
         node.status = status.clone();
         node.version = self.version;
-        self.count_anew(served);
         let node = self.node(id)?.clone();
         self.index_node(&node);
+        self.count_anew(served);
         self.touch_node(id);
         Some(put(ObjectId::Node(id)))
     }

@@ -12,7 +12,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, GenericResources, NetworkAddress, NetworkId, NodeId, Preemptor, ServiceId, SlotKey, Task,
-    TaskId, TaskState, TaskStatus, Timestamp,
+    TaskId, TaskState, TaskStatus, Timestamp, Unusual,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -24,6 +24,8 @@ impl State {
         let service =
             self.services.get(&new.service).ok_or(Refusal::NotFound(ObjectId::Service(new.service)))?;
         let (spec, task_version) = canary::wanted(service, new.slot);
+        let unusual =
+            Unusual { start_after: new.start_after, moved: new.moved.clone(), ..Unusual::default() };
         let task = Arc::new(Task {
             id: new.id,
             version: self.version,
@@ -34,13 +36,9 @@ impl State {
             task_version,
             node: new.node,
             desired: new.desired,
-            start_after: new.start_after,
-            preempted_by: None,
             status: TaskStatus::new(new.at),
             addresses: Vec::new(),
-            connections: Default::default(),
-            generic: Default::default(),
-            moved: new.moved.clone(),
+            unusual: unusual.into(),
         });
         self.index_new_task(&task);
         let event = Event { node: task.node, ..put(ObjectId::Task(task.id)) };
@@ -84,7 +82,9 @@ impl State {
             }
             task.node = Some(node);
             task.addresses = addresses.to_vec();
-            task.generic = generic.clone().into();
+            if !generic.is_empty() {
+                task.unusual.generic = generic.clone().into();
+            }
             let status =
                 TaskStatus { message: "scheduler assigned task to node".into(), ..TaskStatus::new(at) };
             advance(task, &TaskStatus { state: TaskState::Assigned, ..status })
@@ -108,7 +108,7 @@ impl State {
         self.change_task(id, |task| {
             let is_stopped = raise(task, DesiredState::Shutdown);
             if is_stopped {
-                task.preempted_by = Some(Box::new(preemptor.clone()));
+                task.unusual.preempted_by = Some(Box::new(preemptor.clone()));
             }
             is_stopped
         })

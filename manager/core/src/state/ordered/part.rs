@@ -22,15 +22,26 @@ impl<K, V> Default for Part<K, V> {
     }
 }
 
+/// How many items come before the one wanted.
+///
+/// It looks at one in four, and then among three. Most parts of a large tree are not in the processor's caches, and so it waits for the
+/// memory twice, where a binary search waits at each of its five steps.
+pub(super) fn count_before<T>(items: &[T], is_before: impl Fn(&T) -> bool) -> usize {
+    let (fours, _) = items.as_chunks::<4>();
+    let passed = 4 * fours.iter().filter(|[.., last]| is_before(last)).count();
+    passed + items[passed..].iter().take(3).filter(|item| is_before(item)).count()
+}
+
 /// The place of the part that a key belongs to.
 fn branch_of<K: Borrow<Q>, Q: Ord + ?Sized, P>(parts: &[(K, P)], key: &Q) -> usize {
     // The key beside the first part says nothing.
-    parts[1..].partition_point(|(first, _)| first.borrow() <= key)
+    count_before(&parts[1..], |(first, _)| first.borrow() <= key)
 }
 
 /// The place of a key among entries, or the one that it would have.
 fn find<K: Borrow<Q>, Q: Ord + ?Sized, V>(entries: &[(K, V)], key: &Q) -> Result<usize, usize> {
-    entries.binary_search_by(|(known, _)| known.borrow().cmp(key))
+    let place = count_before(entries, |(known, _)| known.borrow() < key);
+    if entries.get(place).is_some_and(|(known, _)| known.borrow() == key) { Ok(place) } else { Err(place) }
 }
 
 impl<K: Ord + Clone, V: Clone> Part<K, V> {

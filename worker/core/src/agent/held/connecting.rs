@@ -12,7 +12,7 @@ impl Held {
     pub(super) fn update_connections(&mut self, told: &Task) {
         if told.version >= self.task.version && told.connections != self.task.connections {
             self.task.addresses.clone_from(&told.addresses);
-            self.task.connections.clone_from(&told.connections);
+            self.task.unusual.connections.clone_from(&told.connections);
             self.connect_at = None;
         }
     }

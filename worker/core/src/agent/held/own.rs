@@ -28,14 +28,14 @@ impl Held {
     ) {
         let before = self.task.connections_version().max(self.task.status.connections_version);
         connections.iter_mut().for_each(|connection| connection.version = before + 1);
-        (self.task.addresses, self.task.connections) = (addresses, connections);
+        (self.task.addresses, self.task.unusual.connections) = (addresses, connections);
         self.connect_at = None;
     }
 
     /// Forgets the networks that its container was to leave and has left by this version. Of other tasks managers do so.
     pub(super) fn forget_left(&mut self, version: u64) {
-        let Task { connections, addresses, .. } = &mut self.task;
-        for left in connections.extract_if(.., |it| it.leaving && it.version <= version) {
+        let Task { unusual, addresses, .. } = &mut self.task;
+        for left in unusual.connections.extract_if(.., |it| it.leaving && it.version <= version) {
             addresses.retain(|address| address.network != left.network);
         }
     }

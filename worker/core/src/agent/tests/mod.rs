@@ -42,8 +42,6 @@ pub(super) fn task(number: u8, desired: DesiredState) -> Task {
         rollback: RolloutConfig::default(),
     };
     Task {
-        generic: Default::default(),
-        moved: None,
         id: id(number),
         version: 1,
         created_at: Timestamp(0),
@@ -53,10 +51,8 @@ pub(super) fn task(number: u8, desired: DesiredState) -> Task {
         task_version: 1,
         node: None,
         addresses: Vec::new(),
-        connections: Default::default(),
+        unusual: Default::default(),
         desired,
-        start_after: None,
-        preempted_by: None,
         status: TaskStatus { state: TaskState::Assigned, ..TaskStatus::new(Timestamp(0)) },
     }
 }
@@ -354,7 +350,9 @@ fn leaving_ends_and_removes_everything_without_the_managers() {
 fn connected(version: u64, leaving: bool) -> Task {
     let connection =
         TaskConnection { network: NetworkId::from_bits(5), aliases: BTreeSet::new(), version, leaving };
-    Task { version, connections: vec![connection].into(), ..task(1, DesiredState::Running) }
+    let mut told = Task { version, ..task(1, DesiredState::Running) };
+    told.unusual.connections.push(connection);
+    told
 }
 
 fn put(sequence: u64, task: Task) -> Event {

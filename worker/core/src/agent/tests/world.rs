@@ -238,7 +238,7 @@ impl World {
         let mut told = writing(task(0, desired));
         told.id = task_id;
         told.version = self.version;
-        told.connections.extend(self.connections.get(&task_id).cloned());
+        told.unusual.connections.extend(self.connections.get(&task_id).cloned());
         told.status.state = self.known.get(&task_id).copied().unwrap_or(TaskState::Assigned);
         told
     }
