@@ -3,6 +3,7 @@
 
 use anyhow::{Context, Result, ensure};
 use std::{
+    fs,
     net::SocketAddr,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
@@ -82,6 +83,29 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
         let refused = cluster.refused(&words.collect::<Vec<_>>())?;
         ensure!(refused.contains(says), "{options}: {refused}");
     }
+    cluster.finish()
+}
+
+#[test]
+fn a_service_of_a_compose_file_grows_with_its_load_by_the_steps_that_it_allows() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let file = cluster.dir().join("shop.yaml");
+    let deploy = |keys: &str| {
+        let limits = "resources: {limits: {cpus: '0.1'}}";
+        let busy = format!("{{image: 'test:1', command: [sh, -c, '{BUSY}'], deploy: {{{limits}, {keys}}}}}");
+        fs::write(&file, format!("services: {{busy: {busy}}}"))?;
+        cluster.run("m1", &["stack", "deploy", "-q", "-c", &file.display().to_string(), "shop"])
+    };
+    let refused = String::from_utf8(deploy("autoscale: {max: 3, cpu: 10}, x-autoscale: {max: 4}")?.stderr)?;
+    ensure!(refused.contains("is another name for autoscale"), "{refused}");
+
+    // Its load asks for all three at once.
+    let deployed = deploy("autoscale: {max: 3, cpu: 10, up_step: 1/5s}")?;
+    ensure!(deployed.status.success(), "{deployed:?}");
+    await_tasks(&cluster, "shop_busy", 3)?;
+    let told = cluster.shoal(&["events", "--since", "1h", "--until", "0s", "--format", "json"])?;
+    ensure!(told.contains(r#""replicas.new":"2""#), "{told}");
     cluster.finish()
 }
 

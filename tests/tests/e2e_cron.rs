@@ -115,6 +115,30 @@ fn stacks_and_the_labels_of_swarm_cronjob_make_jobs_on_a_schedule() -> Result<()
     cluster.finish()
 }
 
+#[test]
+fn of_times_that_have_passed_the_last_ones_are_made_up_for_unless_it_is_too_late() -> Result<()> {
+    let cluster = TestCluster::start_with_clocks(1, 0)?;
+    cluster.load_busybox()?;
+    let now = SystemTime::now().duration_since(UNIX_EPOCH)?.as_secs();
+    let hours = [2, 3, 4, 5].map(|later| ((now / 3600 + later) % 24).to_string());
+    let schedule = format!("0 {} * * *", hours.join(","));
+    for (name, deadline) in [("patient", "24h"), ("punctual", "1m")] {
+        let head = format!(
+            "job run --name {name} --overlap queue --catch-up 2 --start-deadline {deadline} --schedule"
+        );
+        cluster.shoal(&head.split(' ').chain([&schedule, "test:1", "true"]).collect::<Vec<_>>())?;
+    }
+    // Half an hour after the last of them.
+    cluster.set_clock("m1", Some(Wrong::Ahead(Duration::from_secs(5 * 3600 + 1800 - now % 3600))))?;
+    for (name, outcomes) in [("patient", "complete\ncomplete\nmissed"), ("punctual", "missed")] {
+        cluster.wait_until(&format!("the history of {name} is {outcomes:?}"), SOON, || {
+            Ok(job(&cluster, &format!("job history --format {{{{.Outcome}}}} {name}"))?.starts_with(outcomes))
+        })?;
+    }
+    ensure!((runs(&cluster, "patient")?, runs(&cluster, "punctual")?) == (2, 0));
+    cluster.finish()
+}
+
 /// The manager that leads, once all three take part.
 fn leader(cluster: &TestCluster) -> Result<String> {
     let mut leader = None;

@@ -114,7 +114,7 @@ fn missing(tally: &Tally, seeds: u64) -> Vec<&'static str> {
 }
 
 /// How often at least people get what they ask for in ten histories, and managers do something of their own accord.
-const KINDS: [(&str, u64); 20] = [
+const KINDS: [(&str, u64); 23] = [
     ("create a service", 50),
     ("update a service", 50),
     ("roll a service back", 4),
@@ -130,6 +130,9 @@ const KINDS: [(&str, u64); 20] = [
     ("place a task by rules", 50),
     ("make room for a task", 2),
     ("move a task", 2),
+    ("begin to rebalance", 2),
+    ("stop rebalancing", 1),
+    ("start a job", 1),
     ("follow processors", 1),
     ("follow memory", 1),
     ("follow connections", 1),

@@ -48,6 +48,15 @@ impl<'a> Fields<'a> {
         self.map.get(key).filter(|node| !node.is_null())
     }
 
+    /// Notes that a key is given beside another that says the same.
+    pub fn twice(&self, key: &str, node: &Node, other: &str) {
+        self.report.error(
+            &node.place,
+            &self.at(key),
+            format!("is another name for {other}: give one of them"),
+        );
+    }
+
     /// Notes that a value has the wrong form.
     pub fn wrong(&self, key: &str, node: &Node, expected: &str) {
         let kind = node.value.kind();

@@ -2,6 +2,8 @@
 //!
 //! It has none only if that can be told: it was skipped as another run was under way, or missed as it was too late. Times may come
 //! again once a clock was set back by more than ten minutes, and has stayed so for as long.
+//!
+//! Seen red: with a new leader that takes the last run for one that has not got through.
 
 use super::{Broken, Kept, Step};
 use crate::sim::schedules::times;

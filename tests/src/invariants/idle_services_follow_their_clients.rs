@@ -2,6 +2,8 @@
 //! that as people say, and has none in the end.
 //!
 //! That there are as many as people want while there are any is a promise of its own (`numbers_stay_in_bounds`).
+//!
+//! Seen red: with the task that was quiet for longest speaking for all.
 
 use super::{Broken, Kept, converged};
 use crate::sim::{

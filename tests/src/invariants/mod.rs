@@ -20,6 +20,7 @@ mod generic_resources_are_owned_once;
 pub mod idle_services_follow_their_clients;
 mod jobs_end;
 pub mod members_agree;
+mod moves_keep_their_pace;
 mod moves_make_things_better;
 mod no_host_port_twice;
 mod no_leases_are_left;
@@ -200,6 +201,7 @@ pub fn after_pass(
             if keeps_room { Ok(()) } else { the_best_node_is_taken::check(state, task, node, liveness) }
         })?;
         moves_make_things_better::check(&next, transaction)?;
+        moves_keep_their_pace::check(&next, transaction, now)?;
         next.apply(transaction)
             .map_err(|refusal| plan_rests::broken(format!("a decision does not apply: {refusal}")))?;
     }

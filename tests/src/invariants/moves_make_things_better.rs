@@ -1,4 +1,6 @@
 //! A task is moved only to where that spreads tasks better, once all moves under way have come to their end.
+//!
+//! Seen red: with a measure that does not count the task where it goes.
 
 use super::{Broken, Kept};
 use manager_core::{

@@ -1,4 +1,6 @@
 //! A leader that has made a pass has decided about every time of a schedule that has come by its machine's clock.
+//!
+//! Seen red: with a leader that does not ask to be woken for the next time.
 
 use super::{Broken, Kept};
 use crate::sim::schedules::times;

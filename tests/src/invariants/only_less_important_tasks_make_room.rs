@@ -1,5 +1,7 @@
 //! A task that is stopped to make room is less important than the one that gets it, which waits for that and has a place where
 //! the other one was.
+//!
+//! Seen red: with equally important tasks that make room.
 
 use super::{Broken, Kept, Step, named};
 use manager_core::{

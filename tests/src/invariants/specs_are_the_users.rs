@@ -45,6 +45,8 @@ impl Written {
             Request::Join(node) => self.nodes.entry(node.id).or_default().push(node.spec.clone()),
             Request::Rollback(..)
             | Request::Control(..)
+            | Request::Start(_)
+            | Request::Rebalance(_)
             | Request::Remove(_)
             | Request::RemoveNode(_)
             | Request::CreateNetwork(..)

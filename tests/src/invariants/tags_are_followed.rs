@@ -1,6 +1,8 @@
 //! A service that follows its image has what the tag stands for, or has gone back from that and says so.
 //!
 //! One that is held up by an update of a person's says that as well, and takes the image later.
+//!
+//! Seen red: with every digest taken for the one that the service has.
 
 use super::{Broken, Kept, converged};
 use crate::sim::World;

@@ -3,6 +3,8 @@
 //!
 //! It is looked at where only that counts: not for tasks of services that have failed somewhere, as other nodes are tried then, nor while
 //! room is kept for a task that waits for others to end.
+//!
+//! Seen red: with a score that does not count the tasks of other services.
 
 use super::{Broken, Kept, named};
 use manager_core::{

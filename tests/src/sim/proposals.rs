@@ -2,6 +2,7 @@
 
 use super::requests::Request;
 use manager_core::{
+    cron, rebalancer,
     requests::{
         connection, network as network_requests, node as node_requests, payload, service as service_requests,
         stack,
@@ -42,6 +43,11 @@ pub(super) fn transactions(
         Request::Control(id, control) => service_requests::control(state, service(id)?, *control, now)
             .map(one)
             .map_err(|error| text(&error)),
+        Request::Start(id) => cron::start(state, service(id)?, now).map(one).map_err(|error| text(&error)),
+        Request::Rebalance(true) => rebalancer::begin(state, now)
+            .map(|(_, begun)| Vec::from_iter(begun))
+            .map_err(|error| text(&error)),
+        Request::Rebalance(false) => Ok(Vec::from_iter(rebalancer::stop(state, now))),
         Request::Remove(id) => Ok(one(service_requests::remove(service(id)?, now))),
         Request::Join(node) => {
             let status = NodeStatus { state: NodeState::Unknown, since: now, ..node.status.clone() };

@@ -36,6 +36,10 @@ pub enum Request {
     Rollback(ServiceId, GoBack),
     /// Something else to be done about the rollout in progress.
     Control(ServiceId, Control),
+    /// A run of a job, now.
+    Start(ServiceId),
+    /// That tasks are moved until nothing is left to move, or that this ends.
+    Rebalance(bool),
     /// No such service any more.
     Remove(ServiceId),
     /// Another node.
@@ -87,6 +91,9 @@ impl Request {
             Request::Update(..) => "update a service",
             Request::Rollback(..) => "roll a service back",
             Request::Control(..) => "control a rollout",
+            Request::Start(_) => "start a job",
+            Request::Rebalance(true) => "begin to rebalance",
+            Request::Rebalance(false) => "stop rebalancing",
             Request::Remove(_) => "remove a service",
             Request::Join(_) => "join a node",
             Request::SetNode(..) => "change a node",
@@ -237,6 +244,8 @@ impl std::fmt::Display for Told<'_> {
                 write!(f, "roll {} back to {to}", id.short(6))
             }
             Request::Control(id, control) => write!(f, "{control:?} the rollout of {}", id.short(6)),
+            Request::Start(id) => write!(f, "start job {}", id.short(6)),
+            Request::Rebalance(_) => f.write_str(self.0.kind()),
             Request::Remove(id) => write!(f, "remove service {}", id.short(6)),
             Request::Join(node) => write!(f, "join {}", node.id.short(6)),
             Request::SetNode(id, spec, _) => {

@@ -25,6 +25,8 @@ pub struct Settings {
     pub quiet_max: Duration,
     /// Whether tasks are moved to nodes that have fewer, with hardly a pause.
     pub rebalances: bool,
+    /// Whether services that say nothing of it fill one node after the other.
+    pub packs: bool,
 }
 
 impl Settings {
@@ -42,12 +44,22 @@ impl Settings {
             faulty: rng.millis(120_000, 300_000),
             quiet_max: Duration::from_secs(900),
             rebalances: rng.chance(40),
+            packs: rng.chance(15),
         }
     }
 
     /// A cluster to which nothing happens but what a test does.
     pub fn scripted(seed: u64, managers: usize, nodes: usize) -> Self {
-        let (users, faults, rebalances) = (false, false, false);
-        Self { managers, nodes, users, faults, rebalances, faulty: Duration::ZERO, ..Self::of_seed(seed) }
+        let [users, faults, rebalances, packs] = [false; 4];
+        Self {
+            managers,
+            nodes,
+            users,
+            faults,
+            rebalances,
+            packs,
+            faulty: Duration::ZERO,
+            ..Self::of_seed(seed)
+        }
     }
 }

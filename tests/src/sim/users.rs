@@ -48,7 +48,7 @@ impl World {
         let nodes: Vec<&Arc<Node>> = state.nodes().collect();
         let service = self.rng.pick(&services);
         let node = self.rng.pick(&nodes);
-        match self.rng.between(0, 99) {
+        match self.rng.between(0, 105) {
             0..=19 => (services.len() < SERVICES_MAX).then(|| self.new_service()),
             20..=25 => self.connection_request(),
             26..=29 => self.secret_request(),
@@ -65,6 +65,11 @@ impl World {
             }
             91..=94 => self.network_request(),
             95..=96 => node.filter(|_| nodes.len() > 2).map(|it| Request::RemoveNode(it.id)),
+            97..=99 => {
+                let jobs: Vec<_> = services.iter().filter(|it| it.spec.mode.is_job()).collect();
+                self.rng.pick(&jobs).map(|job| Request::Start(job.id))
+            }
+            100..=102 => Some(Request::Rebalance(self.rng.chance(70))),
             _ => (self.hosts.len() < HOSTS_MAX).then(|| self.new_machine()),
         }
     }

@@ -24,8 +24,8 @@ use manager_core::{
     testing::{cluster, network_in},
 };
 use proto::model::{
-    Cluster, Id, IdSource, NetworkId, NetworkSpec, NodeId, Rebalance, RebalanceMode, ServiceId, TaskState,
-    Timestamp,
+    Cluster, Id, IdSource, NetworkId, NetworkSpec, NodeId, PlacementStrategy, Rebalance, RebalanceMode,
+    ServiceId, TaskState, Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -139,6 +139,9 @@ impl World {
         }
         let made_at = Timestamp(EPOCH_MS);
         let mut cluster = Cluster { created_at: made_at, updated_at: made_at, ..cluster() };
+        if self.settings.packs {
+            cluster.spec.strategy = PlacementStrategy::BinPack;
+        }
         if self.settings.rebalances {
             cluster.spec.rebalance = Rebalance {
                 mode: RebalanceMode::Gradual,

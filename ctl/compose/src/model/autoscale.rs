@@ -1,4 +1,4 @@
-//! `x-autoscale`: what the number of a service's tasks follows. Compose has no key for it.
+//! `autoscale`, or `x-autoscale`: what the number of a service's tasks follows. Compose has no key for it.
 
 use crate::{fields::Fields, place::At};
 

@@ -26,7 +26,7 @@ pub struct Deploy {
     pub schedule: Option<Schedule>,
     /// How many tasks stay up, by `x-min-available`: Compose has no key for it.
     pub min_available: Option<At<String>>,
-    /// What the number of tasks follows, by `x-autoscale`.
+    /// What the number of tasks follows, by `autoscale` or `x-autoscale`.
     pub autoscale: Option<Autoscale>,
     /// Which newer images it gets, and how often the registry is asked for them, by `x-follow-image`: Compose has no key for it.
     /// Empty is what its tag stands for, as often as usual.
@@ -132,7 +132,7 @@ impl Deploy {
             restart_policy: fields.fields("restart_policy").map(restart_policy),
             schedule: Schedule::read(fields, "x-schedule"),
             min_available: fields.text_or_number("x-min-available"),
-            autoscale: fields.fields("x-autoscale").map(Autoscale::read),
+            autoscale: autoscale(fields),
             follow_image: follow_image(fields),
             priority: fields.text_or_number("x-priority"),
             preemption: fields.text("x-preemption"),
@@ -145,6 +145,15 @@ impl Deploy {
         }
         deploy
     }
+}
+
+/// Reads `autoscale`, or `x-autoscale`, which other readers of Compose files pass over.
+fn autoscale(fields: &Fields) -> Option<Autoscale> {
+    let [own, extension] = ["autoscale", "x-autoscale"];
+    if let (Some(_), Some(second)) = (fields.get(own), fields.get(extension)) {
+        fields.twice(extension, second, own);
+    }
+    fields.fields(own).or_else(|| fields.fields(extension)).map(Autoscale::read)
 }
 
 /// Reads `true`, `false`, a range of versions or an interval.
