@@ -71,6 +71,9 @@ pub fn check_newcomer(state: &State, members: &Members, newcomer: &Newcomer) -> 
 /// node had before its present one. The member `me` comes last, so that there is someone to finish the
 /// others.
 ///
+/// One that the state lists and the group has lost goes as well: its leader died before it had struck it off, and people have promoted
+/// it again since. It would take itself for a member, and never ask to be taken in.
+///
 /// A manager that is not in the state's list yet is one that is just being taken in, and stays. Its earlier numbers go at once: nobody
 /// votes under them, as it would not come under a later one if it still had their log.
 pub fn leavers(state: &State, members: &Members, me: RaftId) -> Vec<(RaftId, NodeId)> {
@@ -86,7 +89,9 @@ pub fn leavers(state: &State, members: &Members, me: RaftId) -> Vec<(RaftId, Nod
         None => true,
         Some(known) if known.spec.role == Role::Worker => true,
         Some(known) => match &known.manager {
-            Some(manager) => manager.raft_id != id,
+            Some(manager) => {
+                manager.raft_id != id || (members.contains_key(&me) && !members.contains_key(&id))
+            }
             None => is_outlived(id, node),
         },
     };
@@ -176,6 +181,12 @@ mod tests {
     #[test]
     fn a_demoted_manager_that_the_group_has_lost_already_is_still_struck_off_the_state() {
         let state = state(&[(1, Role::Manager, Some(11)), (2, Role::Worker, Some(12))]);
+        assert_eq!(leavers(&state, &[(11, ONE)].into(), 11), [(12, TWO)]);
+    }
+
+    #[test]
+    fn so_is_one_that_was_promoted_again_meanwhile() {
+        let state = state(&[(1, Role::Manager, Some(11)), (2, Role::Manager, Some(12))]);
         assert_eq!(leavers(&state, &[(11, ONE)].into(), 11), [(12, TWO)]);
     }
 

@@ -67,7 +67,9 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
     cluster.on(cluster.node("m1").start())?;
     cluster.wait_until("they notice", SOON, || {
         let logs = log(&cluster, "m2")? + &log(&cluster, "m3")?;
-        Ok(logs.contains("the cluster was founded anew without this manager, which stops"))
+        // Their managers find that out, or their agents are told first that they are workers.
+        Ok(logs.contains("the cluster was founded anew without this manager, which stops")
+            || logs.contains("demoted: this node is a worker now"))
     })?;
     cluster.wait_until("both are workers", SOON, || {
         let nodes = nodes(&cluster)?;

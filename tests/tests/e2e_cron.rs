@@ -128,6 +128,8 @@ fn of_times_that_have_passed_the_last_ones_are_made_up_for_unless_it_is_too_late
         );
         cluster.shoal(&head.split(' ').chain([&schedule, "test:1", "true"]).collect::<Vec<_>>())?;
     }
+    // A leader that has seen to this one has seen those: their times count from then on.
+    job(&cluster, "job run --name first test:1 true")?;
     // Half an hour after the last of them.
     cluster.set_clock("m1", Some(Wrong::Ahead(Duration::from_secs(5 * 3600 + 1800 - now % 3600))))?;
     for (name, outcomes) in [("patient", "complete\ncomplete\nmissed"), ("punctual", "missed")] {

@@ -23,8 +23,9 @@ const GROWTH: u64 = 4 << 20;
 /// How often a large one is looked at, and a small one.
 const PERIOD: Duration = Duration::from_secs(1);
 const PERIOD_SMALL: Duration = Duration::from_secs(10);
-/// After so many looks without growth it has stopped.
+/// It has stopped if so many looks bring less than so many bytes. The kernel by itself fills in up to 48 MiB in that time.
 const PATIENCE: u32 = 30;
+const GROWTH_LASTING: u64 = 64 << 20;
 /// Smaller mappings are the stacks of threads.
 const MAPPING_MIN: u64 = 4 << 20;
 
@@ -47,18 +48,23 @@ struct Growth {
     bytes: u64,
     /// How many looks are left until it has stopped.
     left: u32,
+    /// When these began.
+    bytes_then: u64,
 }
 
 impl Growth {
     /// What the kernel is to be told. Growth may have brought new mappings, so that is told each time.
     fn advice(&mut self, bytes: u64) -> Option<c_int> {
         let before = std::mem::replace(&mut self.bytes, bytes);
-        if bytes >= LARGE.max(before + GROWTH) {
-            self.left = PATIENCE;
-            return Some(libc::MADV_HUGEPAGE);
+        let grows = bytes >= LARGE.max(before + GROWTH);
+        if grows && (self.left == 0 || bytes >= self.bytes_then + GROWTH_LASTING) {
+            (self.left, self.bytes_then) = (PATIENCE, bytes);
         }
         self.left = self.left.checked_sub(1)?;
-        (self.left == 0).then_some(libc::MADV_NOHUGEPAGE)
+        match self.left {
+            0 => Some(libc::MADV_NOHUGEPAGE),
+            _ => grows.then_some(libc::MADV_HUGEPAGE),
+        }
     }
 }
 
@@ -95,7 +101,10 @@ mod tests {
         let mut advice = |mebibytes: u64| growth.advice(mebibytes << 20);
         let huge = Some(libc::MADV_HUGEPAGE);
         assert_eq!([20, 100, 200, 201, 300].map(&mut advice), [None, None, huge, None, huge]);
-        let at_rest: Vec<_> = (0..2 * PATIENCE).filter_map(|_| advice(300)).collect();
-        assert_eq!(at_rest, [libc::MADV_NOHUGEPAGE]);
+        // The kernel fills in what it can, for as long as it is asked to.
+        let at_rest: Vec<_> =
+            (1..u64::from(PATIENCE)).filter_map(|look| advice(300 + look / 10 * 16)).collect();
+        assert_eq!(at_rest.last(), Some(&libc::MADV_NOHUGEPAGE));
+        assert_eq!(advice(332), None);
     }
 }

@@ -112,6 +112,17 @@ impl Caller {
 
     /// Whether a call is let in, whatever is said to it then.
     pub async fn may(&self, path: &str) -> Result<bool> {
-        Ok(!matches!(self.call(path).await?, Code::PermissionDenied | Code::Unauthenticated))
+        let answered = async {
+            loop {
+                match self.call(path).await? {
+                    // Strangers at one address, of whom removed users are some, have only so many calls in a second.
+                    Code::ResourceExhausted => tokio::time::sleep(std::time::Duration::from_millis(50)).await,
+                    code => return Ok(!matches!(code, Code::PermissionDenied | Code::Unauthenticated)),
+                }
+            }
+        };
+        tokio::time::timeout(tests::cluster::SOON, answered)
+            .await
+            .with_context(|| format!("{path} is always asked too often"))?
     }
 }

@@ -221,6 +221,50 @@ mod tests {
         assert_ne!(first, filters.compiled(&profile("umount2")).unwrap());
     }
 
+    /// What a program says of a call, as far as it takes to find one by its number (the kernel's networking/filter).
+    fn verdict(program: &[u8], arch: u32, number: u32) -> u32 {
+        let (instructions, _) = program.as_chunks::<8>();
+        let (mut at, mut held) = (0, 0);
+        loop {
+            let [low, high, yes, no, value @ ..] = instructions[at];
+            let value = u32::from_ne_bytes(value);
+            let jump = |is_so| usize::from(if is_so { yes } else { no });
+            at += 1;
+            match u16::from_ne_bytes([low, high]) {
+                0x20 => held = [number, arch][value as usize / 4],
+                0x05 => at += value as usize,
+                0x15 => at += jump(held == value),
+                0x25 => at += jump(held > value),
+                0x35 => at += jump(held >= value),
+                0x06 => return value,
+                other => panic!("instruction {other:#x}"),
+            }
+        }
+    }
+
+    #[test]
+    fn a_long_filter_has_for_each_call_what_the_profile_says() {
+        const ALLOW: u32 = 0x7fff_0000;
+        const ERRNO: u32 = 0x0005_0000;
+        let name = |number: u32| {
+            ScmpSyscall::from(number.cast_signed()).get_name().ok().filter(|_| !number.is_multiple_of(3))
+        };
+        let refused = |number: u32| {
+            let call = LinuxSyscallBuilder::default().names([name(number)?]).errno_ret(number);
+            call.action(LinuxSeccompAction::ScmpActErrno).build().ok()
+        };
+        let calls: Vec<_> = (0..500).filter_map(refused).collect();
+        assert!(calls.len() > LISTED_MAX);
+        let profile = LinuxSeccompBuilder::default().default_action(LinuxSeccompAction::ScmpActAllow);
+        let program = compile(&profile.syscalls(calls).build().unwrap()).unwrap();
+        // It begins by comparing the machine's kind with its own.
+        let arch = u32::from_ne_bytes(program[12..16].try_into().unwrap());
+        for number in 0..500 {
+            let expected = name(number).map_or(ALLOW, |_| ERRNO | number);
+            assert_eq!(verdict(&program, arch, number), expected, "call {number}");
+        }
+    }
+
     #[test]
     fn a_filter_that_asks_somebody_is_left_to_libcontainer() {
         let asking = profile_with("mount", LinuxSeccompAction::ScmpActNotify);

@@ -345,8 +345,9 @@ impl Life {
         self.tell(outcome(error)).await;
     }
 
-    /// Somebody waits for the removal of a container of the node's own, and need not wait for the kernel to remove its link and its
-    /// folder: its id never comes again, and its address stays taken until then.
+    /// Somebody waits for the removal of a container of the node's own, and need not wait for the kernel to remove its link: its id
+    /// never comes again, and its address stays taken until then. Where that is still under way, as after `run --rm`, nobody waits for its
+    /// folder either.
     async fn remove(&mut self) {
         let Some(unplugging) = self.unplugging.take_if(|unplugging| !unplugging.is_finished()) else {
             self.node.give_back(self.id).await;

@@ -137,7 +137,7 @@ impl fmt::Display for Action {
 /// What happened between two states, the oldest first. `changed` are the objects that are not the same in both; if none are named,
 /// they are looked for.
 pub fn between(old: &State, new: &State, changed: &[Event]) -> Vec<ClusterEvent> {
-    if old.version() == new.version() {
+    if old.version() >= new.version() {
         return Vec::new();
     }
     // There may be thousands of tasks, which are found sooner side by side than one by one: one stands for all.

@@ -1,7 +1,7 @@
 //! Backlog: how far nodes are with a large plan.
 //!
 //! A leader places tasks faster than it can tell ten thousand nodes of them and write down their answers. If it went on at once, these would
-//! wait ever longer, be repeated for that, and be about tasks all over its memory. So the next plan waits until most of this one has
+//! wait ever longer, be repeated for that, and be about tasks all over its memory. So the next plan waits until half of this one has
 //! arrived. Nodes say something of a task within a moment, however long it takes to start.
 
 use crate::state::{Change, State, Transaction};
@@ -10,7 +10,7 @@ use std::time::Duration;
 
 /// A plan is large that places so many tasks.
 const LARGE: usize = 2_000;
-/// So many of them are looked at.
+/// About so many of them are looked at.
 const SAMPLE: usize = 200;
 
 /// Some of the tasks that a plan places.
@@ -29,7 +29,9 @@ impl Backlog {
                 _ => None,
             });
         let count = placed.clone().count();
-        (count >= LARGE).then(|| Self(placed.step_by(count / SAMPLE).collect()))
+        // By their ids, which are random. Every so many of the plan might all be on one node, as nodes take turns.
+        let is_drawn = |task: &TaskId| task.bits() % (count as u128 | 1) < SAMPLE as u128;
+        (count >= LARGE).then(|| Self(placed.filter(is_drawn).collect()))
     }
 
     /// Whether nodes have answered for half of them. The others are on their way while the next plan is made.
@@ -54,7 +56,7 @@ mod tests {
         let many = bench.create(service("many").replicas(2_000));
         let backlog = Backlog::of(&bench.pass().transactions).unwrap();
         let tasks: Vec<TaskId> = bench.tasks(many).iter().map(|task| task.id).collect();
-        for (heard, is_worked_off) in [(0..800, false), (800..1_200, true)] {
+        for (heard, is_worked_off) in [(0..600, false), (600..1_400, true)] {
             bench.agents_obey_for(&tasks[heard].iter().copied().collect());
             assert_eq!(backlog.is_worked_off(&bench.state), is_worked_off);
         }
