@@ -189,6 +189,16 @@ pub fn passed_on_for(caller: &Caller, headers: &HeaderMap) -> Result<Option<Call
     Ok(Some(Caller { kind, addr: read(headers, CALLER_ADDR) }))
 }
 
+/// The refusal of who has brought a call, such as a manager whose certificate has ended. People for whom it was passed on have done
+/// nothing wrong, and would take it for theirs.
+pub fn of_passer(headers: &HeaderMap, refused: Status) -> Status {
+    let first = headers.get(CALLER).and_then(|named| named.to_str().ok()?.split(' ').next());
+    match first.is_some_and(|word| word.parse::<NodeId>().is_err()) {
+        true => Status::unavailable(format!("{}; nothing was done: ask another manager", refused.message())),
+        false => refused,
+    }
+}
+
 /// What the caller of a call that was passed on has shown. It is believed as their name is.
 pub fn shown(headers: &HeaderMap) -> Option<Shown> {
     headers.get(CALLER_SHOWN).map(|shown| Shown(String::from_utf8_lossy(shown.as_bytes()).into_owned()))
@@ -257,6 +267,17 @@ mod tests {
             http::HeaderName::from_static(CALLER),
             HeaderValue::from_str(caller).unwrap(),
         )])
+    }
+
+    #[test]
+    fn people_are_sent_to_another_manager_if_the_one_that_they_ask_is_refused() {
+        let code = |named: Option<&str>| {
+            let headers = named.map(|named| (http::HeaderName::from_static(CALLER), named.parse().unwrap()));
+            of_passer(&headers.into_iter().collect(), Status::unauthenticated("it has ended")).code()
+        };
+        let node = format!("{} worker", NodeId::from_bits(1));
+        assert_eq!([Some("local"), Some("token 00")].map(code), [tonic::Code::Unavailable; 2]);
+        assert_eq!([None, Some(node.as_str())].map(code), [tonic::Code::Unauthenticated; 2]);
     }
 
     #[test]

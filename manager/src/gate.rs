@@ -302,7 +302,8 @@ impl NetworkGate {
     async fn answer(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let peer = request.extensions().get::<PeerInfo>().cloned();
         let peer = peer.ok_or_else(|| Status::internal("a connection without a peer"))?;
-        let caller = Caller::of_peer(&peer, request.uri().path(), request.headers())?;
+        let caller = Caller::of_peer(&peer, request.uri().path(), request.headers())
+            .map_err(|refused| forward::of_passer(request.headers(), refused))?;
         if let Some(room) = self.limits.count(&caller, self.gate.knows(&caller))? {
             request.extensions_mut().insert(room);
         }
