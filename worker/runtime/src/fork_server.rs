@@ -114,13 +114,13 @@ impl Running {
             .stdout(Stdio::null())
             .stderr(Stdio::piped())
             .spawn()?;
-        let mut socket = UnixStream::from(ours);
+        let socket = UnixStream::from(ours);
         socket.set_read_timeout(Some(PATIENCE))?;
         socket.set_write_timeout(Some(PATIENCE))?;
         // From here on it is ended if something fails.
         let mut server = Self { socket: None, process };
         let mut word = [0];
-        if socket.read(&mut word)? == 1 && word[0] == READY {
+        if descriptors::receive(&socket, &mut word, &mut Vec::new())? == 1 && word[0] == READY {
             server.socket = Some(socket);
             return Ok(server);
         }
