@@ -189,8 +189,8 @@ pub fn passed_on_for(caller: &Caller, headers: &HeaderMap) -> Result<Option<Call
     Ok(Some(Caller { kind, addr: read(headers, CALLER_ADDR) }))
 }
 
-/// The refusal of who has brought a call, such as a manager whose certificate has ended. People for whom it was passed on have done
-/// nothing wrong, and would take it for theirs.
+/// The refusal of who has brought a call, such as a manager that was demoted or whose certificate has ended.
+/// People for whom it was passed on have done nothing wrong, and would take it for theirs.
 pub fn of_passer(headers: &HeaderMap, refused: Status) -> Status {
     let first = headers.get(CALLER).and_then(|named| named.to_str().ok()?.split(' ').next());
     match first.is_some_and(|word| word.parse::<NodeId>().is_err()) {

@@ -126,7 +126,7 @@ impl Gate {
             };
             if passed_on.is_some() {
                 self.check_membership(&connected, Who::Manager)
-                    .map_err(|refused| to_others(&caller, refused))?;
+                    .map_err(|refused| forward::of_passer(request.headers(), refused))?;
             }
             self.check_membership(&caller, rule.who)?;
             if !matches!(rule.who, Who::Node | Who::Manager) {
@@ -264,17 +264,6 @@ fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<Person>,
     })?;
     check_person(rule, person).map_err(|error| Status::permission_denied(error.to_string()))?;
     Ok(Some(person.clone()))
-}
-
-/// The refusal of a call that was passed on by one who is no manager any more. People have done nothing wrong: they are to ask
-/// another manager.
-fn to_others(caller: &Caller, refused: Status) -> Status {
-    match caller.kind {
-        CallerKind::Node { .. } => refused,
-        CallerKind::Local | CallerKind::Person(_) | CallerKind::Stranger => {
-            Status::unavailable(format!("{}; nothing was done: ask another manager", refused.message()))
-        }
-    }
 }
 
 fn refusal(caller: &Caller) -> Status {

@@ -56,7 +56,7 @@ fn histories(cluster: &TestCluster, faults: &[Fault], seconds: u64) -> Result<()
     };
     let healed = raged.and_then(|()| cluster.wait_until("all managers are there again", SOON, all_ready));
     // What clients saw says more than that a manager does not come back.
-    judge(&clients.end()?)?;
+    clients.end(judge)?;
     healed.with_context(|| nemesis.keep_disks().unwrap_or_default())?;
     let snapshots = snapshots(cluster)?;
     println!("{snapshots} snapshots were begun");

@@ -118,7 +118,7 @@ fn nodes_are_upgraded_one_by_one_and_nobody_notices() -> Result<()> {
     cluster.wait_until("the level rises", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
     work(&cluster, "m2", steps.len())?;
 
-    let histories = clients.end()?;
+    let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {
         check(history).map_err(|anomaly| anyhow::anyhow!("a write is lost:\n{anomaly}"))?;
     }

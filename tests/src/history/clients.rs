@@ -2,7 +2,7 @@
 
 use super::{Answer, Call, FIRST, Operation, Value};
 use crate::{cluster::TestCluster, sim::rng::Rng};
-use anyhow::{Context, Result, anyhow, bail};
+use anyhow::{Context, Result, anyhow, ensure};
 use dev_cluster::Node;
 use proto::wire::{
     Content, CreatePayloadRequest, GetPayloadRequest, Payload, PayloadKind, PayloadSpec, UpdatePayloadRequest,
@@ -70,7 +70,21 @@ fn held(payload: &Payload) -> Result<(Value, u64)> {
 /// Clients that ask until they are told to end.
 pub struct Clients {
     ended: Arc<AtomicBool>,
-    thread: JoinHandle<Result<Vec<Vec<Operation>>>>,
+    thread: JoinHandle<Result<Seen>>,
+}
+
+/// What clients were told.
+struct Seen {
+    /// For each register.
+    histories: Vec<Vec<Operation>>,
+    /// Refusals that nobody should get. They are in the histories as calls without an answer.
+    odd: Vec<String>,
+}
+
+impl Seen {
+    fn new(registers: &Registers) -> Self {
+        Self { histories: vec![Vec::new(); registers.0.len()], odd: Vec::new() }
+    }
 }
 
 impl Clients {
@@ -92,13 +106,15 @@ impl Clients {
                 rng: rng.fork(),
                 begun,
                 values: values.clone(),
-                log: vec![Vec::new(); registers.0.len()],
+                seen: Seen::new(&registers),
             });
             runtime.block_on(async {
                 let mut set: JoinSet<_> = clients.map(|client| client.run(told.clone())).collect();
-                let mut all = vec![Vec::new(); registers.0.len()];
-                while let Some(log) = set.join_next().await {
-                    all.iter_mut().zip(log??).for_each(|(all, own)| all.extend(own));
+                let mut all = Seen::new(&registers);
+                while let Some(seen) = set.join_next().await {
+                    let Seen { histories, odd } = seen??;
+                    all.histories.iter_mut().zip(histories).for_each(|(all, own)| all.extend(own));
+                    all.odd.extend(odd);
                 }
                 Ok(all)
             })
@@ -106,10 +122,21 @@ impl Clients {
         Self { ended, thread }
     }
 
-    /// Ends it; what each register's clients saw.
-    pub fn end(self) -> Result<Vec<Vec<Operation>>> {
+    /// Ends it, and has what each register's clients saw judged. Fails after that if one of them got a refusal that nobody should get.
+    pub fn end<T>(self, judge: impl FnOnce(&[Vec<Operation>]) -> Result<T>) -> Result<T> {
         self.ended.store(true, Ordering::Relaxed);
-        self.thread.join().map_err(|_| anyhow!("a client panicked"))?
+        let Seen { histories, odd } = self.thread.join().map_err(|_| anyhow!("a client panicked"))??;
+        let verdict = judge(&histories)?;
+        ensure!(
+            odd.is_empty(),
+            "the histories are in order, but
+{}",
+            odd.join(
+                "
+"
+            )
+        );
+        Ok(verdict)
     }
 }
 
@@ -126,11 +153,11 @@ struct Client {
     begun: Instant,
     /// Gives out values, each once.
     values: Arc<AtomicU64>,
-    log: Vec<Vec<Operation>>,
+    seen: Seen,
 }
 
 impl Client {
-    async fn run(mut self, ended: Arc<AtomicBool>) -> Result<Vec<Vec<Operation>>> {
+    async fn run(mut self, ended: Arc<AtomicBool>) -> Result<Seen> {
         while !ended.load(Ordering::Relaxed) {
             match self.managers[self.at].client().await {
                 Ok(client) if self.channel.is_none() => self.channel = Some(client),
@@ -143,7 +170,7 @@ impl Client {
             }
             sleep(self.rng.millis(0, PAUSE_MAX_MS)).await;
         }
-        Ok(self.log)
+        Ok(self.seen)
     }
 
     fn turn(&mut self) {
@@ -173,13 +200,16 @@ impl Client {
                 self.turn();
                 return Ok(());
             }
-            Ok(Err(status)) => refusal(call, &status)?,
+            Ok(Err(status)) => refusal(&status).unwrap_or_else(|| {
+                self.seen.odd.push(format!("after {ended:.1?} {call:?} was answered with {status:?}"));
+                Answer::Unknown
+            }),
             Err(_) => Answer::Unknown,
         };
         if answer == Answer::Refused {
             self.known.remove(&register);
         }
-        self.log[register].push(Operation { client: self.number, call, begun, ended, answer });
+        self.seen.histories[register].push(Operation { client: self.number, call, begun, ended, answer });
         // Some stay with a manager that does not answer: it may have something old to say later.
         if answer == Answer::Unknown && self.rng.chance(50) {
             self.turn();
@@ -212,14 +242,14 @@ fn is_worker(status: &Status) -> bool {
     status.code() == Code::FailedPrecondition && status.message().contains("only managers know the cluster")
 }
 
-/// What a client knows after a call that failed.
-fn refusal(call: Call, status: &Status) -> Result<Answer> {
+/// What a client knows after a call that failed; `None` if it should never fail so.
+fn refusal(status: &Status) -> Option<Answer> {
     match status.code() {
-        Code::Aborted => Ok(Answer::Refused),
+        Code::Aborted => Some(Answer::Refused),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal => {
-            Ok(Answer::Unknown)
+            Some(Answer::Unknown)
         }
         // Nothing here is asked wrongly, and nobody removes a register.
-        _ => bail!("{call:?} was answered with {status:?}"),
+        _ => None,
     }
 }

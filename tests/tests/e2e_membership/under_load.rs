@@ -61,7 +61,7 @@ fn the_managers_become_five_and_one_again_while_clients_write() -> Result<()> {
     let clients = Clients::start(ALL.map(|name| cluster.node(name).clone()).to_vec(), &registers, CLIENTS, 1);
     let changed = change_managers(&cluster);
     // What clients saw says more than that a manager does not become what it should.
-    judge(&clients.end()?)?;
+    clients.end(judge)?;
     // It forgets the cluster that has removed it.
     let removed = changed?;
     cluster.on(cluster.node(removed).start())?;

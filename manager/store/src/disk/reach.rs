@@ -10,17 +10,15 @@
 //! file = batches | crc32 of these       (u64 and u32, big endian)
 //! ```
 //!
-//! The other rows of a long value are not looked at, or a manager's start would wait until its whole state was read once more.
-//! Whoever reads such a value can tell: by its length if rows are missing, and by its seal if they are older than the first.
+//! The other rows of a long value are not in the sum. Whoever reads such a value can tell: by its length if rows are missing, and
+//! by its seal if they are older than the first. They are walked through all the same, as who reads a range does: a leaf of sled's
+//! tree that has lost its split still takes itself for the last one, and ends that walk early, while a search finds all behind it.
 //!
 //! The row that names the journal's epoch may be lost by itself, and with it all that the journal holds. So this one names it too.
 //!
 //! Earlier programs know neither, and remove the file (see `files.rs`). Without a whole one nothing is compared.
 
-use super::{
-    EngineError,
-    layout::{self, Stem},
-};
+use super::{EngineError, layout::Stem};
 use std::{fs::File, os::unix::fs::FileExt};
 
 /// No table begins with a NUL, so this row is nobody's.
@@ -39,7 +37,7 @@ pub(super) struct Reach {
 }
 
 impl Reach {
-    /// Reads the first row of each value, and refuses a database that has less than it had.
+    /// Walks through all rows, and refuses a database that has less than it had.
     pub fn open(file: File, db: &sled::Db) -> Result<Self, EngineError> {
         let noted = noted(&file);
         let (batches, known, named) = db.get(REACH_ROW)?.and_then(|row| numbers(&row)).unwrap_or_default();
@@ -49,14 +47,10 @@ impl Reach {
         };
         let mut reach = Self { file, batches, sum: 0, epoch };
         // Behind the rows that begin with a NUL.
-        let mut rows = db.range([1u8]..);
-        while let Some(row) = rows.next() {
+        for row in db.range([1u8]..) {
             let (key, value) = row?;
-            // Damage may have left others without their first.
-            let Some((stem, 0)) = Stem::split(&key) else { continue };
-            reach.add(&key, &value);
-            if layout::rows_of(&value) > 1 {
-                rows = db.range(stem.last_row()..);
+            if let Some((_, 0)) = Stem::split(&key) {
+                reach.add(&key, &value);
             }
         }
         // Earlier programs did not name it there.
