@@ -11,7 +11,7 @@ use super::{
     rules::Says,
 };
 use crate::{state::State, taints, updater::canary};
-use proto::model::{GenericResources, Node, Service, SlotKey, affinity::WEIGHT_MAX};
+use proto::model::{GenericResources, Node, NodeId, Service, SlotKey, affinity::WEIGHT_MAX};
 
 impl Need<'_> {
     /// Whether the node is one of the best that are left, if it fits.
@@ -19,17 +19,17 @@ impl Need<'_> {
         !self.avoid.contains(&node.id) && self.affords(self.cost(node))
     }
 
-    /// The same of a node whose kind may be taken.
-    pub fn prefers_among_kind(&self, node: &Node) -> bool {
-        self.avoid.is_empty() && self.rules.are_none() || self.prefers(node)
+    /// The same of a node whose kind may be taken at that cost.
+    pub fn prefers_among_kind(&self, node: NodeId, of_kind: u32) -> bool {
+        let own = || self.rules.broken_by_node(node).filter_map(Says::weight).sum::<u32>();
+        !self.avoid.contains(&node) && self.affords(of_kind + own())
     }
 
-    /// Whether nodes of a kind may be taken, as far as it is not about the nodes themselves. One of them stands for all.
-    pub fn takes_kind(&self, node: &Node, taints: u32) -> bool {
-        let of_kind = |says: Says<'_>| !says.is_by_node();
-        let rules = self.rules.discouraging(node).filter(|(says, _)| of_kind(*says));
-        self.affords(taints + rules.map(|(_, weight)| weight).sum::<u32>())
-            && !self.rules.forbidding(node).any(of_kind)
+    /// What it costs to take a node of a kind, as far as it is not about the nodes themselves; `None` if none may be taken. One of them
+    /// stands for all.
+    pub fn cost_of_kind(&self, node: &Node, taints: u32) -> Option<u32> {
+        let cost = self.rules.broken_by_kind(node).try_fold(taints, |cost, says| Some(cost + says.weight()?));
+        cost.filter(|&cost| self.affords(cost))
     }
 
     /// Whether a node is taken on which rules are broken that weigh so much.

@@ -1,10 +1,12 @@
 //! Company: the tasks that rules look at, those of the state and those that were placed since.
 
-use super::rules::{Rule, Rules, Says, Tally};
+use super::{
+    room::Room,
+    rules::{Rule, Rules, Says, Tally},
+};
 use crate::state::State;
 use proto::model::{
-    Affinity, AffinityTo, Node, NodeId, PlacementStrategy, Service, ServiceId, ServiceSpec, Task, TaskId,
-    TasksOf,
+    Affinity, AffinityTo, NodeId, PlacementStrategy, Service, ServiceId, ServiceSpec, Task, TaskId, TasksOf,
 };
 use std::{
     cell::{OnceCell, RefCell},
@@ -53,10 +55,10 @@ impl<'a> Company<'a> {
     }
 
     /// Notes where a task was placed.
-    pub fn join(&mut self, service: ServiceId, node: &Node) {
+    pub fn join(&mut self, service: ServiceId, room: &Room<'_>) {
         if self.is_asked {
-            self.placed.entry(service).or_default().push(node.id);
-            self.rules.note(node);
+            self.placed.entry(service).or_default().push(room.id);
+            self.rules.note(room.node);
         }
     }
 

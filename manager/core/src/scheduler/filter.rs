@@ -183,6 +183,19 @@ pub(super) fn check_node<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unf
 
 /// Checks what each task placed takes away.
 pub(super) fn check_room<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+    check_room_by(room, need, || need.rules.forbidding(room.node).next())
+}
+
+/// The same of a node whose kind no rule forbids.
+pub(super) fn check_room_among_kind<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+    check_room_by(room, need, || need.rules.broken_by_node(room.id).find(|says| says.weight().is_none()))
+}
+
+fn check_room_by<'a>(
+    room: &Room<'_>,
+    need: &Need<'a>,
+    forbidding: impl FnOnce() -> Option<Says<'a>>,
+) -> Result<(), Unfit<'a>> {
     #[cfg(test)]
     LOOKS.set(LOOKS.get() + 1);
     cpus(room, need)
@@ -190,7 +203,7 @@ pub(super) fn check_room<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unf
         .or_else(|| port(room, need))
         .or_else(|| generic(room, need))
         .or_else(|| replicas(room, need))
-        .or_else(|| need.rules.forbidding(room.node).next().map(Unfit::Rule))
+        .or_else(|| forbidding().map(Unfit::Rule))
         .or_else(|| addresses(room, need))
         .map_or(Ok(()), Err)
 }

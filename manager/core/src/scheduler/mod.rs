@@ -61,7 +61,7 @@ use filter::{Need, Unfit};
 use groups::{Group, Kind};
 use pools::{Pools, Source};
 use preemption::Preemption;
-use proto::model::{GenericResources, Network, Node, NodeId, Reservations, ServiceId, Task, Timestamp};
+use proto::model::{GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp};
 use room::Room;
 use rooms::Rooms;
 use std::{
@@ -262,7 +262,7 @@ impl<'a> Placing<'a> {
                 }
                 return;
             };
-            self.assign(task, self.rooms[chosen].node, &networks, generic);
+            self.assign(task, chosen, &networks, generic);
             chosen_from = Some((need, source));
         }
     }
@@ -291,7 +291,7 @@ impl<'a> Placing<'a> {
         match filter::check(&self.rooms[own], &need) {
             Ok(()) => {
                 let generic = self.rooms.take(own, &need);
-                self.assign(task, self.rooms[own].node, networks, generic);
+                self.assign(task, own, networks, generic);
             }
             Err(unfit) => {
                 if !self.make_room(&[task], &need, &[own]).is_empty() {
@@ -302,10 +302,11 @@ impl<'a> Placing<'a> {
         }
     }
 
-    fn assign(&mut self, task: &Task, node: &Node, networks: &[&'a Network], generic: GenericResources) {
-        self.company.join(task.service, node);
-        let (addresses, mut leases) = self.addresses.lease(node.id, networks);
-        let assigned = Change::AssignTask { task: task.id, node: node.id, at: self.now, addresses, generic };
+    fn assign(&mut self, task: &Task, place: usize, networks: &[&'a Network], generic: GenericResources) {
+        let room = &self.rooms[place];
+        self.company.join(task.service, room);
+        let (addresses, mut leases) = self.addresses.lease(room.id, networks);
+        let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };
         if leases.is_empty() {
             return self.placed.decision.propose(None, [assigned]);
         }

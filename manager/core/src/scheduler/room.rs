@@ -6,7 +6,7 @@ use crate::{
     orchestrator::slots::is_live,
     state::{Load, State},
 };
-use proto::model::{GenericResource, GenericResources, Node, Reservations, ServiceId, Task};
+use proto::model::{GenericResource, GenericResources, Node, NodeId, Reservations, ServiceId, Task};
 use std::{ops::Deref, sync::Arc};
 
 #[cfg(test)]
@@ -19,6 +19,10 @@ thread_local! {
 #[derive(Clone)]
 pub(super) struct Room<'a> {
     pub node: &'a Node,
+    /// The node's id, and its processors and memory. Most tasks are placed without a look at the node itself, which among a hundred
+    /// thousand means a wait for the memory.
+    pub id: NodeId,
+    total: Reservations,
     /// Whether it has a session with the leader.
     pub is_connected: bool,
     /// What no task has reserved.
@@ -46,8 +50,13 @@ impl<'a> Room<'a> {
     pub fn of(state: &'a State, node: &'a Arc<Node>, liveness: &Liveness) -> Self {
         #[cfg(test)]
         LOOKS.set(LOOKS.get() + 1);
+        let said = node.description.as_ref();
+        let total =
+            said.map(|said| Reservations { nano_cpus: said.nano_cpus, memory_bytes: said.memory_bytes });
         let mut room = Self {
             node,
+            id: node.id,
+            total: total.unwrap_or_default(),
             is_connected: liveness.is_connected(node.id),
             free: Reservations::default(),
             free_permille: 0,
@@ -127,7 +136,7 @@ impl<'a> Room<'a> {
 
     /// Works out what tasks leave of the node's processors and memory.
     fn count_free(&mut self) {
-        let Some(total) = &self.node.description else { return };
+        let total = self.total;
         let left = |total: u64, held: u128| total.saturating_sub(u64::try_from(held).unwrap_or(u64::MAX));
         self.free = Reservations {
             nano_cpus: left(total.nano_cpus, self.load.nano_cpus),

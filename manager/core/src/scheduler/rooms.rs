@@ -10,9 +10,32 @@ use std::{
     ops::Deref,
 };
 
+/// How good a node is for a task whose service has none there, the least the best, and its place. The order is that of `spread::Score`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Rank(u64);
+
+impl Rank {
+    /// Worse than any.
+    pub const NEVER: Self = Self(u64::MAX);
+
+    /// The place of the node.
+    pub fn place(self) -> usize {
+        (self.0 & u64::from(u32::MAX)) as usize
+    }
+}
+
+/// How busy a node is: its tasks, up to two million, and then what they have reserved.
+fn busyness(room: &Room<'_>) -> u32 {
+    /// Enough for the thousandths of processors and of memory together.
+    const BITS: u32 = 11;
+    (room.tasks.min(u32::MAX >> BITS) << BITS) | ((1 << BITS) - 1 - room.free_permille)
+}
+
 /// In order of the nodes' ids.
 pub(super) struct Rooms<'a> {
     all: Vec<Room<'a>>,
+    /// How busy each is. Pools ask that of several nodes for each task, and by itself it stays in the processor's caches.
+    busyness: Vec<u32>,
     /// The places of those that have tasks of the service whose turn it is.
     own: Vec<usize>,
     /// Where tasks were placed of the services that have more than one turn.
@@ -40,7 +63,13 @@ impl<'a> Rooms<'a> {
     }
 
     fn made_of(all: impl Iterator<Item = Room<'a>>) -> Self {
-        Self { all: all.collect(), own: Vec::new(), returning: BTreeMap::new() }
+        let all: Vec<Room<'a>> = all.collect();
+        Self {
+            busyness: all.iter().map(busyness).collect(),
+            all,
+            own: Vec::new(),
+            returning: BTreeMap::new(),
+        }
     }
 
     /// The same where some services will have their turn more than once.
@@ -50,7 +79,12 @@ impl<'a> Rooms<'a> {
 
     /// The place of a node.
     pub fn place_of(&self, node: NodeId) -> Option<usize> {
-        self.all.binary_search_by_key(&node, |room| room.node.id).ok()
+        self.all.binary_search_by_key(&node, |room| room.id).ok()
+    }
+
+    /// The rank of a node as it is now.
+    pub fn rank(&self, place: usize) -> Rank {
+        Rank((u64::from(self.busyness[place]) << u32::BITS) | place as u64)
     }
 
     /// The places of the nodes that have tasks of the service whose turn it is.
@@ -84,13 +118,16 @@ impl<'a> Rooms<'a> {
     /// Leases what a task needs on a node; gives the generic resources that are its own.
     pub fn take(&mut self, place: usize, need: &Need<'_>) -> GenericResources {
         self.note(place, need);
-        self.all[place].take(need)
+        let generic = self.all[place].take(need);
+        self.busyness[place] = busyness(&self.all[place]);
+        generic
     }
 
     /// Keeps room for a task that will have it when others have ended.
     pub fn promise(&mut self, state: &State, place: usize, need: &Need<'_>) {
         self.note(place, need);
         self.all[place].promise(state, need);
+        self.busyness[place] = busyness(&self.all[place]);
     }
 
     fn note(&mut self, place: usize, need: &Need<'_>) {

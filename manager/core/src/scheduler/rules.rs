@@ -145,7 +145,8 @@ impl<'a> Says<'a> {
         }
     }
 
-    fn weight(self) -> Option<u32> {
+    /// What breaking it weighs; `None` if it can't be broken.
+    pub fn weight(self) -> Option<u32> {
         match self {
             Says::Near(affinity) | Says::Far(affinity) => affinity.weight,
             Says::Shunned(..) | Says::AtMost(_) => None,
@@ -188,7 +189,7 @@ fn tasks(affinity: &Affinity) -> String {
 
 impl Rule<'_> {
     fn is_broken_on(&self, node: &Node) -> bool {
-        let (tasks, key) = (self.tasks.borrow(), self.says.within());
+        let key = self.says.within();
         let is_nowhere = || *key != NodeKey::Id && placement::value_of(node, key).is_empty();
         match self.says {
             Says::Near(Affinity { to: AffinityTo::Nodes(wanted), .. }) => !placement::holds(node, wanted),
@@ -196,10 +197,17 @@ impl Rule<'_> {
             // A node that does not say where it is has nobody near by.
             Says::Near(_) if is_nowhere() => true,
             Says::Far(_) | Says::Shunned(..) if is_nowhere() => false,
+            _ => self.is_broken_beside(self.tasks.borrow().at(node, key)),
+        }
+    }
+
+    /// Whether a rule about tasks is broken where there are so many of them.
+    fn is_broken_beside(&self, tasks: u32) -> bool {
+        match self.says {
             // The first of tasks that are to be together goes anywhere.
-            Says::Near(_) => tasks.at(node, key) == 0 && !(self.is_of_itself && tasks.is_empty()),
-            Says::Far(_) | Says::Shunned(..) => tasks.at(node, key) > 0,
-            Says::AtMost(bound) => tasks.at(node, key) >= bound.most.get(),
+            Says::Near(_) => tasks == 0 && !(self.is_of_itself && self.tasks.borrow().is_empty()),
+            Says::Far(_) | Says::Shunned(..) => tasks > 0,
+            Says::AtMost(bound) => tasks >= bound.most.get(),
         }
     }
 
@@ -212,11 +220,6 @@ impl Rule<'_> {
 impl<'a> Rules<'a> {
     pub fn new(rules: Vec<Rule<'a>>, packs: bool) -> Self {
         Self { rules, packs, has_turned: Cell::new(false) }
-    }
-
-    /// Whether there is none.
-    pub fn are_none(&self) -> bool {
-        self.rules.is_empty()
     }
 
     /// What has to be known of nodes to tell which kinds there are.
@@ -253,6 +256,23 @@ impl<'a> Rules<'a> {
     pub fn discouraging(&self, node: &Node) -> impl Iterator<Item = (Says<'a>, u32)> {
         let soft = self.rules.iter().filter_map(|rule| Some((rule, rule.says.weight()?)));
         soft.filter(move |(rule, _)| rule.is_broken_on(node)).map(|(rule, weight)| (rule.says, weight))
+    }
+
+    /// The rules about single nodes that another task would break on one.
+    pub fn broken_by_node(&self, node: NodeId) -> impl Iterator<Item = Says<'a>> {
+        let is_broken = move |rule: &&Rule<'a>| match &*rule.tasks.borrow() {
+            Tally::ByNode(counts) if rule.says.is_by_node() => {
+                rule.is_broken_beside(counts.get(&node).copied().unwrap_or(0))
+            }
+            _ => false,
+        };
+        self.rules.iter().filter(is_broken).map(|rule| rule.says)
+    }
+
+    /// The others that it would break, which say the same of all nodes of a kind.
+    pub fn broken_by_kind(&self, node: &Node) -> impl Iterator<Item = Says<'a>> {
+        let is_broken = move |rule: &&Rule<'a>| !rule.says.is_by_node() && rule.is_broken_on(node);
+        self.rules.iter().filter(is_broken).map(|rule| rule.says)
     }
 
     /// Whether placing a task of the service changes what the rules say of other nodes.

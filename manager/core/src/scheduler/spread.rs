@@ -34,9 +34,6 @@ enum Branch {
 pub(super) struct Score(u128);
 
 impl Score {
-    /// Worse than any.
-    pub const NEVER: Self = Self(u128::MAX);
-
     /// Made of what matters first, second and third.
     fn new(parts: [u32; 3], place: usize) -> Self {
         let place = u32::try_from(place).expect("there are fewer nodes");
@@ -52,11 +49,6 @@ impl Score {
             return Self::new([room.free_permille, u32::MAX - room.tasks, 0], place);
         }
         Self::new([room.own, room.tasks, u32::MAX - room.free_permille], place)
-    }
-
-    /// That of a node for a task whose service has none there.
-    pub fn without_own(room: &Room<'_>, place: usize) -> Self {
-        Self::new([0, room.tasks, u32::MAX - room.free_permille], place)
     }
 
     /// The place of the node.

@@ -8,7 +8,7 @@ use crate::{
     placement,
     scheduler::{
         filter::{self, Need, Unfit},
-        rooms::Rooms,
+        rooms::{Rank, Rooms},
         spread::Score,
     },
 };
@@ -20,7 +20,7 @@ use std::{
 };
 
 /// The least comes out first.
-type Queue = BinaryHeap<Reverse<Score>>;
+type Queue<T = Rank> = BinaryHeap<Reverse<T>>;
 
 /// The sizes of reservations, to a factor of two: a node that is too full for one is so for most of them.
 type Size = [Option<u32>; 2];
@@ -62,17 +62,19 @@ struct Branch {
     /// Parts that have tasks of the service, by their number.
     used: BTreeSet<(u32, usize)>,
     /// In a leaf, the nodes that have tasks of the service and room for more.
-    own: Queue,
+    own: Queue<Score>,
 }
 
 struct Kind {
     leaf: usize,
+    /// The node that rules are asked about for all. It is always the same one, so that it stays in the processor's caches.
+    sample: usize,
     /// What its taints weigh that only discourage.
     taints: u32,
     /// Those that are not known to be unfit.
     nodes: Queue,
     /// The first of them, as the leaf has it. It may be less busy than the first one is by now.
-    listed: Score,
+    listed: Rank,
 }
 
 impl<'a> Pool<'a> {
@@ -141,7 +143,7 @@ impl<'a> Pool<'a> {
         }
         for ((taints, _), nodes) in by_traits {
             let kind = self.add_kind(leaf, taints, &nodes);
-            let scores = nodes.iter().map(|&place| Reverse(Score::without_own(&rooms[place], place)));
+            let scores = nodes.iter().map(|&place| Reverse(rooms.rank(place)));
             self.kinds[kind].nodes = scores.collect();
             self.list(kind);
         }
@@ -151,7 +153,8 @@ impl<'a> Pool<'a> {
 
     fn add_kind(&mut self, leaf: usize, taints: u32, members: &[usize]) -> usize {
         let kind = self.kinds.len();
-        self.kinds.push(Kind { leaf, taints, nodes: Queue::new(), listed: Score::NEVER });
+        let sample = members.first().copied().unwrap_or_default();
+        self.kinds.push(Kind { leaf, sample, taints, nodes: Queue::new(), listed: Rank::NEVER });
         let number = u32::try_from(kind).expect("there are fewer nodes");
         members.iter().for_each(|&place| self.kind_of[place] = number);
         kind
@@ -183,7 +186,7 @@ impl<'a> Pool<'a> {
         }
         while let Some(place) = self.aside.pop() {
             let kind = self.kind_of[place] as usize;
-            self.kinds[kind].nodes.push(Reverse(Score::without_own(&rooms[place], place)));
+            self.kinds[kind].nodes.push(Reverse(rooms.rank(place)));
             self.list(kind);
         }
         while let Some(kind) = self.kinds_aside.pop() {
@@ -274,7 +277,8 @@ impl<'a> Pool<'a> {
             },
         };
         let generic = rooms.take(place, need);
-        if filter::check_room(&rooms[place], need).is_ok() {
+        // A rule that has come to forbid its kind is seen when it is taken out again.
+        if filter::check_room_among_kind(&rooms[place], need).is_ok() {
             self.branches[at].own.push(Reverse(Score::of(rooms, need, place)));
         }
         Some((place, generic))
@@ -283,15 +287,15 @@ impl<'a> Pool<'a> {
     /// Takes the least busy node out that has no task of the service and fits.
     fn first_without(&mut self, at: usize, rooms: &Rooms<'_>, need: &Need<'_>) -> Option<usize> {
         loop {
-            let kind = self.first_kind(at, rooms, need)?;
+            let (kind, cost) = self.first_kind(at, rooms, need)?;
             let place = self.kinds[kind].nodes.pop()?.0.place();
             let room = &rooms[place];
             // Those that have tasks are among the leaf's own, if they fit.
-            if room.own > 0 || !need.prefers_among_kind(room.node) {
+            if room.own > 0 || !need.prefers_among_kind(room.id, cost) {
                 self.aside.push(place);
                 continue;
             }
-            match filter::check_room(room, need) {
+            match filter::check_room_among_kind(room, need) {
                 Ok(()) => {
                     self.aside.push(place);
                     return Some(place);
@@ -305,8 +309,8 @@ impl<'a> Pool<'a> {
         }
     }
 
-    /// The kind in a leaf that has the least busy node, of those that may be taken.
-    fn first_kind(&mut self, leaf: usize, rooms: &Rooms<'_>, need: &Need<'_>) -> Option<usize> {
+    /// The kind in a leaf that has the least busy node, of those that may be taken, and what taking one costs.
+    fn first_kind(&mut self, leaf: usize, rooms: &Rooms<'_>, need: &Need<'_>) -> Option<(usize, u32)> {
         loop {
             let mut first = self.branches[leaf].kinds.peek_mut()?;
             let at = self.kind_of[first.0.place()] as usize;
@@ -316,12 +320,14 @@ impl<'a> Pool<'a> {
                 PeekMut::pop(first);
                 continue;
             }
-            let now = kind.first(rooms).unwrap_or(Score::NEVER);
-            if now == first.0 && need.takes_kind(rooms[now.place()].node, kind.taints) {
-                return Some(at);
+            let now = kind.first(rooms).unwrap_or(Rank::NEVER);
+            if now == first.0
+                && let Some(cost) = need.cost_of_kind(rooms[kind.sample].node, kind.taints)
+            {
+                return Some((at, cost));
             }
-            if now == first.0 || now == Score::NEVER {
-                kind.listed = Score::NEVER;
+            if now == first.0 || now == Rank::NEVER {
+                kind.listed = Rank::NEVER;
                 PeekMut::pop(first);
                 self.kinds_aside.push(at);
             } else {
@@ -333,11 +339,11 @@ impl<'a> Pool<'a> {
 
 impl Kind {
     /// Its least busy node.
-    fn first(&mut self, rooms: &Rooms<'_>) -> Option<Score> {
+    fn first(&mut self, rooms: &Rooms<'_>) -> Option<Rank> {
         loop {
             let mut first = self.nodes.peek_mut()?;
             let place = first.0.place();
-            let now = Score::without_own(&rooms[place], place);
+            let now = rooms.rank(place);
             if first.0 == now {
                 return Some(now);
             }

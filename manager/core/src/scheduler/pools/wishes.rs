@@ -29,6 +29,9 @@ pub(super) struct Wishes<'a> {
 impl<'a> Wishes<'a> {
     pub fn of(need: &Need<'a>) -> Self {
         let spec: &'a TaskSpec = &need.spec.task;
+        let mut traits = need.rules.traits();
+        // The nodes of a leaf are alike in what is spread over, so tasks with rules about that share a pool with those without.
+        traits.retain(|one| !spec.preferences.iter().any(|it| *one == Trait::Value(&it.spread)));
         Self {
             constraints: &spec.constraints,
             tolerations: &spec.rules.tolerations,
@@ -41,7 +44,7 @@ impl<'a> Wishes<'a> {
             generic: &spec.generic,
             devices: &spec.rules.devices,
             ports: host_ports(need.spec).collect(),
-            traits: need.rules.traits(),
+            traits,
         }
     }
 }

@@ -149,7 +149,7 @@ impl<'a> Placing<'a> {
         self.preemption.stopped.extend(offer.victims.iter().map(|victim| victim.task.id));
         offer.victims.iter().for_each(|victim| self.company.part(victim.task));
         // Those that come after it keep to the rules as if it was there.
-        self.company.join(task.service, self.rooms[place].node);
+        self.company.join(task.service, &self.rooms[place]);
         self.rooms.promise(self.state, place, need);
         let message = explain::room_is_made(&self.rooms[place]);
         self.say(task, &message);

@@ -11,7 +11,7 @@ use proto::model::{PlacementStrategy, ServiceId};
 type Wish = fn(ServiceBuilder) -> ServiceBuilder;
 
 /// What a service asks for. The first ones are what a pool knows of.
-pub(super) const WISHES: [Wish; 16] = [
+pub(super) const WISHES: [Wish; 20] = [
     |service| service.memory(GIB),
     |service| service.memory(GIB * 3 / 4),
     |service| service.cpus(700),
@@ -27,6 +27,10 @@ pub(super) const WISHES: [Wish; 16] = [
     |service| service.affinity("service==s0,within=node.labels.zone"),
     |service| service.anti_affinity("service==s1,weight=3"),
     |service| service.anti_affinity("service==s2"),
+    |service| service.anti_affinity("service==s0,weight=2,within=node.labels.zone"),
+    |service| service.anti_affinity("service==s1,within=node.labels.zone"),
+    |service| service.affinity("service==s1,weight=4"),
+    |service| service.affinity("node.labels.disk==ssd,weight=5"),
     |service| service.max_per("node.labels.zone=2"),
 ];
 
