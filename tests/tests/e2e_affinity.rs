@@ -2,7 +2,7 @@
 
 use anyhow::{Result, ensure};
 use std::{collections::BTreeSet, fs};
-use tests::cluster::{SOON, TestCluster};
+use tests::cluster::{Load, SOON, TestCluster};
 
 fn create(cluster: &TestCluster, name: &str, options: &[&str]) -> Result<()> {
     let head = ["service", "create", "-d", "--name", name];
@@ -89,5 +89,31 @@ fn tasks_keep_together_and_apart_and_leave_tainted_nodes() -> Result<()> {
     }
     let refused = cluster.refused(&["node", "update", "--taint-add", "broken", "w2"])?;
     ensure!(refused.contains("taint `broken` has no effect"), "{refused}");
+    cluster.finish()
+}
+
+#[test]
+fn taints_keep_tasks_off_and_drive_them_away_while_they_serve() -> Result<()> {
+    let cluster = TestCluster::start(1, 2)?;
+    cluster.load_busybox()?;
+    cluster.load_example("1")?;
+    for (node, taint) in [("m1", "managing:NoSchedule"), ("w1", "old:PreferNoSchedule")] {
+        cluster.shoal(&["node", "update", "--taint-add", taint, node])?;
+    }
+    let web = "service create -q --name web --replicas 2 --label tier=front --publish 8080:8080 \
+               --update-monitor 100ms --update-order start-first example:1";
+    cluster.shoal(&web.split(' ').collect::<Vec<_>>())?;
+    ensure!(nodes_of(&cluster, "web", 2)? == ["w2", "w2"]);
+    create(&cluster, "apart", &["--anti-affinity", "service.labels.tier==front"])?;
+    ensure!(nodes_of(&cluster, "apart", 1)? == ["w1"], "a node that is only discouraged is better than none");
+    cluster.shoal(&["service", "rm", "apart"])?;
+
+    let m1 = cluster.node("m1");
+    let load = Load::start(m1.namespace(), &[(m1.addr(), 8080).into()]);
+    cluster.shoal(&["node", "update", "--taint-add", "broken:NoExecute", "w2"])?;
+    cluster.wait_until("the tasks have left", SOON, || Ok(cluster.containers_running("w2")? == 0))?;
+    ensure!(nodes_of(&cluster, "web", 2)? == ["w1", "w1"]);
+    let tally = load.end()?;
+    ensure!(tally.failed.is_empty() && tally.answered > 0, "{tally:#?}");
     cluster.finish()
 }

@@ -143,6 +143,10 @@ fn a_follower_that_went_on_alone_gives_way_to_a_later_founding() -> Result<()> {
                 && log(&cluster, node)?.contains("this node is a worker now"))
         })?;
     }
+    // Its agent knew of no other manager that could have told it.
+    ensure!(
+        log(&cluster, follower)?.contains("the cluster was founded anew without this manager, which stops")
+    );
     let kept = cluster.shoal_on(follower, &["swarm", "backup", "ls", "-q"])?;
     ensure!(!kept.is_empty(), "what only the follower knew is not kept");
     ensure!(cluster.processes(leader, "app")? == before, "the container was touched");

@@ -1,7 +1,7 @@
 //! Who gets a node's memory when there is not enough for all, on a real cluster.
 
 use anyhow::{Context, Result, ensure};
-use tests::cluster::{SOON, TestCluster};
+use tests::cluster::{Load, SOON, TestCluster};
 
 /// Creates a service whose tasks set so much of a node's memory aside that no two fit.
 fn create(cluster: &TestCluster, name: &str, memory: u64, options: &str) -> Result<()> {
@@ -22,13 +22,38 @@ fn create(cluster: &TestCluster, name: &str, memory: u64, options: &str) -> Resu
     Ok(())
 }
 
+fn memory_of_node(cluster: &TestCluster) -> Result<u64> {
+    let format = "{{json .Description.Resources.MemoryBytes}}";
+    let memory = cluster.shoal(&["node", "inspect", "--format", format, "m1"])?;
+    memory.trim().parse().with_context(|| format!("`{memory}` is no number"))
+}
+
+#[test]
+fn a_service_loses_no_request_when_one_of_its_tasks_has_to_make_room() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    cluster.load_example("1")?;
+    let memory = memory_of_node(&cluster)?;
+    let web = format!(
+        "service create -q --name web --replicas 2 --reserve-memory {} --publish 8080:8080 --update-monitor 100ms example:1",
+        memory / 10 * 3
+    );
+    cluster.shoal(&web.split(' ').collect::<Vec<_>>())?;
+    let m1 = cluster.node("m1");
+    let load = Load::start(m1.namespace(), &[(m1.addr(), 8080).into()]);
+    create(&cluster, "urgent", memory, "--priority 10")?;
+    cluster.wait_until("it runs", SOON, || Ok(cluster.running("urgent")?.len() == 1))?;
+    let tally = load.end()?;
+    ensure!(tally.failed.is_empty() && tally.answered > 0, "{tally:#?}");
+    ensure!(cluster.running("web")?.len() == 1, "one task makes room enough");
+    cluster.finish()
+}
+
 #[test]
 fn the_more_important_service_gets_the_room_and_the_other_says_who_has_it() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     cluster.load_busybox()?;
-    let format = "{{json .Description.Resources.MemoryBytes}}";
-    let memory = cluster.shoal(&["node", "inspect", "--format", format, "m1"])?;
-    let memory: u64 = memory.trim().parse().with_context(|| format!("`{memory}` is no number"))?;
+    let memory = memory_of_node(&cluster)?;
     let runs = |name: &str| {
         cluster.wait_until(&format!("{name} runs"), SOON, || Ok(cluster.running(name)?.len() == 1))
     };

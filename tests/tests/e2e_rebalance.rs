@@ -18,7 +18,7 @@ fn tasks_come_two_at_a_time_to_a_node_that_returns_and_no_request_is_lost() -> R
     let create = ["service", "create", "-q", "--update-monitor", "100ms"];
     for options in [
         ["--name=web", "--replicas=6", "--publish=8080:8080", "--update-parallelism=2"],
-        ["--name=fixed", "--replicas=4", "--rebalance=false", "--update-parallelism=1"],
+        ["--name=fixed", "--replicas=4", "--publish=8081:8080", "--rebalance=false"],
     ] {
         cluster.shoal(&[&create[..], &options, &["example:1"]].concat())?;
     }
@@ -31,9 +31,10 @@ fn tasks_come_two_at_a_time_to_a_node_that_returns_and_no_request_is_lost() -> R
     let lines: Vec<&str> = planned.lines().collect();
     ensure!(lines.len() == 2 && lines.iter().all(|line| line.starts_with("web.")), "{planned}");
     ensure!(lines[0].ends_with("had 3 of the tasks of web and w2 none"), "{planned}");
-    let ports: Vec<SocketAddr> =
-        cluster.names().iter().map(|name| (cluster.node(name).addr(), 8080).into()).collect();
-    let load = Load::start(cluster.node("m1").namespace(), &ports);
+    let ports = |port: u16| -> Vec<SocketAddr> {
+        cluster.names().iter().map(|name| (cluster.node(name).addr(), port).into()).collect()
+    };
+    let load = Load::start(cluster.node("m1").namespace(), &ports(8080));
     cluster.shoal(&["swarm", "update", "--rebalance-moves=2"])?;
     let output = cluster.run("m1", &["swarm", "rebalance"])?;
     let told = String::from_utf8(output.stderr)?;
@@ -63,11 +64,17 @@ fn tasks_come_two_at_a_time_to_a_node_that_returns_and_no_request_is_lost() -> R
         "--rebalance-service-cooldown=0s",
     ];
     cluster.shoal(&[&["swarm", "update"], &settings[..]].concat())?;
+    let load = Load::start(cluster.node("m1").namespace(), &ports(8081));
     cluster.shoal(&["service", "update", "-q", "--rebalance", "fixed"])?;
     // Of four tasks on three nodes one has to go, and all tasks are spread then.
     cluster.wait_until("tasks are moved by themselves", SOON, || {
         Ok(on_nodes(&cluster, "fixed")?[2] >= 1 && cluster.shoal(&plan)?.is_empty())
     })?;
+    cluster.wait_until("the task that was moved has ended", SOON, || {
+        Ok(cluster.running("fixed")?.len() == 4 && load.answered() > 20)
+    })?;
+    let tally = load.end()?;
+    ensure!(tally.failed.is_empty(), "{tally:#?}");
     let refused = cluster.refused(&["swarm", "update", "--rebalance", "always", "--rebalance-moves", "0"])?;
     ensure!(
         refused.contains("--rebalance: `always`") && refused.contains("--rebalance-moves: 0"),

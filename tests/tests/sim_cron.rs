@@ -3,7 +3,7 @@
 
 use manager_core::testing::service;
 use proto::model::{CronOutcome, Overlap, Schedule, ServiceId, Timestamp};
-use std::time::Duration;
+use std::{collections::BTreeSet, time::Duration};
 use tests::sim::{Failure, Settings, World};
 
 /// The times whose runs were begun.
@@ -37,10 +37,12 @@ fn each_time_of_a_schedule_has_one_run_though_leaders_die() -> Result<(), Failur
 
 #[test]
 fn a_time_of_day_comes_once_when_clocks_are_put_forward_or_back_though_leaders_die() -> Result<(), Failure> {
+    let mut seasons = BTreeSet::new();
     for seed in 1..=6 {
         // It begins some minutes before one or the other.
         let mut world = World::new(Settings::scripted(seed, 3, 2));
         let is_spring = world.wall_of(0) < Timestamp(1_720_000_000_000);
+        seasons.insert(is_spring);
         let mut jobs = Vec::new();
         for (name, time) in [("two", "0 2 * * *"), ("half-past-two", "30 2 * * *")] {
             let job = service(name).image("job:1").job(1, 1).at(time);
@@ -54,11 +56,14 @@ fn a_time_of_day_comes_once_when_clocks_are_put_forward_or_back_though_leaders_d
             world.run_for(Duration::from_secs(5))?;
             world.start_managers();
         }
+        // In autumn it is half past two for the second time meanwhile.
+        world.run_for(Duration::from_secs(35 * 60))?;
         // Neither exists in spring, and both have been when clocks are put back.
         let expected = if is_spring { vec![Timestamp(1_711_846_800_000)] } else { Vec::new() };
         for job in jobs {
             assert_eq!(begun(&world, job), expected, "seed {seed}");
         }
     }
+    assert_eq!(seasons.len(), 2, "all seeds have the same change");
     Ok(())
 }

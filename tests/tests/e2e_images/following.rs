@@ -4,7 +4,7 @@ use super::registry::Registry;
 use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::{
-    cluster::{SOON, TestCluster},
+    cluster::{Load, SOON, TestCluster},
     images,
 };
 
@@ -60,6 +60,33 @@ fn a_pushed_image_is_rolled_out_and_one_that_fails_is_taken_back() -> Result<()>
     ensure!(news(&cluster)?.is_empty(), "{}", news(&cluster)?);
     let refused = cluster.refused(&["job", "run", "--follow-image", &app])?;
     ensure!(refused.contains("add --schedule"), "{refused}");
+    cluster.finish()
+}
+
+#[test]
+fn clients_lose_no_request_by_a_pushed_image_whether_it_runs_or_not() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    let registry = Registry::start(&cluster)?;
+    let publish = |version: &str| registry.push_example(&cluster, version, "app:1");
+    let app = publish("1")?;
+    let create =
+        "service create -q --name app --replicas 2 --publish 8080:8080 --update-monitor 1s --follow-image=1s";
+    cluster.shoal(&create.split(' ').chain([app.as_str()]).collect::<Vec<_>>())?;
+    let m1 = cluster.node("m1");
+    let load = Load::start(m1.namespace(), &[(m1.addr(), 8080).into()]);
+
+    publish("2")?;
+    cluster.wait_until("the new image is rolled out", SOON, || {
+        Ok(cluster.shoal(&["service", "inspect", "--pretty", "app"])?.contains("update completed; "))
+    })?;
+    publish("broken")?;
+    cluster.wait_until("the service has gone back", SOON, || {
+        Ok(news(&cluster)?.contains("which the service went back from") && cluster.running("app")?.len() == 2)
+    })?;
+    let tally = load.end()?;
+    ensure!(tally.failed.is_empty() && tally.answered > 20, "{tally:#?}");
+    let answer = cluster.http("m1", "m1", 8080)?;
+    ensure!(answer.contains("example 2 on"), "{answer}");
     cluster.finish()
 }
 

@@ -6,6 +6,7 @@ mod following;
 mod hostile;
 mod loading;
 mod making_room;
+mod manifests;
 mod plugins;
 mod progress;
 mod pulling;

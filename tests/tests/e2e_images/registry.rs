@@ -82,8 +82,17 @@ impl Registry {
 
     /// Pushes a docker-archive under a name such as `app:1`; returns what it is pulled by.
     pub fn push(&self, cluster: &TestCluster, archive: &Path, name: &str) -> Result<String> {
+        self.copy(cluster, format!("docker-archive:{}", archive.display()), name)
+    }
+
+    /// The same with a version of the example's image.
+    pub fn push_example(&self, cluster: &TestCluster, version: &str, name: &str) -> Result<String> {
+        self.copy(cluster, format!("oci-archive:{}", images::example(version)?.display()), name)
+    }
+
+    fn copy(&self, cluster: &TestCluster, from: String, name: &str) -> Result<String> {
         let reference = format!("{}/{name}", self.addr);
-        let (from, to) = (format!("docker-archive:{}", archive.display()), format!("docker://{reference}"));
+        let to = format!("docker://{reference}");
         cluster.on(cluster.node("m1").exec_in_netns(move || images::skopeo_copy(&from, &to)))??;
         Ok(reference)
     }
@@ -96,30 +105,48 @@ impl Registry {
         config: &Value,
         layer: Vec<u8>,
     ) -> Result<String> {
-        let config = config.to_string().into_bytes();
-        let describe = |kind: &str, blob: &[u8]| {
-            let digest = format!("sha256:{}", images::digest(blob));
-            json!({ "mediaType": format!("application/vnd.docker.{kind}"), "size": blob.len(), "digest": digest })
-        };
+        let blob =
+            |kind: &str, blob| self.push_blob(cluster, name, &format!("application/vnd.docker.{kind}"), blob);
         let manifest = json!({
             "schemaVersion": 2,
             "mediaType": MANIFEST,
-            "config": describe("plugin.v1+json", &config),
-            "layers": [describe("image.rootfs.diff.tar.gzip", &layer)],
+            "config": blob("plugin.v1+json", config.to_string().into_bytes())?,
+            "layers": [blob("image.rootfs.diff.tar.gzip", layer)?],
         });
-        let (repository, tag) = name.split_once(':').context("the name has no tag")?;
-        let (addr, path, tag) = (self.addr, format!("/v2/{repository}"), tag.to_owned());
-        let pushed = cluster.node("m1").exec_in_netns(move || -> Result<()> {
-            for blob in [layer, config] {
-                let place = send(addr, "POST", &format!("{path}/blobs/uploads/"), "", b"")?;
-                let whole = format!("{place}&digest=sha256:{}", images::digest(&blob));
-                send(addr, "PUT", &whole, "application/octet-stream", &blob)?;
-            }
-            let manifest = manifest.to_string();
-            send(addr, "PUT", &format!("{path}/manifests/{tag}"), MANIFEST, manifest.as_bytes()).map(drop)
-        });
-        cluster.on(pushed)??;
+        self.push_manifest(cluster, name, &manifest)?;
         Ok(format!("{}/{name}", self.addr))
+    }
+
+    /// Pushes a layer or a config to the repository of a name; returns its descriptor.
+    pub fn push_blob(
+        &self,
+        cluster: &TestCluster,
+        name: &str,
+        media_type: &str,
+        blob: Vec<u8>,
+    ) -> Result<Value> {
+        let (repository, _) = name.split_once(':').context("the name has no tag")?;
+        let (addr, path) = (self.addr, format!("/v2/{repository}/blobs/uploads/"));
+        let described = descriptor(media_type, &blob);
+        cluster.on(cluster.node("m1").exec_in_netns(move || {
+            let place = send(addr, "POST", &path, "", b"")?;
+            let whole = format!("{place}&digest=sha256:{}", images::digest(&blob));
+            send(addr, "PUT", &whole, "application/octet-stream", &blob)
+        }))??;
+        Ok(described)
+    }
+
+    /// Has a name stand for a manifest or an index, which says its own type; returns its descriptor.
+    pub fn push_manifest(&self, cluster: &TestCluster, name: &str, manifest: &Value) -> Result<Value> {
+        let (repository, tag) = name.split_once(':').context("the name has no tag")?;
+        let (addr, path) = (self.addr, format!("/v2/{repository}/manifests/{tag}"));
+        let media_type = manifest["mediaType"].as_str().context("the manifest has no type")?.to_owned();
+        let manifest = manifest.to_string().into_bytes();
+        let described = descriptor(&media_type, &manifest);
+        cluster.on(cluster
+            .node("m1")
+            .exec_in_netns(move || send(addr, "PUT", &path, &media_type, &manifest)))??;
+        Ok(described)
     }
 
     /// Damages the largest blob that the registry keeps, without its noticing.
@@ -132,6 +159,10 @@ impl Registry {
         }
         damage_largest(files).map(drop)
     }
+}
+
+fn descriptor(media_type: &str, bytes: &[u8]) -> Value {
+    json!({ "mediaType": media_type, "size": bytes.len(), "digest": format!("sha256:{}", images::digest(bytes)) })
 }
 
 /// Sends something to a registry; the path that it answers with.
