@@ -15,7 +15,6 @@ mod docker_host;
 mod enrol;
 mod follow;
 mod following;
-mod huge_pages;
 mod identity;
 mod image_archives;
 mod image_lookup;

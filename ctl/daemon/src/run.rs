@@ -3,7 +3,6 @@
 use crate::{
     config::DaemonConfig,
     docker::{self, DockerError},
-    huge_pages,
     images::sentence,
     local_service::LocalService,
     metrics::{self, MetricsError},
@@ -112,8 +111,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
-    let giving_back =
-        tokio::spawn(async { tokio::join!(program_pages::keep_few(), huge_pages::follow_growth()) });
+    let giving_back = tokio::spawn(program_pages::keep_few());
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = CancellationToken::new();

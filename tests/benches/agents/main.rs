@@ -80,12 +80,12 @@ fn main() -> Result<()> {
     let end = if running.is_ok() { "run (a million within 60 s is the goal)" } else { "do not all run" };
     meter.print(&format!("{services} services of {tasks} tasks {end}"))?;
     let (tenths, ()) = running.with_context(|| cluster.logs())?;
-    let rate = |from: Duration, to: Duration| wanted as f64 / 10.0 / (to - from).as_secs_f64();
-    println!(
-        "tasks a second: {:.0} in the first tenth, {:.0} in the last",
-        rate(Duration::ZERO, tenths[0]),
-        rate(tenths[8], tenths[9])
-    );
+    // A leader makes a fifth of a million in one pass, so the second half of each fifth runs right after the first.
+    for (part, count) in [("tenth", 1), ("fifth", 2)] {
+        let rate = |took: Duration| (wanted * count) as f64 / 10.0 / took.as_secs_f64();
+        let (first, last) = (rate(tenths[count - 1]), rate(tenths[9] - tenths[9 - count]));
+        println!("tasks a second: {first:.0} in the first {part}, {last:.0} in the last");
+    }
     let [told, reports, statuses, lost] =
         [&crowd.told, &crowd.reports, &crowd.statuses, &crowd.lost].map(|count| count.load(Relaxed));
     println!("{told} messages to nodes, {reports} reports of {statuses} statuses; {lost} sessions lost");

@@ -137,7 +137,7 @@ impl Focus {
 
     /// Ends a pass that has come to rest; says when the next one is due if nothing changes.
     pub fn end(&mut self, state: &State, scratch: &State, last: Asked) -> Option<Timestamp> {
-        // It may have a hundred thousand tasks, and the next pass makes its own.
+        // It may have two hundred thousand tasks, and the next pass makes its own.
         let scope = std::mem::take(&mut self.scope);
         self.wakes.retain(|(service, slot), _| !scope.covers(*service, *slot));
         self.waiting.retain(|service, _| !scope.covers(*service, None));

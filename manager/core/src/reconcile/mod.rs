@@ -34,8 +34,9 @@ use tracing::{debug, error};
 const ROUNDS_MAX: usize = 16;
 
 /// So many tasks one pass makes for services that lack some. Nodes start them while the next pass decides about others, and a leader
-/// need not have a million of them in memory twice, with the changes that make them.
-const NEW_TASKS_MAX: usize = 100_000;
+/// need not have a million of them in memory twice, with the changes that make them. But each pass costs every node a message, a report
+/// and its acknowledgement: with half as many, a million tasks on ten thousand nodes took a fifth longer.
+const NEW_TASKS_MAX: usize = 200_000;
 
 /// After so long a leader makes a pass though nothing asks for one: it looks at everything, should something have been overlooked.
 /// While any node is up that asks for one every few seconds, of which each looks at its share.
