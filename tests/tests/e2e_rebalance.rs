@@ -71,7 +71,10 @@ fn tasks_come_two_at_a_time_to_a_node_that_returns_and_no_request_is_lost() -> R
         Ok(on_nodes(&cluster, "fixed")?[2] >= 1 && cluster.shoal(&plan)?.is_empty())
     })?;
     cluster.wait_until("the task that was moved has ended", SOON, || {
-        Ok(cluster.running("fixed")?.len() == 4 && load.answered() > 20)
+        // Until its container is gone it may still lose a request.
+        let containers =
+            cluster.names().iter().map(|name| cluster.containers_running(name)).sum::<Result<u32>>()?;
+        Ok(containers == 10 && cluster.running("fixed")?.len() == 4 && load.answered() > 20)
     })?;
     let tally = load.end()?;
     ensure!(tally.failed.is_empty(), "{tally:#?}");
