@@ -51,6 +51,8 @@ impl From<&LogConfig> for wire::LogConfig {
             driver: wire::LogDriver::from(log.driver).into(),
             options: log.options.clone().into_iter().collect(),
             named: log.is_named,
+            size_given: log.is_size_given,
+            files_given: log.are_files_given,
         }
     }
 }
@@ -106,6 +108,8 @@ pub(super) fn log(wire: Option<wire::LogConfig>, problems: &mut Problems) -> Log
         driver,
         options,
         is_named: wire.named && driver == LogDriver::JsonFile,
+        is_size_given: wire.size_given,
+        are_files_given: wire.files_given,
     }
 }
 
@@ -143,6 +147,7 @@ mod tests {
             driver: wire::LogDriver::Syslog.into(),
             options: options.map(|(name, value)| (name.to_owned(), value.to_owned())).into(),
             named: true,
+            ..Default::default()
         };
         log(Some(wire), &mut problems);
         let fields: Vec<_> = problems.0.iter().map(|problem| problem.field.as_str()).collect();

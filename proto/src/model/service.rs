@@ -125,15 +125,16 @@ pub struct TaskSpec {
 }
 
 impl TaskSpec {
-    /// Whether tasks that run would be the same. Older services do not say whether their log driver, or the driver of a volume,
-    /// was chosen, and it matters only on nodes with others: tasks that are made later go by it, or all with `--force`.
+    /// Whether tasks that run would be the same. Older services and docker's clients do not say whether the usual log driver, its
+    /// usual limits or the driver of a volume were chosen, and it matters only on nodes with others: tasks that are made later go by it,
+    /// or all with `--force`.
     pub fn runs_as(&self, other: &TaskSpec) -> bool {
         self == other || self.without_usual_drivers() == other.without_usual_drivers()
     }
 
     fn without_usual_drivers(&self) -> TaskSpec {
         let mut spec = self.clone();
-        spec.log.is_named = false;
+        spec.log.forget_choices();
         spec.container.volumes_mut().for_each(|volume| volume.is_local = false);
         spec
     }

@@ -329,7 +329,7 @@ fn log_config() -> impl Strategy<Value = LogConfig> {
                 _ => Default::default(),
             };
             let is_named = is_named && driver == LogDriver::JsonFile;
-            LogConfig { max_size_bytes, max_files, driver, options, is_named }
+            LogConfig { max_size_bytes, max_files, driver, options, is_named, ..LogConfig::default() }
         },
     )
 }

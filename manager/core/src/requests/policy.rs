@@ -73,7 +73,9 @@ fn has_plugins_volume(task: &TaskSpec) -> bool {
 
 /// Leaves out what some managers would not write down: the state must be the same with all of them.
 pub(super) fn known_to_all(state: &State, mut spec: ServiceSpec) -> ServiceSpec {
-    spec.task.log.is_named &= knows_log_drivers(state);
+    if !knows_log_drivers(state) {
+        spec.task.log.forget_choices();
+    }
     if state.cluster().is_some_and(|cluster| cluster.feature_level < VOLUME_PLUGINS_LEVEL) {
         spec.task.container.volumes_mut().for_each(|volume| volume.is_local = false);
     }

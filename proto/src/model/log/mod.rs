@@ -12,7 +12,7 @@ pub use tag::{LogTag, TagField};
 pub use target::{Compression, LogTarget, SyslogFormat, TlsFiles};
 
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, fmt};
+use std::{collections::BTreeMap, fmt, ops::Not};
 
 /// How a container's output is kept on its node, and where else it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -30,6 +30,12 @@ pub struct LogConfig {
     /// Whether somebody chose `json-file`; else the node's own choice counts. The others are always chosen.
     #[serde(default)]
     pub is_named: bool,
+    /// Whether somebody chose the size, though it is the usual one; else the node's own choice counts.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub is_size_given: bool,
+    /// The same for the number of files.
+    #[serde(default, skip_serializing_if = "Not::not")]
+    pub are_files_given: bool,
 }
 
 /// What becomes of a container's output.
@@ -80,8 +86,16 @@ impl fmt::Display for LogDriver {
 impl Default for LogConfig {
     /// 10 MiB in each of 3 files. Docker keeps everything, which fills disks.
     fn default() -> Self {
-        let (driver, options) = Default::default();
-        Self { max_size_bytes: 10 << 20, max_files: 3, driver, options, is_named: false }
+        let (driver, options, is_named, is_size_given, are_files_given) = Default::default();
+        Self {
+            max_size_bytes: 10 << 20,
+            max_files: 3,
+            driver,
+            options,
+            is_named,
+            is_size_given,
+            are_files_given,
+        }
     }
 }
 
@@ -93,8 +107,9 @@ impl LogConfig {
             return self.clone();
         }
         let usual = Self::default();
-        let size = if self.max_size_bytes == usual.max_size_bytes { node } else { self };
-        let files = if self.max_files == usual.max_files { node } else { self };
+        let size =
+            if self.max_size_bytes == usual.max_size_bytes && !self.is_size_given { node } else { self };
+        let files = if self.max_files == usual.max_files && !self.are_files_given { node } else { self };
         let mut options = node.options.clone();
         options.extend(self.options.clone());
         Self {
@@ -102,8 +117,13 @@ impl LogConfig {
             max_files: files.max_files,
             driver: node.driver,
             options,
-            is_named: false,
+            ..usual
         }
+    }
+
+    /// Forgets which of the usual values somebody chose.
+    pub fn forget_choices(&mut self) {
+        (self.is_named, self.is_size_given, self.are_files_given) = (false, false, false);
     }
 }
 
@@ -130,6 +150,12 @@ mod tests {
             ..node.clone()
         };
         assert_eq!(own.or_of_node(&node), both);
+        let small = LogConfig { max_size_bytes: 1 << 20, max_files: 1, ..LogConfig::default() };
+        for (is_size_given, limits) in [(true, (10 << 20, 1)), (false, (1 << 20, 3))] {
+            let own = LogConfig { is_size_given, are_files_given: !is_size_given, ..LogConfig::default() };
+            let both = own.or_of_node(&small);
+            assert_eq!((both.max_size_bytes, both.max_files), limits);
+        }
         for chosen in [
             LogConfig { is_named: true, ..LogConfig::default() },
             LogConfig { driver: LogDriver::None, ..LogConfig::default() },

@@ -1,7 +1,7 @@
 //! `--log-opt`: how much of a task's output is kept, and what its log driver is told.
 
 use super::{bytes, number};
-use proto::wire;
+use proto::{model::log::LogConfig, wire};
 
 /// Says why a log option can't be used. What drivers know is for the managers to say.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -19,12 +19,16 @@ pub enum LogOptionError {
 
 /// Carries one option over to the settings. What docker calls a cache are the files here.
 pub fn apply(text: &str, log: &mut wire::LogConfig) -> Result<(), LogOptionError> {
+    // The node's own values count for the usual ones, unless it is told that these are meant.
+    let (usual, leaves_to_node) = (LogConfig::default(), !log.named);
     match text.split_once('=') {
         Some(("max-size" | "cache-max-size", size)) => {
             log.max_size_bytes = bytes::parse(size).map_err(LogOptionError::Size)?;
+            log.size_given = leaves_to_node && log.max_size_bytes == usual.max_size_bytes;
         }
         Some(("max-file" | "cache-max-file", count)) => {
             log.max_files = number::count(count).map_err(LogOptionError::Count)?;
+            log.files_given = leaves_to_node && log.max_files == usual.max_files;
         }
         Some((name, value)) if !name.is_empty() => {
             log.options.insert(name.to_owned(), value.to_owned());
@@ -42,7 +46,12 @@ mod tests {
     fn log_options_change_only_what_they_name() {
         let mut log = wire::LogConfig { max_size_bytes: 1, max_files: 2, ..Default::default() };
         apply("max-size=10m", &mut log).unwrap();
-        let expected = wire::LogConfig { max_size_bytes: 10 << 20, max_files: 2, ..Default::default() };
+        let expected = wire::LogConfig {
+            max_size_bytes: 10 << 20,
+            max_files: 2,
+            size_given: true,
+            ..Default::default()
+        };
         assert_eq!(log, expected);
         apply("max-file=5", &mut log).unwrap();
         apply("tag={{.Name}}=x", &mut log).unwrap();
