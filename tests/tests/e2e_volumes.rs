@@ -4,6 +4,7 @@ use anyhow::{Result, ensure};
 use tests::{
     cluster::{SOON, TestCluster},
     docker_clients::{docker, docker_clients},
+    typed::with_input,
 };
 
 #[test]
@@ -21,16 +22,40 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
     cluster.shoal(&["volume", "create", "--label", "a=b", "db"])?;
     let said = cluster.refused(&["volume", "rm", "db"])?;
     ensure!(said.contains("in use by service db"), "{said}");
-    ensure!(cluster.shoal(&["volume", "prune", "--force"])?.starts_with("Total reclaimed space: 0B"));
+    ensure!(
+        cluster.shoal(&["volume", "prune", "--all", "--force"])?.starts_with("Total reclaimed space: 0B")
+    );
 
     cluster.shoal(&["service", "rm", "db"])?;
     cluster.wait_until("the worker has forgotten its task", SOON, || {
         Ok(cluster.shoal_on("w1", &["volume", "ls", "--format", "{{.Users}}"])? == "\n")
     })?;
-    ensure!(cluster.shoal(&["volume", "prune", "--force"])?.starts_with("db\n"));
-    let said = cluster.refused_on("w1", &["volume", "rm", "db"])?;
-    ensure!(said.contains("only managers know"), "{said}");
+    ensure!(cluster.shoal(&["volume", "prune", "--all", "--force"])?.starts_with("db\n"));
+    for command in [&["volume", "rm", "db"], &["volume", "prune", "-af"]] {
+        let said = cluster.refused_on("w1", command)?;
+        ensure!(said.contains("only managers know") && said.contains("`volume rm --force`"), "{said}");
+    }
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
+    cluster.finish()
+}
+
+#[test]
+fn a_prune_asks_first_and_spares_what_has_a_name() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    cluster.shoal(&["run", "--name", "once", "-v", "db:/db", "-v", "/scratch", "test:1", "true"])?;
+    cluster.shoal(&["rm", "once"])?;
+    let names = || cluster.shoal(&["volume", "ls", "-q"]);
+    let both = names()?;
+    ensure!(both.lines().count() == 2, "{both}");
+    for (answer, left) in [("n\n", both.as_str()), ("y\n", "db\n")] {
+        let asked = with_input(cluster.spawn_with_input("m1", &["volume", "prune"])?, answer.into())?;
+        let said = String::from_utf8_lossy(&asked.stderr);
+        ensure!(said.contains("unless --all is given: db") && said.contains("Are you sure"), "{said}");
+        ensure!(names()? == left, "after {answer}: {}", names()?);
+    }
+    let inspected = cluster.shoal(&["volume", "inspect", "-f", "{{.Name}} {{.Driver}}", "db"])?;
+    ensure!(inspected == "db local\n", "{inspected}");
     cluster.finish()
 }
 

@@ -175,7 +175,8 @@ fn why_not(users: &[String], knows_services: bool, force: bool) -> Option<String
     if !users.is_empty() {
         return Some(format!("it is in use by {}", users.join(", ")));
     }
-    let unknown = "only managers know which services may need it here again; if none does, use --force";
+    let unknown =
+        "only managers know which services may need it here again; if none does, use `volume rm --force`";
     (!knows_services && !force).then(|| unknown.to_owned())
 }
 

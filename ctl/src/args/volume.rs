@@ -16,7 +16,7 @@ pub enum VolumeCommand {
     /// Remove volumes with all that is in them
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Remove the volumes that no task and no service needs
+    /// Remove the volumes without names of their own that no task and no service needs
     Prune(PruneArgs),
 }
 
@@ -71,6 +71,9 @@ pub struct RmArgs {
 /// Options of `volume prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
+    /// Also those that somebody has named
+    #[arg(short, long)]
+    pub all: bool,
     /// Only volumes that match (label=KEY[=VALUE], label!=KEY[=VALUE]; may be repeated)
     #[arg(long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,

@@ -7,7 +7,7 @@ use crate::{
     output::{listing, sizes, volumes},
     parse::{filters, pairs},
 };
-use docker_core::volume::{InspectedVolume, matches, unused};
+use docker_core::volume::{InspectedVolume, is_anonymous, matches, unused};
 use proto::{
     model::Problems,
     wire::{CreateVolumeRequest, ListVolumesRequest, LocalVolume, RemoveVolumeRequest},
@@ -84,7 +84,14 @@ async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
 
 async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.filters, PRUNE_FILTERS, |_, _| {})?;
-    let found: Vec<LocalVolume> = unused(all(session).await?, &filters).collect();
+    let (found, spared): (Vec<_>, Vec<_>) =
+        unused(all(session).await?, &filters).partition(|volume| args.all || is_anonymous(volume));
+    if !spared.is_empty() {
+        let names: Vec<&str> = spared.iter().map(|volume| volume.name.as_str()).collect();
+        session
+            .printer
+            .note(&format!("volumes with names stay, unless --all is given: {}", names.join(", ")));
+    }
     if !args.force {
         let names: Vec<&str> = found.iter().map(|volume| volume.name.as_str()).collect();
         let question = format!(

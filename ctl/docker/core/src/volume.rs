@@ -82,7 +82,12 @@ pub fn matches(volume: &LocalVolume, filters: &Filters) -> bool {
 /// Whether pruning with these filters is about a volume, if nobody needs it.
 pub fn is_pruned(volume: &LocalVolume, filters: &Filters, version: ApiVersion) -> bool {
     let asks_for_all = filters.values("all").iter().any(|word| matches!(word.as_str(), "true" | "1"));
-    asks_for_all || version < NAMED_STAY_SINCE || volume.labels.contains_key(ANONYMOUS_LABEL)
+    asks_for_all || version < NAMED_STAY_SINCE || is_anonymous(volume)
+}
+
+/// Whether a volume's name was made up.
+pub fn is_anonymous(volume: &LocalVolume) -> bool {
+    volume.labels.contains_key(ANONYMOUS_LABEL)
 }
 
 /// The volumes that nobody needs and that match. Those of plugins others may need, as docker has it.
