@@ -1,6 +1,10 @@
 //! Programs run in containers of any node, through any node.
 
 use anyhow::{Context, Result, ensure};
+use nix::{
+    sys::signal::{Signal, kill},
+    unistd::Pid,
+};
 use std::{
     fs,
     io::Read,
@@ -127,6 +131,28 @@ fn a_command_goes_on_when_who_ran_it_has_gone() -> Result<()> {
     cluster.wait_until("both commands have come to their end", SOON, || {
         Ok(cluster.run("m1", &["exec", "app", "ls", "/tmp/done", "/tmp/detached"])?.status.success())
     })?;
+    cluster.finish()
+}
+
+#[test]
+fn a_command_gets_the_signals_of_who_runs_it_and_is_left_if_it_does_not_heed_them() -> Result<()> {
+    let cluster = cluster(2)?;
+    let script = "trap 'echo interrupted' INT; trap 'exit 6' TERM; echo ready; while :; do sleep 0.05; done";
+    for (node, last, code) in
+        [("m2", Signal::SIGTERM, 6), ("w1", Signal::SIGTERM, 6), ("m1", Signal::SIGINT, 1)]
+    {
+        let mut command = cluster.spawn(node, &["exec", "app", "sh", "-c", script])?;
+        let process = Pid::from_raw(command.id().cast_signed());
+        shown_until(&mut command, "ready\n")?;
+        for _ in 0..if last == Signal::SIGINT { 2 } else { 1 } {
+            kill(process, Signal::SIGINT)?;
+            shown_until(&mut command, "interrupted\n")?;
+        }
+        kill(process, last)?;
+        let ended = command.wait_with_output()?;
+        let is_left = String::from_utf8_lossy(&ended.stderr).contains("may run on in its container");
+        ensure!(ended.status.code() == Some(code) && is_left == (code == 1), "{node}: {ended:?}");
+    }
     cluster.finish()
 }
 

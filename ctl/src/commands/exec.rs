@@ -33,6 +33,9 @@ pub enum ExecFailed {
     /// Nobody knows how it ended.
     #[error("the connection to the container's node was lost; the command may still run")]
     Lost,
+    /// It was interrupted in vain.
+    #[error("the command has not ended by the signals, and may run on in its container")]
+    Unheeded,
     /// It ended with this code, of which nothing is to be said.
     #[error("the command ended with code {0}")]
     Ended(u8),
@@ -53,7 +56,7 @@ impl ExecFailed {
     pub fn exit_status(&self) -> u8 {
         match self {
             ExecFailed::Refused { code, .. } | ExecFailed::Ended(code) => *code,
-            ExecFailed::NoTerminal | ExecFailed::Terminal(_) | ExecFailed::Lost => 1,
+            ExecFailed::NoTerminal | ExecFailed::Terminal(_) | ExecFailed::Lost | ExecFailed::Unheeded => 1,
         }
     }
 }
@@ -66,8 +69,8 @@ pub async fn run(session: &Session, args: ExecArgs) -> Result<(), CliError> {
     let (wanted, keys) = request(&args, |name| std::env::var(name).ok(), streams::size())?;
     let client = session.client().await?;
     let conversation = open(&client, &args.target, Action::Exec(wanted)).await?;
-    let joining =
-        Joining { stdin: args.interactive, tty: args.tty, keys, detach: args.detach, ..Joining::default() };
+    let (stdin, tty, detach) = (args.interactive, args.tty, args.detach);
+    let joining = Joining { stdin, tty, keys, is_main: false, signals: !detach, detach };
     joining.join(session, conversation).await.map(drop)
 }
 

@@ -28,6 +28,7 @@ pub mod service;
 mod several;
 pub mod stack;
 pub mod stats;
+mod steering;
 mod streams;
 pub mod swarm;
 pub mod system;

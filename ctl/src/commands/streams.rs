@@ -2,8 +2,9 @@
 
 use super::{
     Session,
-    conversation::{Conversation, Way, say},
+    conversation::{Conversation, say},
     exec::ExecFailed,
+    steering::Steering,
 };
 use crate::{
     error::CliError,
@@ -11,32 +12,20 @@ use crate::{
 };
 use docker_core::detach_keys::{DetachKeys, Typed};
 use proto::wire::{
-    ContainerInput, ContainerOutput, SignalRequest, StdinEnd, TerminalSize, container_input,
-    container_output, container_request::Action,
+    ContainerInput, ContainerOutput, StdinEnd, TerminalSize, container_input, container_output,
 };
 use std::{
-    convert::Infallible,
     future::pending,
     io::{self, Read},
     pin::pin,
 };
 use tokio::{
-    signal::unix::{Signal, SignalKind, signal},
     sync::{mpsc, oneshot},
     task::spawn_blocking,
 };
 
 /// How much of standard input is sent at once.
 const CHUNK: usize = 64 << 10;
-/// The signals that can be handed on.
-const SIGNALS: [(&str, SignalKind); 6] = [
-    ("INT", SignalKind::interrupt()),
-    ("TERM", SignalKind::terminate()),
-    ("HUP", SignalKind::hangup()),
-    ("QUIT", SignalKind::quit()),
-    ("USR1", SignalKind::user_defined1()),
-    ("USR2", SignalKind::user_defined2()),
-];
 
 /// How a program in a container is joined.
 #[derive(Debug, Default)]
@@ -49,7 +38,7 @@ pub struct Joining {
     pub keys: Option<DetachKeys>,
     /// It is its container's main process.
     pub is_main: bool,
-    /// It gets the signals that this program gets, if it is the main process.
+    /// It gets the signals that this program gets.
     pub signals: bool,
     /// It is left as soon as it runs.
     pub detach: bool,
@@ -72,13 +61,8 @@ impl Joining {
         let raw = is_typed.then(RawInput::begin).transpose().map_err(ExecFailed::Terminal)?;
         let (started, task) = oneshot::channel();
         let mut started = Some(started);
-        let resized = self.tty.then(|| signal(SignalKind::window_change())).transpose();
-        let steering = Steering {
-            way: self.is_main.then_some(way),
-            inputs: inputs.clone(),
-            resized: resized.map_err(CliError::Signal)?,
-            signals: signals(self.signals).map_err(CliError::Signal)?,
-        };
+        let steering = Steering::begin(self.is_main.then_some(way), inputs.clone(), self.tty, self.signals);
+        let steering = steering.map_err(CliError::Signal)?;
         let mut steering = pin!(steering.run(task));
         // A task of its own: what is typed must not hold up what is to be shown.
         let mut typing = match self.stdin {
@@ -102,52 +86,10 @@ impl Joining {
                         return Ok(parting);
                     }
                 }
-                never = &mut steering => match never {},
+                () = &mut steering => return Err(ExecFailed::Unheeded.into()),
                 _ = &mut typing => return Ok(Parting::Left),
             }
         }
-    }
-}
-
-/// What a program is told beside its input.
-struct Steering {
-    /// The way to its container, if it is the main process. In the conversation a signal would wait behind all the input that
-    /// the program has not read.
-    way: Option<Way>,
-    inputs: mpsc::Sender<ContainerInput>,
-    resized: Option<Signal>,
-    signals: mpsc::Receiver<&'static str>,
-}
-
-impl Steering {
-    /// Hands on signals and sizes of the terminal, from the program's start on.
-    async fn run(mut self, task: oneshot::Receiver<String>) -> Infallible {
-        let Ok(task) = task.await else { return pending().await };
-        loop {
-            let action = tokio::select! {
-                Some(name) = self.signals.recv() => Action::Signal(SignalRequest { signal: name.to_owned() }),
-                () = change(&mut self.resized) => match size() {
-                    Some(size) => Action::Resize(size),
-                    None => continue,
-                },
-            };
-            match (&self.way, action) {
-                // Fails if the container has ended or can't be reached, which the conversation tells as well.
-                (Some(way), action) => drop(way.act(&task, action).await),
-                (None, Action::Resize(size)) => say(&self.inputs, container_input::Kind::Resize(size)).await,
-                (None, _) => {}
-            }
-        }
-    }
-}
-
-/// Waits for a signal, forever if there is none to wait for.
-async fn change(signal: &mut Option<Signal>) {
-    match signal {
-        Some(signal) => {
-            signal.recv().await;
-        }
-        None => pending().await,
     }
 }
 
@@ -170,17 +112,6 @@ fn parting(session: &Session, output: ContainerOutput, detach: bool) -> Result<O
         | None => {}
     }
     Ok(None)
-}
-
-/// The names of signals as they come. Those that are not handed on do to this process what they always do.
-fn signals(are_handed_on: bool) -> io::Result<mpsc::Receiver<&'static str>> {
-    let (names, come) = mpsc::channel(1);
-    let handed_on = SIGNALS.into_iter().filter(|_| are_handed_on);
-    for (name, kind) in handed_on {
-        let (mut signal, names) = (signal(kind)?, names.clone());
-        tokio::spawn(async move { while signal.recv().await.is_some() && names.send(name).await.is_ok() {} });
-    }
-    Ok(come)
 }
 
 /// Hands on standard input to its end, or until the keys that leave are typed; returns only then.
