@@ -95,7 +95,7 @@ impl DescribedDevices {
         devices.check_free(&task.generic, &self.held(Some(task.id))?)?;
         let held = devices.held(&task.generic);
         if !held.is_empty() {
-            self.ledger.hold(task.id, &Holding { devices: held.clone(), ..Holding::default() })?;
+            self.ledger.hold(task.id, &Holding { devices: held.clone(), ..Holding::default() });
         }
         Ok((edits, held))
     }

@@ -3,7 +3,7 @@
 use crate::{
     board::Board,
     executor::{Executor, blocking},
-    ledger::{Ledger, LedgerError},
+    ledger::{Ledger, LedgerError, Noted},
     own::{OwnEvents, Wished},
     session::{Incoming, Line},
 };
@@ -183,13 +183,19 @@ impl Driver {
                 other => others.push(other),
             }
         }
+        let mut noted = Noted::Little;
         if !changes.is_empty() || self.is_behind() {
             let ledger = self.ledger.clone();
-            let changes = blocking(move || ledger.apply(&changes).map(|()| changes)).await?;
+            let apply = move || ledger.apply_or_note(&changes).map(|noted| (noted, changes));
+            (noted, changes) = blocking(apply).await?;
             self.own_events.note(&changes, self.clock.now().wall);
         }
         self.board.show(&self.agent);
         others.into_iter().for_each(|action| self.perform_one(action));
+        if noted == Noted::Removal {
+            let ledger = self.ledger.clone();
+            blocking(move || ledger.apply(&[])).await?;
+        }
         Ok(())
     }
 

@@ -13,6 +13,7 @@ use crate::links::{Link, Links, VethPair, is};
 use crate::namespace::Namespace;
 use crate::routes::{Route, Way};
 use crate::sandbox;
+use crate::spare::Spare;
 use crate::sysctl::{self, Setting};
 
 /// Makes a namespace that has a loopback only, and returns it.
@@ -26,7 +27,7 @@ pub(crate) async fn make_bare(attachment: &Attachment) -> Result<Namespace, Netw
 
 /// The settings that keep a container in several networks from passing packets on between them: a new namespace takes after
 /// the host, which forwards.
-fn no_router() -> Vec<Setting> {
+pub(crate) fn no_router() -> Vec<Setting> {
     let mut settings = vec![Setting::new("ipv4/ip_forward", "0")];
     if sysctl::kernel_has_ipv6() {
         settings.push(Setting::new("ipv6/conf/all/forwarding", "0"));
@@ -40,8 +41,9 @@ pub(crate) async fn make(
     short: &TaskShort,
     sandbox_links: &Links,
     mtu: u32,
+    spare: &Spare,
 ) -> Result<Namespace, NetworkError> {
-    let namespace = sysctl::namespace_with(&attachment.netns, no_router()).await?;
+    let namespace = spare.namespace_at(&attachment.netns).await?;
     let link = join(&namespace, short, sandbox_links, (mtu, attachment.access)).await?;
     sandbox::settle(sandbox_links, &link, &addresses_of(attachment)).await?;
     furnish(&namespace, CONTAINER_LINK, &attachment.addresses, Reach::Everything).await?;
@@ -57,7 +59,7 @@ pub(crate) async fn rejoin(
     mtu: u32,
 ) -> Result<(), NetworkError> {
     let Some(link) = sandbox_links.find(&short.link()).await? else {
-        return make(attachment, short, sandbox_links, mtu).await.map(drop);
+        return make(attachment, short, sandbox_links, mtu, &Spare::default()).await.map(drop);
     };
     let inside = Links::of(&Namespace::open(&attachment.netns)?).await?;
     match inside.find(CONTAINER_LINK).await? {
@@ -73,7 +75,7 @@ pub(crate) async fn rejoin(
         _ => {
             // Whatever has the name leads elsewhere.
             sandbox_links.delete(&link.name).await?;
-            make(attachment, short, sandbox_links, mtu).await.map(drop)
+            make(attachment, short, sandbox_links, mtu, &Spare::default()).await.map(drop)
         }
     }
 }

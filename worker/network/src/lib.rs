@@ -65,6 +65,7 @@ mod repairs;
 mod routes;
 mod sandbox;
 mod sock_diag;
+mod spare;
 mod sysctl;
 mod tracked;
 mod traffic;

@@ -168,6 +168,15 @@ impl Namespace {
         if Self::is_bound(path)? { Ok(()) } else { bind(Path::new(&format!("/proc/{pid}/ns/net")), path) }
     }
 
+    /// Binds this namespace to a file, unless one is bound there; tells whether it did.
+    pub(crate) fn bind_to(&self, path: &Path) -> Result<bool, NamespaceError> {
+        let _one_at_a_time = binding();
+        if Self::is_bound(path)? {
+            return Ok(false);
+        }
+        bind(Path::new(&format!("/proc/self/fd/{}", self.raw_fd())), path).map(|()| true)
+    }
+
     /// Tells whether this namespace is bound to its file, and not another one or none.
     pub(crate) fn is_in_place(&self) -> Result<bool, NamespaceError> {
         let failed = |source| NamespaceError::Open { path: self.path.clone(), source };
@@ -190,16 +199,26 @@ impl Namespace {
     /// Binds this namespace to its file again, in the place of what is bound there now.
     fn put_in_place(&self) -> Result<(), NamespaceError> {
         Self::remove(&self.path)?;
-        let _one_at_a_time = binding();
-        bind(Path::new(&format!("/proc/self/fd/{}", self.raw_fd())), &self.path)
+        self.bind_to(&self.path).map(drop)
     }
 
     /// Makes a namespace that goes away with the last handle.
     pub async fn temporary() -> Result<Self, NamespaceError> {
-        let path = PathBuf::from(OF_THIS_THREAD);
-        on_thread(&path.clone(), move |_| {
-            unshare_net(&path)?;
-            Self::open(&path)
+        Self::temporary_with(|_| Ok(())).await
+    }
+
+    /// Does so with work that is to be done inside first, which is told by which path the namespace goes.
+    pub(crate) async fn temporary_with<E>(
+        work: impl FnOnce(&Path) -> Result<(), E> + Send + 'static,
+    ) -> Result<Self, E>
+    where
+        E: From<NamespaceError> + Send + 'static,
+    {
+        let path = Path::new(OF_THIS_THREAD);
+        on_thread(path, move |_| {
+            unshare_net(path)?;
+            work(path)?;
+            Ok(Self::open(path)?)
         })
         .await?
     }

@@ -25,6 +25,7 @@ use crate::nft::Nft;
 use crate::nft_loaded::Loaded;
 use crate::overlay::{OverlayFault, Overlays};
 use crate::repairs::Journal;
+use crate::spare::Spare;
 
 /// What a container held before the daemon restarted, from the daemon's own ledger.
 #[derive(Debug, Clone)]
@@ -64,6 +65,7 @@ pub struct Network {
     pub(crate) macvlans: Macvlans,
     pub(crate) ledger: Mutex<Ledger>,
     pub(crate) containers: HeldNamespaces,
+    pub(crate) spare: Spare,
     /// Held while a change of ports is planned and loaded: the plan is true until it is carried out.
     pub(crate) tables: tokio::sync::Mutex<NodeTables>,
     /// Read by those who make or remove a container's link, written by those who look for lost ones.
@@ -97,8 +99,9 @@ impl Network {
         let mtu = self.tables.lock().await.mtu;
         let changing = self.links_change.read().await;
         let attachment = self.ledger().attach(task, &self.config.netns_dir(), access)?;
-        let made = container::make(&attachment, &short, &self.sandbox_links, mtu).await;
+        let made = container::make(&attachment, &short, &self.sandbox_links, mtu, &self.spare).await;
         drop(changing);
+        self.spare.renew();
         self.keep_namespace(task, made).await?;
         info!(task, ipv4 = ?attachment.ipv4(), ipv6 = ?attachment.ipv6(), "container attached");
         Ok(attachment)

@@ -28,6 +28,7 @@ use crate::nft_loaded::Loaded;
 use crate::overlay::{HostSide, Overlays};
 use crate::preflight;
 use crate::sandbox;
+use crate::spare::Spare;
 use crate::sysctl::kernel_has_ipv6;
 use crate::uplink::UplinkPlace;
 
@@ -101,6 +102,7 @@ impl Network {
             overlays,
             macvlans,
             containers,
+            spare: Spare::default(),
             ledger: Mutex::new(ledger),
             tables: tokio::sync::Mutex::new(tables),
             links_change: tokio::sync::RwLock::default(),

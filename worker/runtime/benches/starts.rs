@@ -41,9 +41,11 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let (node, mut goals) = (Node::new(), Goals::default());
+    // First: early starts would get the memory that other containers have just left, and late ones pages that a virtual machine
+    // has to be given.
+    among_others(&node, &mut goals);
     beside_runc(&node, &mut goals);
     at_once(&node, &mut goals);
-    among_others(&node, &mut goals);
     goals.outcome()
 }
 

@@ -379,19 +379,21 @@ pub(crate) async fn remove(node: &Arc<Node>, id: TaskId) {
     remove_folder(node, id).await;
 }
 
-/// Removes what it has beside its folder, some of which others may want.
+/// Gives up what others may want, or may want to remove.
 async fn let_go(node: &Arc<Node>, id: TaskId) {
     node.log_senders.finish(id).await;
-    node.images.release(&id.to_string()).await.unwrap_or_else(|error| not_removed(id, &error));
-    let this = node.clone();
-    let (volumes, files) = blocking(move || (this.volumes.remove_of_task(id), this.files.remove(id))).await;
+    let (this, owner) = (node.clone(), id.to_string());
+    let (image, volumes) =
+        tokio::join!(node.images.release(&owner), blocking(move || this.volumes.remove_of_task(id)));
+    image.unwrap_or_else(|error| not_removed(id, &error));
     volumes.unwrap_or_else(|error| not_removed(id, &error));
-    files.unwrap_or_else(|error| not_removed(id, &error));
 }
 
 async fn remove_folder(node: &Arc<Node>, id: TaskId) {
     let this = node.clone();
-    blocking(move || this.runtime.remove(id)).await.unwrap_or_else(|error| not_removed(id, &error));
+    let (files, container) = blocking(move || (this.files.remove(id), this.runtime.remove(id))).await;
+    files.unwrap_or_else(|error| not_removed(id, &error));
+    container.unwrap_or_else(|error| not_removed(id, &error));
 }
 
 fn not_removed(id: TaskId, error: &(dyn Error + 'static)) {

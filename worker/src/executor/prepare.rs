@@ -11,7 +11,7 @@ use super::{
 };
 use crate::{
     devices::GiveError,
-    ledger::{Holding, LedgerError},
+    ledger::Holding,
     networks::NetworkFault,
     task_files::{Content, NameLookup, TaskFilesError},
 };
@@ -27,6 +27,7 @@ use worker_core::{
     health::{ImageHealthError, Plan, image_health},
     network::HostPort,
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput},
+    own_task::is_own,
     plugin::is_plugin,
     templates::{self, FillError},
     user_map::{UserMap, needs_users_of_node},
@@ -115,8 +116,6 @@ pub(super) enum PrepareError {
     NeedsUsersOfNode(&'static str),
     #[error(transparent)]
     Users(#[from] OwnUsersError),
-    #[error(transparent)]
-    Ledger(#[from] LedgerError),
     /// The task is not wanted any more.
     #[error("the preparation was cut short")]
     Cancelled,
@@ -188,15 +187,17 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             of_node: &has.of_node,
         })?;
         oci_spec::cdi::apply(&has.edits, &mut spec);
+        if is_own(self.task) {
+            oci_spec::reserve_memory(&mut spec, self.task.spec.task.reservations.memory_bytes);
+        }
         // A container without one of its own has the node's.
         let hostname = spec.hostname().clone().unwrap_or(has.of_node.hostname);
         let holding = Holding { attachment, ports: ports.clone(), devices: has.held };
         let (ledger, has_probes) = (self.node.ledger.clone(), has.plan.is_some());
-        let (noted, written) = tokio::join!(
+        let ((), written) = tokio::join!(
             blocking(move || ledger.hold(id, &holding)),
             self.write_files(hostname, connection, has.plan)
         );
-        noted?;
         written?;
         let labels = has.config.labels_of(container);
         let log = log::plan(self.node, self.task, &spec, labels.clone(), has.image_id).await?;

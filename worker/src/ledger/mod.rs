@@ -16,13 +16,15 @@ mod networks;
 mod own;
 mod patient_disk;
 mod ports;
+#[cfg(test)]
+mod tests;
 
 pub use own::OwnTask;
 pub use ports::AnsweredPorts;
 
 use manager_store::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
 use patient_disk::{PatientDisk, has_room};
-use proto::model::{Task, TaskId};
+use proto::model::{Task, TaskId, TaskState};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
@@ -54,6 +56,15 @@ pub struct Holding {
     /// The devices that are its own.
     #[serde(default)]
     pub devices: Vec<HeldDevice>,
+}
+
+/// What is left for the ledger's next write.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Noted {
+    /// Nothing that it would notice.
+    Little,
+    /// A removal, which is best written before somebody waits for that write.
+    Removal,
 }
 
 /// Says what could not be done with the ledger.
@@ -173,8 +184,38 @@ impl Ledger {
         if self.disk.is_behind() { Err(LedgerError::Behind) } else { Ok(()) }
     }
 
-    /// Makes changes durable, all or none.
+    /// Makes changes durable, all or none, and what was only noted before them.
     pub fn apply(&self, changes: &[LedgerChange]) -> Result<(), LedgerError> {
+        self.write(self.ops(changes))
+    }
+
+    /// The same, but changes that a restarted daemon would come to by itself are only noted: nobody has to wait for the disk
+    /// then. Says whether a removal is among these, which takes the next write several times as long.
+    pub fn apply_or_note(&self, changes: &[LedgerChange]) -> Result<Noted, LedgerError> {
+        let mut follows = !self.disk.is_behind();
+        for change in changes {
+            follows = follows && self.follows_anyway(change)?;
+        }
+        if !follows {
+            return self.apply(changes).map(|()| Noted::Little);
+        }
+        self.disk.with_next(self.ops(changes));
+        let removes = changes.iter().any(|change| matches!(change, LedgerChange::Remove(_)));
+        Ok(if removes { Noted::Removal } else { Noted::Little })
+    }
+
+    fn follows_anyway(&self, change: &LedgerChange) -> Result<bool, LedgerError> {
+        match change {
+            // It is durable by now that the task is to go, or that it goes by itself.
+            LedgerChange::Remove(_) => Ok(true),
+            // How its container ended is in that one's folder, and what has lost its folder has ended too.
+            LedgerChange::Put(task) => Ok(task.status.state.is_terminal()
+                && self.goes_by_itself(task.id)?
+                && self.task(task.id)?.is_some_and(|before| before.status.state >= TaskState::Starting)),
+        }
+    }
+
+    fn ops(&self, changes: &[LedgerChange]) -> Vec<Op> {
         let ops = |change: &LedgerChange| match change {
             LedgerChange::Put(task) => {
                 let put = Op::put(TASKS, key(task.id), encode(task.as_ref()));
@@ -184,22 +225,22 @@ impl Ledger {
                 [TASKS, own::OWN, HOLDINGS].map(|table| Op::remove(table, key(*task))).into()
             }
         };
-        self.write(changes.iter().flat_map(ops).collect())
+        changes.iter().flat_map(ops).collect()
     }
 
-    /// Records what a container holds.
-    pub fn hold(&self, task: TaskId, holding: &Holding) -> Result<(), LedgerError> {
-        self.write(vec![Op::put(HOLDINGS, key(task), encode(holding))])
+    /// Notes what a container holds that is not started yet. It is durable together with that it is about to be.
+    pub fn hold(&self, task: TaskId, holding: &Holding) {
+        self.disk.with_next(vec![Op::put(HOLDINGS, key(task), encode(holding))]);
     }
 
-    /// Records that a container holds nothing any more. The row is removed with the task's own: that takes several times as
-    /// long as to write it.
+    /// Notes that a container holds nothing any more, which a restarted daemon sees by itself. The row is removed with the
+    /// task's own: that takes several times as long as to write it.
     pub fn release(&self, task: TaskId) -> Result<(), LedgerError> {
         let (nothing, row) = (Holding::default(), self.disk.get(HOLDINGS, &key(task)));
-        match row.map_err(LedgerError::Read)?.is_some_and(|row| row != encode(&nothing)) {
-            true => self.hold(task, &nothing),
-            false => Ok(()),
+        if row.map_err(LedgerError::Read)?.is_some_and(|row| row != encode(&nothing)) {
+            self.hold(task, &nothing);
         }
+        Ok(())
     }
 
     fn write(&self, ops: Vec<Op>) -> Result<(), LedgerError> {
@@ -233,71 +274,4 @@ fn decode<T: DeserializeOwned>(table: Table, key: &[u8], value: &[u8]) -> Result
 fn damaged(table: Table, key: &[u8], error: impl std::error::Error + Send + Sync + 'static) -> LedgerError {
     let key = String::from_utf8_lossy(key).into_owned();
     LedgerError::Damaged { table: table.name(), key, source: Box::new(error) }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use manager_store::disk::MemDisk;
-    use proptest::prelude::*;
-    use worker_core::tables::Tables;
-
-    fn open(disk: &MemDisk) -> Ledger {
-        Ledger::open(Arc::new(disk.clone())).unwrap()
-    }
-
-    fn holding() -> Holding {
-        let device = HeldDevice { kind: "a.example/x".into(), name: "one".into(), files: Default::default() };
-        Holding { devices: vec![device], ..Holding::default() }
-    }
-
-    proptest! {
-        #[test]
-        fn a_task_is_read_back_after_a_restart(task in proto::testing::task()) {
-            let disk = MemDisk::new();
-            open(&disk).apply(&[LedgerChange::Put(Box::new(task.clone()))]).unwrap();
-            prop_assert_eq!(open(&disk).tasks().unwrap(), vec![task.clone()]);
-            open(&disk).apply(&[LedgerChange::Remove(task.id)]).unwrap();
-            prop_assert_eq!(open(&disk).tasks().unwrap(), vec![]);
-        }
-    }
-
-    #[test]
-    fn what_a_container_holds_is_read_back_until_it_is_released() {
-        let disk = MemDisk::new();
-        let id = TaskId::from_bits(7);
-        open(&disk).hold(id, &holding()).unwrap();
-        assert_eq!(open(&disk).holdings().unwrap(), BTreeMap::from([(id, holding())]));
-        open(&disk).release(id).unwrap();
-        assert!(open(&disk).holdings().unwrap().is_empty());
-        open(&disk).apply(&[LedgerChange::Remove(id)]).unwrap();
-        assert!(open(&disk).raw(HOLDINGS).unwrap().is_empty());
-    }
-
-    #[test]
-    fn a_copy_has_all_that_the_ledger_had() {
-        let (disk, copy) = (MemDisk::new(), MemDisk::new());
-        let id = TaskId::from_bits(7);
-        open(&disk).hold(id, &holding()).unwrap();
-        open(&disk).keep_networks([], &Tables::default()).unwrap();
-        copy_ledger(&disk, &copy).unwrap();
-        assert_eq!(open(&copy).holdings().unwrap().len(), 1);
-        assert_eq!(open(&copy).networks().unwrap(), Some(Tables::default()));
-    }
-
-    #[test]
-    fn a_ledger_of_a_newer_version_is_refused() {
-        let disk = MemDisk::new();
-        disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 2u32.to_be_bytes())]).unwrap();
-        assert!(matches!(Ledger::open(Arc::new(disk)), Err(LedgerError::Newer { found: 2 })));
-    }
-
-    #[test]
-    fn a_damaged_row_is_named() {
-        let disk = MemDisk::new();
-        let id = TaskId::from_bits(7);
-        disk.batch(vec![Op::put(TASKS, key(id), b"{".to_vec())]).unwrap();
-        let error = open(&disk).tasks().unwrap_err().to_string();
-        assert!(error.contains(&id.to_string()) && error.contains("move `ledger.sealed`"), "{error}");
-    }
 }

@@ -1,6 +1,6 @@
 //! Which tasks are the node's own: people on it had them made, and no manager ends them.
 
-use super::{Ledger, LedgerError, encode, key};
+use super::{Ledger, LedgerError, decode, encode, key};
 use manager_store::disk::{Op, Table};
 use proto::model::TaskId;
 use serde::{Deserialize, Serialize};
@@ -26,6 +26,13 @@ impl Ledger {
     /// The node's own tasks.
     pub fn own(&self) -> Result<BTreeMap<TaskId, OwnTask>, LedgerError> {
         self.rows(OWN)
+    }
+
+    /// Whether a task is one of them, and removed once it has ended.
+    pub(super) fn goes_by_itself(&self, task: TaskId) -> Result<bool, LedgerError> {
+        let row = self.disk.get(OWN, &key(task)).map_err(LedgerError::Read)?;
+        let own = row.map(|row| decode::<OwnTask>(OWN, &key(task), &row)).transpose()?;
+        Ok(own.is_some_and(|(_, own)| own.remove_when_ended))
     }
 
     /// Has a task be the node's own: that is recorded together with the task, once it comes, and goes with it.

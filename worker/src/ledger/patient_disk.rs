@@ -32,7 +32,7 @@ pub(super) struct PatientDisk {
     state: Mutex<State>,
     reopen: Reopen,
     has_room: HasRoom,
-    /// Whether something is still to be written, or the last write has failed; nobody who asks this waits for the disk.
+    /// Whether a batch is still to be written, or the last write has failed; nobody who asks this waits for the disk.
     is_behind: AtomicBool,
 }
 
@@ -43,6 +43,15 @@ struct State {
     owed: Vec<Op>,
 }
 
+impl State {
+    fn owe(&mut self, ops: Vec<Op>) {
+        // Of each row only the last change counts, or they would become more and more.
+        self.owed
+            .retain(|op| row_of(op).is_none_or(|row| !ops.iter().any(|newer| row_of(newer) == Some(row))));
+        self.owed.extend(ops);
+    }
+}
+
 impl PatientDisk {
     /// Begins with an open disk that nobody else has.
     pub fn new(disk: Arc<dyn Disk>, reopen: Reopen, has_room: HasRoom) -> Self {
@@ -50,7 +59,7 @@ impl PatientDisk {
         Self { state, reopen, has_room, is_behind: AtomicBool::new(false) }
     }
 
-    /// Whether something that was to be written would be lost with the daemon.
+    /// Whether a batch would be lost with the daemon.
     pub fn is_behind(&self) -> bool {
         self.is_behind.load(Ordering::Relaxed)
     }
@@ -69,6 +78,11 @@ impl PatientDisk {
         };
         self.disk(&mut state.disk)?.range(table, &KeyRange::all(), &mut keep)?;
         Ok(with(&state.owed, table, rows))
+    }
+
+    /// Has operations be written with the next batch. Until then they would be lost with the daemon.
+    pub fn with_next(&self, ops: Vec<Op>) {
+        self.state().owe(ops);
     }
 
     /// Writes operations after those that are still to be written, all or none; or none yet, if there is no room.
@@ -93,11 +107,7 @@ impl PatientDisk {
                 }
             }
         }
-        // Of each row only the last change counts, or they would become more and more.
-        state
-            .owed
-            .retain(|op| row_of(op).is_none_or(|row| !ops.iter().any(|newer| row_of(newer) == Some(row))));
-        state.owed.extend(ops);
+        state.owe(ops);
         if !self.is_behind.swap(true, Ordering::Relaxed) {
             warn!("the disk is full: what becomes of tasks is written down once there is room");
         }

@@ -23,15 +23,21 @@ async fn refusal(node: &Node, task: &Task) -> TaskStatus {
 async fn a_node_whose_disk_is_full_refuses_new_tasks_and_lets_those_that_run_go_on() {
     let mut node = Node::new().await;
     let running = script("while :; do sleep 1; done").build();
+    let kind = MountKind::Volume { name: Some("data".into()), options: Default::default() };
+    let volume = Mount { target: "/volume".into(), read_only: false, kind };
+    let [fills, empties] =
+        ["touch /volume/file", "rm /volume/file"].map(|text| script(text).mount(volume.clone()).build());
     let daemon = node.up().await;
-    node.manager.assign(&[&running]).await;
+    node.manager.assign(&[&running, &fills]).await;
     let pid = node.pid_of(&running).await;
+    node.end_of(&fills).await;
     daemon.stop().await;
     // Every disk has something on it.
     node.refuse_above(0);
     let _daemon = node.up().await;
     let new = script("true").build();
-    node.manager.assign(&[&running, &new]).await;
+    node.manager.assign(&[&running, &new, &empties]).await;
+    assert_eq!(node.end_of(&empties).await.state, TaskState::Complete, "it returns to its volume");
     let end = node.end_of(&new).await;
     assert_eq!(end.state, TaskState::Rejected);
     let said = end.error.unwrap();

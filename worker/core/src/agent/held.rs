@@ -73,7 +73,9 @@ impl Held {
 
     /// Takes a task from the ledger, given what was found of its container.
     pub(super) fn recover(task: Task, origin: Origin, found: Found, now: Now) -> Self {
-        let mut held = Self { named: false, ..Self::new(task, origin) };
+        // The managers say again what is to go; who removed one of the node's own does not.
+        let kept = origin != Origin::Node || task.desired != DesiredState::Remove;
+        let mut held = Self { named: false, kept, ..Self::new(task, origin) };
         if held.state().is_terminal() {
             return held;
         }

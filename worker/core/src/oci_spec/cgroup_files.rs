@@ -60,6 +60,7 @@ fn memory_and_swap(memory: &LinuxMemory, version: CgroupVersion) -> Vec<Setting>
             all.extend(size.map(|size| limit("memory", "memory.limit_in_bytes", size)));
             all.extend(both.map(|both| limit("memory", "memory.memsw.limit_in_bytes", both)));
             all.extend(memory.swappiness().map(|value| wish("memory", "memory.swappiness", value)));
+            all.extend(memory.reservation().map(|size| wish("memory", "memory.soft_limit_in_bytes", size)));
         }
         CgroupVersion::V2 => {
             all.extend(size.map(|size| limit("memory", "memory.max", size)));
@@ -69,6 +70,7 @@ fn memory_and_swap(memory: &LinuxMemory, version: CgroupVersion) -> Vec<Setting>
                 both => (both - size).to_string(),
             });
             all.extend(swap.map(|swap| limit("memory", "memory.swap.max", swap)));
+            all.extend(memory.reservation().map(|size| wish("memory", "memory.low", size)));
         }
     }
     all
@@ -145,6 +147,20 @@ mod tests {
             "blkio.bfq.weight 1000",
         ];
         assert_eq!(written(&limits(SwapLimit::Total(8192)), CgroupVersion::V1), should);
+    }
+
+    #[test]
+    fn reserved_memory_has_a_file_in_each_version() {
+        let mut memory = LinuxMemory::default();
+        memory.set_reservation(Some(4096));
+        for (version, name) in
+            [(CgroupVersion::V1, "memory.soft_limit_in_bytes"), (CgroupVersion::V2, "memory.low")]
+        {
+            let [Setting { file, value, .. }] = &memory_and_swap(&memory, version)[..] else {
+                panic!("{name}")
+            };
+            assert_eq!((*file, value.as_str()), (name, "4096"));
+        }
     }
 
     #[test]

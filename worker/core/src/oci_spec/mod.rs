@@ -26,6 +26,7 @@ pub use error::SpecError;
 pub use image_config::ImageConfig;
 pub use of_node::{DiskRate, HostDevice, OfNode};
 pub use process::DEFAULT_PATH;
+pub use resources::reserve_memory;
 pub use seccomp::Architecture;
 pub use users::{Identity, UserError};
 

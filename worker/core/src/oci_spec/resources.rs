@@ -3,7 +3,7 @@
 use super::{CgroupVersion, NodeCgroups, OfNode, SpecError, built};
 use oci_spec::runtime::{
     LinuxBlockIo, LinuxCpuBuilder, LinuxDeviceCgroup, LinuxMemory, LinuxPidsBuilder, LinuxResources,
-    LinuxResourcesBuilder, LinuxThrottleDevice, LinuxThrottleDeviceBuilder,
+    LinuxResourcesBuilder, LinuxThrottleDevice, LinuxThrottleDeviceBuilder, Spec,
 };
 use proto::model::{Limits, RateKind, SwapLimit};
 
@@ -38,6 +38,15 @@ pub(super) fn resources(
         resources = resources.pids(built(LinuxPidsBuilder::default().limit(at_most_i64(pids)).build()));
     }
     Ok(built(resources.build()))
+}
+
+/// Has the kernel take memory from others first while a container has less than so many bytes, as `docker run --memory-reservation`
+/// does. What a service reserves only counts where its tasks are placed.
+pub fn reserve_memory(spec: &mut Spec, bytes: u64) {
+    let resources = spec.linux_mut().as_mut().and_then(|linux| linux.resources_mut().as_mut());
+    if let Some(resources) = resources.filter(|_| bytes > 0) {
+        resources.memory_mut().get_or_insert_default().set_reservation(Some(at_most_i64(bytes)));
+    }
 }
 
 fn memory(limits: &Limits, cgroups: NodeCgroups) -> Result<LinuxMemory, SpecError> {

@@ -1,6 +1,7 @@
 //! The store without any async: the parts, and the lock that binds them.
 
 use std::path::{Path, PathBuf};
+use std::sync::atomic::AtomicUsize;
 
 use super::StoreError;
 use super::catalog::Catalog;
@@ -30,6 +31,8 @@ pub(crate) struct Core {
     pub catalog: Catalog,
     pub platform: Platform,
     pub limits: Limits,
+    /// Holds that this daemon has released.
+    pub releases: AtomicUsize,
 }
 
 impl Core {
@@ -45,6 +48,7 @@ impl Core {
             catalog: Catalog::new(root),
             platform: Platform::of_this_node(),
             limits,
+            releases: AtomicUsize::new(0),
         };
         sweep(root, &core.lock()?)?;
         reserve::keep(root);

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
+use std::sync::atomic::Ordering;
 
 use serde::{Deserialize, Serialize};
 
@@ -16,6 +17,10 @@ use crate::rules::recipe::stack;
 
 /// The longest name of an owner, in bytes.
 const MAX_OWNER: usize = 128;
+/// One of so many releases collects though its image is still there: what failed pulls have left goes then.
+const COLLECTS_EVERY: usize = 16;
+/// Where a hold is written by whoever has the store's lock, before it gets its name.
+const COMING: &str = "coming-hold";
 
 /// Tells which image a container was made from, and the folders it is mounted on.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -48,8 +53,10 @@ impl Core {
         }
         let on_disk = OnDisk { image: id, layers };
         let bytes = serde_json::to_vec(&on_disk).expect("digests are strings, so this is always valid JSON");
-        let scratch = self.scratch(&lock)?;
-        replace(&path, &scratch.fresh_path(), &bytes)?;
+        let coming = self.root.join(COMING);
+        remove_if_there(&coming)?;
+        replace(&path, &coming, &bytes)?;
+        drop(lock);
         self.note_use(id);
         Ok(self.to_hold(owner, on_disk))
     }
@@ -58,11 +65,16 @@ impl Core {
     pub(crate) fn release(&self, owner: &str) -> Result<(), StoreError> {
         let path = self.hold_path(owner)?;
         let lock = self.lock()?;
-        let held = serde_json::from_slice(&read_if_there(&path)?.unwrap_or_default());
-        held.iter().for_each(|on_disk: &OnDisk| self.note_use(on_disk.image));
+        let held: Option<OnDisk> = serde_json::from_slice(&read_if_there(&path)?.unwrap_or_default()).ok();
+        held.iter().for_each(|held| self.note_use(held.image));
         remove_if_there(&path)?;
         sync_parent(&path)?;
-        self.collect(lock)?;
+        // An image keeps its layers, and to look for garbage takes a look at all other holds.
+        let index = self.catalog.read()?;
+        let is_due = self.releases.fetch_add(1, Ordering::Relaxed).is_multiple_of(COLLECTS_EVERY);
+        if is_due || held.is_none_or(|held| index.image(held.image).is_none()) {
+            self.collect(lock)?;
+        }
         Ok(())
     }
 

@@ -86,6 +86,8 @@ fn a_used_image_is_refused_and_nothing_is_touched() {
 #[test]
 fn a_hold_of_another_daemon_keeps_layers_until_it_is_released() {
     let (_folder, core, [one, _]) = store();
+    // A daemon's first release collects anyway.
+    core.release("task-0").unwrap();
     let other = Core::open(&core.root, Limits::default()).unwrap();
     let hold = other.hold(one, "task-1").unwrap();
     assert_eq!(hold.layers, core.resolve("one:1").unwrap().unwrap().layers);

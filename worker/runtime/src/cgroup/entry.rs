@@ -160,6 +160,17 @@ mod tests {
     use super::*;
 
     #[test]
+    fn with_version_2_a_new_cgroup_gets_the_controllers_of_the_one_above() {
+        let root = tempfile::tempdir().unwrap();
+        let hierarchy = Hierarchy { root: root.path().into(), words: Vec::new() };
+        let given = root.path().join("cgroup.subtree_control");
+        fs::write(root.path().join("cgroup.controllers"), "cpu memory\n").unwrap();
+        fs::write(&given, "cpu\n").unwrap();
+        hierarchy.make(&root.path().join("web")).unwrap();
+        assert_eq!(fs::read_to_string(given).unwrap(), "+memory");
+    }
+
+    #[test]
     fn a_limit_of_version_2_is_in_its_file_or_refused_by_its_controller_unless_it_is_a_wish() {
         let root = tempfile::tempdir().unwrap();
         let all = vec![Hierarchy { root: root.path().into(), words: Vec::new() }];

@@ -137,7 +137,6 @@ fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
         Ok((assignment, created)) => {
             tell_daemon(&Event::Started { pid: created.pid.as_raw().unsigned_abs() });
             os::stand_back_from_oom();
-            os::give_back_program();
             supervise::run(assignment, created, listener)
         }
         Err(reason) => {

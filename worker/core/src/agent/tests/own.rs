@@ -80,6 +80,17 @@ fn a_restarted_agent_still_knows_what_is_the_nodes_own() {
 }
 
 #[test]
+fn a_restarted_agent_finishes_a_removal_that_people_had_asked_for() {
+    for (desired, expected) in
+        [(DesiredState::Remove, vec![Action::Remove(id(1))]), (DesiredState::Running, vec![])]
+    {
+        let ended = Task { desired, ..kept(TaskState::Complete) };
+        let (_, actions) = Agent::recover(vec![ended], &BTreeSet::from([id(1)]), BTreeMap::new(), at(0));
+        assert_eq!(done(actions), expected);
+    }
+}
+
+#[test]
 fn the_nodes_own_task_is_connected_anew_each_time_that_is_wished() {
     let mut agent = agent_that_runs_its_own();
     let network = NetworkId::from_bits(5);
