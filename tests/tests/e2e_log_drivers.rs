@@ -1,8 +1,13 @@
 //! Output that goes elsewhere: it is kept on the node as well, and comes later where the receiver is away, or the daemon.
 
 use anyhow::{Context, Result, ensure};
+use nix::{
+    mount::{MsFlags, mount},
+    sched::{CloneFlags, unshare},
+};
 use std::{
     collections::BTreeSet,
+    fs,
     io::Read,
     net::UdpSocket,
     os::unix::net::{UnixDatagram, UnixListener},
@@ -150,5 +155,45 @@ fn lines_in_json_files_have_the_labels_and_variables_that_were_asked_for() -> Re
     let line: serde_json::Value =
         serde_json::from_slice(&found.stdout).with_context(|| format!("{found:?}"))?;
     ensure!(line["attrs"] == serde_json::json!({ "team": "blue", "STAGE": "test" }), "{line}");
+    cluster.finish()
+}
+
+/// That systemd's own journal takes these fields is tried with the senders alone.
+#[test]
+fn the_nodes_journal_is_told_each_line_with_its_container() -> Result<()> {
+    // Its address is the same everywhere, so this thread and what it starts get a folder of their own there.
+    let nothing = None::<&str>;
+    unshare(CloneFlags::CLONE_NEWNS)?;
+    mount(nothing, "/", nothing, MsFlags::MS_REC | MsFlags::MS_PRIVATE, nothing)?;
+    mount(Some("tmpfs"), "/run", Some("tmpfs"), MsFlags::empty(), nothing)?;
+    fs::create_dir_all("/run/systemd/journal")?;
+    let journal = UnixDatagram::bind("/run/systemd/journal/socket")?;
+    journal.set_read_timeout(Some(SOON))?;
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    for (name, script, priority) in [("out", "echo hello", 6), ("err", "echo hello >&2", 3)] {
+        let run = ["run", "--rm", "--name", name, "--log-driver", "journald", "--log-opt", "tag=x-{{.Name}}"];
+        cluster.shoal(&[&run[..], &["test:1", "sh", "-c", script]].concat())?;
+        let mut datagram = [0; 4096];
+        let length = journal.recv(&mut datagram).context("the journal is told nothing")?;
+        let entry = String::from_utf8_lossy(&datagram[..length]);
+        let fields =
+            format!("MESSAGE=hello PRIORITY={priority} CONTAINER_NAME={name} CONTAINER_TAG=x-{name}");
+        ensure!(fields.split(' ').all(|field| entry.lines().any(|line| line == field)), "{entry}");
+    }
+    cluster.finish()
+}
+
+#[test]
+fn limits_that_are_given_go_before_the_nodes_though_they_are_the_usual_ones() -> Result<()> {
+    let cluster = TestCluster::start_with(1, 0, &["--log-opt=max-size=2k", "--log-opt=max-file=1"])?;
+    cluster.load_busybox()?;
+    for (name, options, has_all) in [("nodes", &[][..], false), ("own", &["--log-opt", "max-size=10m"], true)]
+    {
+        cluster
+            .shoal(&[&["run", "--name", name], options, &["test:1", "busybox", "seq", "1000"]].concat())?;
+        let lines = cluster.shoal(&["logs", name])?.lines().count();
+        ensure!((lines == 1000) == has_all, "{name} has {lines} lines");
+    }
     cluster.finish()
 }

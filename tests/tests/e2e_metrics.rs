@@ -46,6 +46,9 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(value(&of_manager, "swarm_manager_nodes", &["state=\"ready\""])? == 2.0);
     ensure!(value(&of_manager, "swarm_manager_services_total", &[])? == 1.0);
     ensure!(value(&of_manager, "process_resident_memory_bytes", &[])? > 1e6);
+    ensure!(value(&of_manager, "machine_cpu_cores", &[])? >= 1.0);
+    ensure!(value(&of_manager, "machine_memory_bytes", &[])? > 1e8);
+    ensure!(value(&of_manager, "engine_daemon_engine_info", &[])? == 1.0);
 
     let of = ["container_label_com_docker_swarm_service_name=\"busy\"", "image=\"test:1\""];
     let used = |name| value(&ask(&cluster, "w1", "GET /metrics")?, name, &of);

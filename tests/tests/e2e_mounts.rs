@@ -120,6 +120,8 @@ fn a_volume_and_memory_are_seen_as_they_were_asked_for() -> Result<()> {
         ("source=empty,target=/etc,volume-nocopy", "ls /etc/group 2>/dev/null; true", ""),
         ("source=data,target=/m,volume-label=team=front,volume-driver=local", fill, "away part"),
         ("source=data,target=/m,volume-subpath=part", "ls /m", "inner"),
+        ("source=data,target=/m,readonly", "touch /m/x 2>/dev/null; ls /m", "away part"),
+        ("source=data,target=/m,readonly,volume-subpath=part", "touch /m/x 2>/dev/null; ls /m", "inner"),
         (&bound, "touch /m/x 2>/dev/null; ls /m", "part"),
         // What it shows was said when it was made.
         ("source=bound,target=/m,volume-subpath=part", "ls /m", "inner"),

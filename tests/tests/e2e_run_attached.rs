@@ -5,7 +5,11 @@ use nix::{
     sys::signal::{Signal, kill},
     unistd::Pid,
 };
-use std::{io::Read, process::Child};
+use std::{
+    fs,
+    io::Read,
+    process::{Child, Command},
+};
 use tests::{
     cluster::{SOON, TestCluster, program},
     docker_clients::{docker, docker_clients},
@@ -112,6 +116,24 @@ fn a_shell_in_a_new_container_can_be_left_and_joined_again() -> Result<()> {
     }
     let refused = cluster.refused(&["attach", "reads"])?;
     ensure!(refused.contains("is not running"), "{refused}");
+    cluster.finish()
+}
+
+#[test]
+fn the_terminal_of_a_main_process_is_resized_with_that_of_who_is_attached() -> Result<()> {
+    let cluster = cluster()?;
+    let named = cluster.dir().join("tty");
+    let line = format!("tty > {}; {} run -it --rm test:1 sh", named.display(), program()?.display());
+    let mut shell = on_terminal(&line, &cluster.node("m1").socket())?;
+    shown_until(&mut shell, "# ")?;
+    let terminal = fs::read_to_string(named)?;
+    ensure!(
+        Command::new("stty").args(["-F", terminal.trim(), "cols", "120", "rows", "40"]).status()?.success()
+    );
+    let ask =
+        "n=0; until busybox stty size | grep '40 120' || [ $((n += 1)) -gt 300 ]; do sleep 0.1; done; exit\n";
+    let shown = String::from_utf8(with_input(shell, ask.into())?.stdout)?;
+    ensure!(shown.contains("40 120\r\n"), "the container's terminal keeps its size: {shown}");
     cluster.finish()
 }
 

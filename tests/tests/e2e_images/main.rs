@@ -2,6 +2,7 @@
 
 mod disk_full;
 mod docker;
+mod far;
 mod following;
 mod hostile;
 mod loading;

@@ -1,4 +1,4 @@
-//! A real registry on a node's loopback, which nobody else can reach.
+//! A real registry on a node, which nobody outside of its cluster can reach.
 
 use super::damage_largest;
 use anyhow::{Context, Result, ensure};
@@ -43,8 +43,17 @@ impl Registry {
 
     /// The same, with what an open one before it had, for `eve` with password `hunter2` only.
     pub fn private(cluster: &TestCluster) -> Result<Self> {
+        Self::for_eve(cluster, "$2b$04$9ePdI2o/BUByJ.CkLsIY9uC/uC.9LhggsorJgZsAct04WwXIdoib6")
+    }
+
+    /// The same when her password has become `sesame`.
+    pub fn with_another_password(cluster: &TestCluster) -> Result<Self> {
+        Self::for_eve(cluster, "$2b$04$9ePdI2o/BUByJ.CkLsIY9u9ObyGujbS/0vjKNomnIFBOB8MV2fL0.")
+    }
+
+    fn for_eve(cluster: &TestCluster, hash: &str) -> Result<Self> {
         let users = cluster.dir().join("users");
-        fs::write(&users, "eve:$2b$04$9ePdI2o/BUByJ.CkLsIY9uC/uC.9LhggsorJgZsAct04WwXIdoib6\n")?;
+        fs::write(&users, format!("eve:{hash}\n"))?;
         Self::start_with(
             cluster,
             ADDR,
@@ -56,11 +65,11 @@ impl Registry {
         let root = cluster.dir().join(if addr == ADDR { "registry" } else { "mirror" });
         fs::create_dir_all(&root)?;
         let config = root.join("config.yml");
-        let storage = root.display();
+        let (storage, port) = (root.display(), addr.parse::<SocketAddr>()?.port());
         fs::write(
             &config,
             format!(
-                "version: 0.1\nlog:\n  level: error\nhttp:\n  addr: {addr}\n\
+                "version: 0.1\nlog:\n  level: error\nhttp:\n  addr: 0.0.0.0:{port}\n\
                  storage:\n  filesystem:\n    rootdirectory: {storage}\n{further}"
             ),
         )?;
