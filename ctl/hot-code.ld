@@ -13,15 +13,13 @@ SECTIONS { .text.hot : {
  .text._RNvMNtCs*_5alloc6stringNtB2_6String15from_utf8_lossy
  .text._RNvMNtCs*_5alloc6stringNtB2_6String17try_reserve_exact
  .text._RNvMsD_NtNtCs*_5alloc3ffi5c_strNtNtNtCs*_4core3ffi5c_str4CStr15to_string_lossy
+ .text._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB4_7CString18from_vec_unchecked
  .text._RNvMs_NtNtCs*_5alloc3ffi5c_strNtB4_7CString19__from_vec_unchecked
  .text._RNvNtCs*_5alloc4sync32arcinner_layout_for_value_layout
  .text._RNvNvNtCs*_5alloc3fmt6format12format_inner
  .text._RNvXs4_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core5clone5Clone5clone
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char
  .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
- .text._RNvXs_NvXsf_NtNtCs*_5alloc5boxed7convertINtBc_3BoxDNtNtCs*_4core5error5ErrorNtNtB11_6marker4SyncNtB1y_4SendEL_EINtNtB11_7convert4FromNtNtBe_6string6StringE4fromNtB4_11StringErrorNtNtB11_3fmt7Display3fmt
  .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB8_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtBa_5alloc6GlobalEBa_
- .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB5_6RawVechE8grow_oneB7_
  .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB5_11RawVecInner11finish_growB7_
 )
 */libasn1_rs-*.rlib:*(
@@ -50,34 +48,12 @@ SECTIONS { .text.hot : {
  .text._ZN12atomic_waker11AtomicWaker8register17h*
 )
 */libbytes-*.rlib:*(
- .text._ZN5bytes5bytes11shared_drop17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5bytes5bytes12shared_clone17h*
- .text._ZN5bytes5bytes20promotable_even_drop17h*
- .text._ZN5bytes5bytes21promotable_even_clone17h*
- .text._ZN5bytes5bytes5Bytes15copy_from_slice17h*
- .text._ZN5bytes5bytes5Bytes8split_to17h*
  .text._ZN5bytes9bytes_mut13shared_v_drop17h*
  .text._ZN5bytes9bytes_mut8BytesMut13reserve_inner17h*
  .text._ZN5bytes9bytes_mut8BytesMut17advance_unchecked17h*
- .text._ZN5bytes9bytes_mut8BytesMut5split17h*
  .text._ZN5bytes9bytes_mut8BytesMut6resize17h*
  .text._ZN5bytes9bytes_mut8BytesMut8split_to17h*
- .text._ZN65_$LT$bytes..bytes..Bytes$u20$as$u20$bytes..buf..buf_impl..Buf$GT$13copy_to_bytes17h*
  .text._ZN68_$LT$bytes..bytes_mut..BytesMut$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN92_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..vec..Vec$LT$u8$GT$$GT$$GT$4from17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
- .text.unlikely._ZN5bytes5bytes17shallow_clone_vec17h*
-)
-*/libclap_builder-*.rlib:*(
- .text._ZN4core3ptr25swap_nonoverlapping_bytes26swap_nonoverlapping_chunks17h*
- .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
- .text._ZN53_$LT$T$u20$as$u20$core..slice..cmp..SliceContains$GT$14slice_contains17h*
- .text._ZN63_$LT$A$u20$as$u20$core..slice..cmp..SlicePartialEq$LT$B$GT$$GT$17equal_same_length17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
 )
 */libcompiler_builtins-*.rlib:*(
  .text.__floattidf
@@ -85,139 +61,56 @@ SECTIONS { .text.hot : {
  .text.__udivti3
  .text.__umodti3
 )
-*/libcompose-*.rlib:*(
- .text._ZN53_$LT$T$u20$as$u20$core..slice..cmp..SliceContains$GT$14slice_contains17h*
- .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$16as_raw_mut_slice17h*
- .text._ZN8smallvec10infallible17h*
-)
 */libcore-*.rlib:*(
  .text._RNCINvMNtNtCs*_4core3net6parserNtB5_6Parser11read_numbertE0B9_
- .text._RNCNvNvXsa_NtCs*_4core4timeNtB9_8DurationNtNtBb_3fmt5Debug3fmt11fmt_decimals_0Bb_
  .text._RNvMNtNtCs*_4core3net6parserNtB2_6Parser14read_ipv4_addr
  .text._RNvMs3_NtNtCs*_4core3ffi5c_strNtB5_4CStr19from_bytes_with_nul
  .text._RNvMs9_NtNtCs*_4core3net6parserNtNtB7_11socket_addr10SocketAddr11parse_ascii
  .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter12pad_integral
  .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter3pad
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter9write_str
- .text._RNvMsu_NtNtCs*_4core3str7patternNtB5_11StrSearcher3new
  .text._RNvNtCs*_4core3fmt5write
- .text._RNvNtNtCs*_4core3str5count23char_count_general_case
  .text._RNvNtNtCs*_4core3str8converts9from_utf8
  .text._RNvNtNtCs*_4core5slice6memchr14memchr_aligned
- .text._RNvNtNtCs*_4core5slice6memchr7memrchr
  .text._RNvNvMsa_NtCs*_4core3fmtNtB7_9Formatter12pad_integral12write_prefix
- .text._RNvNvXsa_NtCs*_4core4timeNtB7_8DurationNtNtB9_3fmt5Debug3fmt11fmt_decimal
  .text._RNvXNtNtNtCs*_4core3fmt3num3imphNtB6_7Display3fmt
  .text._RNvXs1i_NtCs*_4core3fmtRNtNtNtB8_3net7ip_addr8Ipv4AddrNtB6_7Display3fmtB8_
- .text._RNvXs1i_NtCs*_4core3fmtReNtB6_7Display3fmtB8_
- .text._RNvXs1o_NtCs*_4core3fmtRtNtB6_8LowerHex3fmtB8_
- .text._RNvXs2_NtNtCs*_4core3net7ip_addrNtB5_6IpAddrNtNtB9_3fmt7Display3fmt
  .text._RNvXs2_NtNtCs*_4core3str5lossyNtB5_10Utf8ChunksNtNtNtNtB9_4iter6traits8iterator8Iterator4next
  .text._RNvXs3_NtCs*_4core4bstrNtB5_7ByteStrNtNtB7_3fmt7Display3fmt
  .text._RNvXs3_NtNtNtCs*_4core3fmt3num3imptNtB9_7Display3fmt
  .text._RNvXs4_NtNtCs*_4core3net11socket_addrNtB5_10SocketAddrNtNtB9_3fmt7Display3fmt
  .text._RNvXs6_NtNtCs*_4core3net11socket_addrNtB5_12SocketAddrV4NtNtB9_3fmt7Display3fmt
  .text._RNvXs6_NtNtCs*_4core3net7ip_addrNtB5_8Ipv4AddrNtNtB9_3fmt7Display3fmt
- .text._RNvXs7_NtCs*_4core3fmtNtB5_9ArgumentsNtB5_5Debug3fmt
- .text._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB9_7Display3fmt
- .text._RNvXsa_NtCs*_4core4timeNtB5_8DurationNtNtB7_3fmt5Debug3fmt
  .text._RNvXsa_NtNtCs*_4core3net6parserNtNtB7_11socket_addr10SocketAddrNtNtNtB9_3str6traits7FromStr8from_str
- .text._RNvXsb_NtCs*_4core3fmtNtB5_9FormatterNtB5_5Write10write_char
  .text._RNvXsd_NtNtNtCs*_4core3fmt3num3impyNtB9_7Display3fmt
  .text._RNvXse_NtNtCs*_4core3fmt3numhNtB7_8LowerHex3fmt
- .text._RNvXse_NtNtNtCs*_4core3fmt3num3impxNtB9_7Display3fmt
  .text._RNvXsi_NtCs*_4core3fmteNtB5_7Display3fmt
- .text._RNvXsj_NtNtCs*_4core3net7ip_addrNtB5_8Ipv6AddrNtNtB9_3fmt7Display3fmt
-)
-*/libcroner-*.rlib:*(
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
-)
-*/libcrossbeam_epoch-*.rlib:*(
- .text._ZN15crossbeam_epoch7default17default_collector17h*
- .text._ZN15crossbeam_epoch8deferred8Deferred3new4call17h*
- .text._ZN15crossbeam_epoch8internal5Local5defer17h*
- .text._ZN15crossbeam_epoch8internal5Local8register17h*
- .text._ZN15crossbeam_epoch9collector9Collector8register17h*
- .text.unlikely._ZN15crossbeam_epoch8internal6Global11try_advance17h*
- .text.unlikely._ZN15crossbeam_epoch8internal6Global7collect17h*
 )
 */libctl-*.rlib:*(
- .text._RNvXsv_NtNtCs*_4core3str7patternNtB5_11StrSearcherNtB5_8Searcher10next_match
- .text._ZN103_$LT$tracing_subscriber..registry..Scope$LT$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$10clone_span17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$12current_span17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$13event_enabled17h*
  .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$4exit17h*
  .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$5enter17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$5event17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$8new_span17h*
- .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$9try_close17h*
  .text._ZN113_$LT$tracing_subscriber..layer..layered..Layered$LT$L$C$S$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$4exit17h*
  .text._ZN113_$LT$tracing_subscriber..layer..layered..Layered$LT$L$C$S$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$5enter17h*
- .text._ZN113_$LT$tracing_subscriber..layer..layered..Layered$LT$L$C$S$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$8new_span17h*
- .text._ZN113_$LT$tracing_subscriber..layer..layered..Layered$LT$L$C$S$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$9try_close17h*
- .text._ZN117_$LT$ctl..commands..daemon..repeats..Sparing$u20$as$u20$tracing_subscriber..fmt..format..FormatEvent$LT$S$C$N$GT$$GT$12format_event17h*
- .text._ZN124_$LT$tracing_subscriber..fmt..fmt_layer..Layer$LT$S$C$N$C$E$C$W$GT$$u20$as$u20$tracing_subscriber..layer..Layer$LT$S$GT$$GT$11on_new_span17h*
  .text._ZN124_$LT$tracing_subscriber..fmt..fmt_layer..Layer$LT$S$C$N$C$E$C$W$GT$$u20$as$u20$tracing_subscriber..layer..Layer$LT$S$GT$$GT$7on_exit17h*
- .text._ZN124_$LT$tracing_subscriber..fmt..fmt_layer..Layer$LT$S$C$N$C$E$C$W$GT$$u20$as$u20$tracing_subscriber..layer..Layer$LT$S$GT$$GT$8on_close17h*
  .text._ZN124_$LT$tracing_subscriber..fmt..fmt_layer..Layer$LT$S$C$N$C$E$C$W$GT$$u20$as$u20$tracing_subscriber..layer..Layer$LT$S$GT$$GT$8on_enter17h*
- .text._ZN12sharded_slab4page19Shared$LT$T$C$C$GT$9init_with17h*
- .text._ZN12sharded_slab4page4slot17Slot$LT$T$C$C$GT$7release17h*
- .text._ZN12sharded_slab4page4slot22InitGuard$LT$T$C$C$GT$8release217h*
- .text._ZN12sharded_slab4pool17Pool$LT$T$C$C$GT$11create_with17h*
- .text._ZN12sharded_slab4pool17Pool$LT$T$C$C$GT$6create17h*
- .text._ZN12sharded_slab5shard18Shard$LT$T$C$C$GT$9init_with17h*
- .text._ZN133_$LT$smallvec..SmallVec$LT$A$GT$$u20$as$u20$core..iter..traits..collect..Extend$LT$$LT$A$u20$as$u20$smallvec..Array$GT$..Item$GT$$GT$6extend17h*
- .text._ZN166_$LT$tracing_subscriber..fmt..format..Format$LT$tracing_subscriber..fmt..format..Full$C$T$GT$$u20$as$u20$tracing_subscriber..fmt..format..FormatEvent$LT$S$C$N$GT$$GT$12format_event17h*
- .text._ZN18tracing_subscriber5layer7context16Context$LT$S$GT$11event_scope17h*
- .text._ZN18tracing_subscriber6filter3env9EnvFilter11on_new_span17h*
  .text._ZN18tracing_subscriber6filter3env9EnvFilter7on_exit17h*
- .text._ZN18tracing_subscriber6filter3env9EnvFilter8on_close17h*
  .text._ZN18tracing_subscriber6filter3env9EnvFilter8on_enter17h*
- .text._ZN18tracing_subscriber8registry10extensions13ExtensionsMut6insert17h*
- .text._ZN18tracing_subscriber8registry10extensions15ExtensionsInner3get17h*
- .text._ZN18tracing_subscriber8registry10extensions15ExtensionsInner6insert17h*
- .text._ZN18tracing_subscriber8registry10extensions15ExtensionsInner7get_mut17h*
- .text._ZN36_$LT$T$u20$as$u20$core..any..Any$GT$7type_id17h*
- .text._ZN3ctl8commands6daemon7repeats10is_limited17h*
- .text._ZN3std2io5Write9write_all17h*
- .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN4core3ptr119drop_in_place$LT$tracing_subscriber..registry..ScopeFromRoot$LT$tracing_subscriber..registry..sharded..Registry$GT$$GT$17h*
- .text._ZN4core3ptr126drop_in_place$LT$tracing_subscriber..fmt..fmt_layer..FormattedFields$LT$tracing_subscriber..fmt..format..DefaultFields$GT$$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
- .text._ZN4core3str7pattern14TwoWaySearcher4next17h*
- .text._ZN50_$LT$$RF$mut$u20$W$u20$as$u20$core..fmt..Write$GT$10write_char17h*
- .text._ZN50_$LT$$RF$mut$u20$W$u20$as$u20$core..fmt..Write$GT$9write_fmt17h*
- .text._ZN69_$LT$smallvec..IntoIter$LT$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN69_$LT$smallvec..SmallVec$LT$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN76_$LT$tracing_subscriber..fmt..format..Writer$u20$as$u20$core..fmt..Write$GT$9write_fmt17h*
- .text._ZN81_$LT$sharded_slab..pool..RefMut$LT$T$C$C$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN8smallvec17SmallVec$LT$A$GT$11try_reserve17h*
- .text._ZN92_$LT$sharded_slab..page..slot..Lifecycle$LT$C$GT$$u20$as$u20$sharded_slab..Pack$LT$C$GT$$GT$10from_usize17h*
- .text._ZN94_$LT$std..sync..poison..rwlock..RwLockWriteGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
- .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$7get_mut17h*
 )
 */libdaemon-*.rlib:*(
  .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
+ .text._ZN102_$LT$tokio..runtime..blocking..task..BlockingTask$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN12futures_util6future6future9FutureExt5boxed17h*
  .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
- .text._ZN4core3cmp9PartialEq2ne17h*
  .text._ZN4core3ops8function2Fn4call17h*
  .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
  .text._ZN4core3ptr102drop_in_place$LT$alloc..vec..Vec$LT$$LP$alloc..string..String$C$core..net..ip_addr..IpAddr$RP$$GT$$GT$17h*
  .text._ZN4core3ptr103drop_in_place$LT$tokio..sync..watch..Receiver$LT$$LP$$RP$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr106drop_in_place$LT$tokio..sync..watch..Receiver$LT$core..option..Option$LT$alloc..string..String$GT$$GT$$GT$17h*
- .text._ZN4core3ptr111drop_in_place$LT$core..result..Result$LT$daemon..identity..Membership$C$daemon..identity..IdentityError$GT$$GT$17h*
- .text._ZN4core3ptr113drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$core..option..Option$LT$daemon..node..Active$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr109drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..runtime..io..registration_set..Synced$GT$$GT$17h*
  .text._ZN4core3ptr118drop_in_place$LT$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$17h*
  .text._ZN4core3ptr123drop_in_place$LT$daemon..node..roles..$LT$impl$u20$daemon..node..Node$GT$..manager_failure..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr124drop_in_place$LT$daemon..node..roles..$LT$impl$u20$daemon..node..Node$GT$..manager_recovery..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr217drop_in_place$LT$core..future..ready..Ready$LT$core..result..Result$LT$tonic..transport..channel..Channel$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr225drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$daemon..program_pages..give_back$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
  .text._ZN4core3ptr41drop_in_place$LT$daemon..agent..Agent$GT$17h*
  .text._ZN4core3ptr41drop_in_place$LT$worker..board..Board$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$daemon..moving..Given$GT$17h*
@@ -228,11 +121,13 @@ SECTIONS { .text.hot : {
  .text._ZN4core3ptr46drop_in_place$LT$tokio..time..sleep..Sleep$GT$17h*
  .text._ZN4core3ptr49drop_in_place$LT$daemon..identity..Membership$GT$17h*
  .text._ZN4core3ptr50drop_in_place$LT$tokio..sync..notify..Notified$GT$17h*
+ .text._ZN4core3ptr52drop_in_place$LT$procfs_core..process..MemoryMap$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$proto..model..problem..Problems$GT$17h*
+ .text._ZN4core3ptr53drop_in_place$LT$procfs_core..process..MemoryMaps$GT$17h*
  .text._ZN4core3ptr53drop_in_place$LT$worker_images..store..ImageStore$GT$17h*
  .text._ZN4core3ptr54drop_in_place$LT$tokio..runtime..scheduler..Handle$GT$17h*
+ .text._ZN4core3ptr56drop_in_place$LT$tokio..runtime..task..core..Trailer$GT$17h*
  .text._ZN4core3ptr572drop_in_place$LT$$LP$daemon..node..roles..$LT$impl$u20$daemon..node..Node$GT$..manager_failure..$u7b$$u7b$closure$u7d$$u7d$$C$daemon..node..roles..$LT$impl$u20$daemon..node..Node$GT$..manager_recovery..$u7b$$u7b$closure$u7d$$u7d$$C$daemon..lost..be_found..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$core..option..Option$LT$daemon..managers..Told$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$core..option..Option$LT$alloc..string..String$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..sleep..Sleep$RP$$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$$u5b$worker..connect..ManagerPeer$u5d$$GT$17h*
  .text._ZN4core3ptr61drop_in_place$LT$tokio..sync..watch..Receiver$LT$bool$GT$$GT$17h*
  .text._ZN4core3ptr62drop_in_place$LT$proto..model..mount_options..VolumeDevice$GT$17h*
  .text._ZN4core3ptr65drop_in_place$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$GT$17h*
@@ -245,21 +140,31 @@ SECTIONS { .text.hot : {
  .text._ZN4core5slice29_$LT$impl$u20$$u5b$T$u5d$$GT$11rotate_left17h*
  .text._ZN59_$LT$daemon..agent..Agent$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16extend_desugared17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$8truncate17h*
  .text._ZN5alloc3vec16in_place_collect18from_iter_in_place17h*
- .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$32forget_allocation_drop_remaining17h*
  .text._ZN5proto3nap3nap28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4sync5watch15Sender$LT$T$GT$16send_if_modified17h*
  .text._ZN5tokio4sync5watch15Sender$LT$T$GT$9subscribe17h*
  .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$17borrow_and_update17h*
  .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$6borrow17h*
+ .text._ZN5tokio7runtime4task3raw15try_read_output17h*
+ .text._ZN5tokio7runtime4task3raw21drop_join_handle_slow17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
+ .text._ZN5tokio7runtime4task4core17Cell$LT$T$C$S$GT$3new17h*
  .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$4poll17h*
+ .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$9set_stage17h*
  .text._ZN5tokio7runtime4task7harness11poll_future17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$10poll_inner17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$14drop_reference17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$15try_read_output17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$21drop_join_handle_slow17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$4poll17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$8complete17h*
+ .text._ZN5tokio7runtime8blocking4pool14spawn_blocking17h*
+ .text._ZN5tokio7runtime8blocking4pool7Spawner14spawn_blocking17h*
+ .text._ZN5tokio7runtime8blocking4pool7Spawner20spawn_blocking_inner17h*
  .text._ZN67_$LT$daemon..identity..Membership$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN68_$LT$core..option..Option$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN6daemon13program_pages8keep_few28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN6daemon13program_pages9give_back17h*
  .text._ZN6daemon3run9take_part28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6daemon4node4Node14has_lost_agent17h*
  .text._ZN6daemon4node4Node7trouble17h*
@@ -267,7 +172,6 @@ SECTIONS { .text.hot : {
  .text._ZN6daemon4node5moved36_$LT$impl$u20$daemon..node..Node$GT$9has_moved17h*
  .text._ZN6daemon4node5roles36_$LT$impl$u20$daemon..node..Node$GT$7manager17h*
  .text._ZN6daemon5agent5Agent10has_failed17h*
- .text._ZN6daemon5agent5Agent5start28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6daemon6follow3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6daemon6follow4view17h*
  .text._ZN6daemon6follow4wait28_$u7b$$u7b$closure$u7d$$u7d$17h*
@@ -281,28 +185,14 @@ SECTIONS { .text.hot : {
  .text._ZN6daemon7address7resolve17h*
  .text._ZN6daemon7silence7Silence11is_for_good17h*
  .text._ZN6daemon8managers8Managers10membership17h*
- .text._ZN6daemon8managers8Managers4dial17h*
  .text._ZN6daemon8managers8Managers5addrs17h*
- .text._ZN6daemon8managers8Managers6change17h*
  .text._ZN6daemon8managers8Managers7trouble17h*
  .text._ZN6daemon8managers8Managers8left_out17h*
- .text._ZN6daemon8managers8Managers9dial_next17h*
- .text._ZN6daemon8managers8remember17h*
- .text._ZN6daemon9following9Following4meet17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN70_$LT$core..option..Option$LT$T$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$11on_managers17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$13on_generation17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$14advertise_addr17h*
  .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$18certificate_issuer17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$19on_heartbeat_period17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$7channel17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$8on_roots17h*
  .text._ZN81_$LT$tokio..task..coop..Coop$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN84_$LT$core..future..ready..Ready$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN94_$LT$std..sync..poison..rwlock..RwLockWriteGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN96_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
 )
 */libder_parser-*.rlib:*(
  .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
@@ -316,22 +206,12 @@ SECTIONS { .text.hot : {
  .text._ZN4core4iter8adapters11try_process17h*
 )
 */libdocker_api-*.rlib:*(
- .text._ZN52_$LT$Q$u20$as$u20$hashbrown..Equivalent$LT$K$GT$$GT$10equivalent17h*
  .text._ZN5tokio7runtime4task3raw8schedule17h*
  .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
-)
-*/libdocker_core-*.rlib:*(
- .text._ZN4core3ptr52drop_in_place$LT$$u5b$alloc..string..String$u5d$$GT$17h*
- .text._ZN5alloc3vec16in_place_collect13needs_realloc17h*
- .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$32forget_allocation_drop_remaining17h*
- .text._ZN9getrandom8backends8use_file9util_libc14sys_fill_exact17h*
 )
 */libfutures_core-*.rlib:*(
  .text._ZN12futures_core4task10__internal12atomic_waker11AtomicWaker4wake17h*
  .text._ZN12futures_core4task10__internal12atomic_waker11AtomicWaker8register17h*
-)
-*/libgetrandom-*.rlib:*(
- .text._ZN9getrandom3imp15getrandom_inner17h*
 )
 */libgimli-*.rlib:*(
  .text._RNvMs2_NtCs*_5alloc7raw_vecNtB5_11RawVecInner10deallocateCs*_5gimli
@@ -341,287 +221,76 @@ SECTIONS { .text.hot : {
  .text._RNvXso_NtCs*_5alloc3vecINtB5_3VecNtNtNtCs*_5gimli4read6abbrev22AttributeSpecificationENtNtNtCs*_4core3ops4drop4Drop4dropBL_
  .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB5_11RawVecInner11finish_growCs*_5gimli
 )
-*/libgotmpl-*.rlib:*(
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char.llvm.14509971295757131812
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.14509971295757131812
- .text._ZN4core3fmt5Write9write_fmt17h*
-)
 */libh2-*.rlib:*(
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.10243823800656706518
- .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.17072677720656997381
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.10243823800656706518
- .text._ZN2h25codec11framed_read12FrameDecoder18set_max_frame_size17h*
- .text._ZN2h25codec11framed_read12FrameDecoder24set_max_header_list_size17h*
- .text._ZN2h25codec11framed_read12FrameDecoder3new17h*
  .text._ZN2h25codec11framed_read12FrameDecoder6decode17h*
  .text._ZN2h25codec11framed_read12decode_frame17h*
- .text._ZN2h25frame4data4Data4load17h*
- .text._ZN2h25frame4head4Head6encode17h*
- .text._ZN2h25frame7headers11HeaderBlock4load17h*
- .text._ZN2h25frame7headers11HeaderBlock4load28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN2h25frame7headers24calculate_headermap_size17h*
- .text._ZN2h25frame7headers6Pseudo10set_scheme17h*
- .text._ZN2h25frame7headers6Pseudo7request17h*
- .text._ZN2h25frame7headers7Headers4load17h*
- .text._ZN2h25frame7headers7Headers6encode17h*
- .text._ZN2h25frame8settings8Settings6encode17h*
- .text._ZN2h25frame8settings8Settings6encode28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN2h25hpack5table5Table12index_vacant17h*
- .text._ZN2h25hpack5table5Table3new17h*
- .text._ZN2h25hpack5table5Table5index17h*
- .text._ZN2h25hpack5table5Table8converge17h*
- .text._ZN2h25hpack6header4Name10into_entry17h*
- .text._ZN2h25hpack6header6Header3len17h*
- .text._ZN2h25hpack7decoder12StringMarker7consume17h*
- .text._ZN2h25hpack7decoder4take17h*
- .text._ZN2h25hpack7decoder5Table3get17h*
- .text._ZN2h25hpack7decoder7Decoder14decode_literal17h*
- .text._ZN2h25hpack7decoder7Decoder17try_decode_string17h*
- .text._ZN2h25hpack7decoder7Decoder6decode17h*
- .text._ZN2h25hpack7encoder10encode_int17h*
- .text._ZN2h25hpack7encoder10encode_str17h*
- .text._ZN2h25hpack7encoder7Encoder6encode17h*
- .text._ZN2h25hpack7huffman6decode6decode17h*
- .text._ZN2h25proto4peer3Dyn13is_local_init17h*
- .text._ZN2h25proto4peer3Dyn20convert_poll_message17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize10queue_open17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize13schedule_send17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize16pop_pending_open17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize16reserve_capacity17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize18clear_pending_open17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize18clear_pending_send17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize19try_assign_capacity17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize20reclaim_all_capacity17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize22clear_pending_capacity17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize25recv_stream_window_update17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize29recv_connection_window_update17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize3new17h*
- .text._ZN2h25proto7streams12flow_control11FlowControl10inc_window17h*
  .text._ZN2h25proto7streams12flow_control11FlowControl9send_data17h*
- .text._ZN2h25proto7streams4recv4Recv12clear_queues17h*
- .text._ZN2h25proto7streams4recv4Recv12recv_headers17h*
- .text._ZN2h25proto7streams4recv4Recv13poll_response17h*
- .text._ZN2h25proto7streams4recv4Recv16release_capacity17h*
- .text._ZN2h25proto7streams4recv4Recv17clear_recv_buffer17h*
- .text._ZN2h25proto7streams4recv4Recv20apply_local_settings17h*
- .text._ZN2h25proto7streams4recv4Recv23release_closed_capacity17h*
- .text._ZN2h25proto7streams4recv4Recv24enqueue_reset_expiration17h*
- .text._ZN2h25proto7streams4recv4Recv25consume_connection_window17h*
  .text._ZN2h25proto7streams4recv4Recv27clear_expired_reset_streams17h*
- .text._ZN2h25proto7streams4recv4Recv27release_connection_capacity17h*
- .text._ZN2h25proto7streams4recv4Recv28set_target_connection_window17h*
- .text._ZN2h25proto7streams4recv4Recv8recv_eof17h*
  .text._ZN2h25proto7streams4recv4Recv9poll_data17h*
- .text._ZN2h25proto7streams4recv4Recv9recv_data17h*
  .text._ZN2h25proto7streams4send4Send10poll_reset17h*
- .text._ZN2h25proto7streams4send4Send13check_headers17h*
- .text._ZN2h25proto7streams4send4Send13poll_capacity17h*
  .text._ZN2h25proto7streams4send4Send16reserve_capacity17h*
- .text._ZN2h25proto7streams4send4Send29recv_connection_window_update17h*
  .text._ZN2h25proto7streams4send4Send8capacity17h*
  .text._ZN2h25proto7streams5state5State13ensure_reason17h*
  .text._ZN2h25proto7streams5state5State16ensure_recv_open17h*
- .text._ZN2h25proto7streams5state5State8recv_eof17h*
- .text._ZN2h25proto7streams5state5State9recv_open17h*
- .text._ZN2h25proto7streams5state5State9send_open17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$3pop17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$4push17h*
- .text._ZN2h25proto7streams5store14Queue$LT$N$GT$6pop_if17h*
- .text._ZN2h25proto7streams5store3Ptr6remove17h*
- .text._ZN2h25proto7streams5store5Store10find_entry17h*
- .text._ZN2h25proto7streams5store5Store12try_for_each17h*
- .text._ZN2h25proto7streams5store5Store6insert17h*
- .text._ZN2h25proto7streams5store5Store8find_mut17h*
  .text._ZN2h25proto7streams6buffer5Deque9pop_front17h*
- .text._ZN2h25proto7streams6buffer5Deque9push_back17h*
- .text._ZN2h25proto7streams6counts6Counts10transition17h*
- .text._ZN2h25proto7streams6counts6Counts15dec_num_streams17h*
  .text._ZN2h25proto7streams6counts6Counts16transition_after17h*
- .text._ZN2h25proto7streams6counts6Counts33set_target_connection_window_size17h*
- .text._ZN2h25proto7streams6stream6Stream11notify_recv17h*
  .text._ZN2h25proto7streams6stream6Stream15assign_capacity17h*
  .text._ZN2h25proto7streams6stream6Stream15notify_capacity17h*
- .text._ZN2h25proto7streams6stream6Stream3new17h*
  .text._ZN2h25proto7streams6stream6Stream9send_data17h*
- .text._ZN2h25proto7streams6stream6Stream9set_reset17h*
- .text._ZN2h25proto7streams7streams12maybe_cancel17h*
- .text._ZN2h25proto7streams7streams15OpaqueStreamRef3new17h*
- .text._ZN2h25proto7streams7streams5Inner3new17h*
- .text._ZN2h25proto7streams7streams7Actions12clear_queues17h*
- .text._ZN2h25proto7streams7streams7Actions20ensure_no_conn_error17h*
- .text._ZN2h25proto9ping_pong8PingPong15take_user_pings17h*
  .text._ZN2h25proto9ping_pong8PingPong9recv_ping17h*
- .text._ZN2h25share10RecvStream13is_end_stream17h*
  .text._ZN2h25share10RecvStream9poll_data17h*
- .text._ZN2h25share11FlowControl16release_capacity17h*
  .text._ZN2h25share8PingPong9poll_pong17h*
  .text._ZN2h25share8PingPong9send_ping17h*
- .text._ZN2h26client4Peer20convert_send_message17h*
- .text._ZN2h26client7Builder14max_frame_size17h*
- .text._ZN2h26client7Builder20max_send_buffer_size17h*
- .text._ZN2h26client7Builder3new17h*
- .text._ZN3std2io5error5Error3new17h*
- .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
- .text._ZN4core3ptr238drop_in_place$LT$alloc..boxed..convert..$LT$impl$u20$core..convert..From$LT$alloc..string..String$GT$$u20$for$u20$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$..from..StringError$GT$17h*
  .text._ZN4core3ptr40drop_in_place$LT$tracing..span..Span$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$h2..hpack..header..Header$GT$17h*
- .text._ZN4core3ptr47drop_in_place$LT$h2..frame..headers..Pseudo$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$h2..proto..streams..state..Inner$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$h2..proto..streams..store..Store$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$h2..proto..streams..stream..Stream$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$h2..proto..streams..streams..Actions$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$http..header..map..IntoIter$LT$http..header..value..HeaderValue$GT$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
- .text._ZN4core4hash11BuildHasher8hash_one17h*
- .text._ZN4http6header3map15hash_elem_using17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_append217h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$12contains_key17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$7get_all17h*
- .text._ZN4http6header4name14StandardHeader6as_str17h*
- .text._ZN4slab13Slab$LT$T$GT$9insert_at17h*
- .text._ZN58_$LT$h2..client..Peer$u20$as$u20$h2..proto..peer..Peer$GT$20convert_poll_message17h*
- .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN70_$LT$h2..hpack..encoder..Encoder$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN73_$LT$h2..hpack..header..Header$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN74_$LT$h2..proto..streams..store..Ptr$u20$as$u20$core..ops..deref..Deref$GT$5deref17h*
- .text._ZN75_$LT$h2..client..ResponseFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN75_$LT$h2..proto..ping_pong..UserPingsRx$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN77_$LT$h2..proto..streams..store..Ptr$u20$as$u20$core..ops..deref..DerefMut$GT$9deref_mut17h*
- .text._ZN78_$LT$http..header..map..IntoIter$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN83_$LT$h2..frame..headers..Iter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN83_$LT$h2..proto..streams..streams..OpaqueStreamRef$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN86_$LT$h2..proto..streams..streams..OpaqueStreamRef$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN87_$LT$h2..error..Error$u20$as$u20$core..convert..From$LT$h2..proto..error..Error$GT$$GT$4from17h*
- .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$11insert_full17h*
- .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$11swap_remove17h*
- .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$3get17h*
- .text._ZN92_$LT$h2..proto..error..Error$u20$as$u20$core..convert..From$LT$std..io..error..Error$GT$$GT$4from17h*
- .text._ZN9hashbrown5table22HashTable$LT$T$C$A$GT$5entry17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
- .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
-)
-*/libhttp-*.rlib:*(
- .text._RNvXs0_NtNtCs*_4core3str7patternNtB5_12CharSearcherNtB5_15ReverseSearcher15next_match_back.llvm.759185079811098426
- .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
- .text._ZN4core3str4iter22SplitInternal$LT$P$GT$9next_back17h*
- .text._ZN4http3uri3Uri10from_parts17h*
- .text._ZN4http3uri3Uri11from_shared17h*
- .text._ZN4http3uri3Uri8port_u1617h*
- .text._ZN4http3uri6scheme20Scheme2$LT$usize$GT$5parse17h*
- .text._ZN4http3uri9authority4host17h*
- .text._ZN4http3uri9authority9Authority4port17h*
- .text._ZN4http6header4name14StandardHeader10from_bytes17h*
- .text._ZN4http6header4name14StandardHeader6as_str17h*
- .text._ZN4http6header4name9parse_hdr17h*
- .text._ZN4http7request5Parts3new17h*
- .text._ZN4http8response5Parts3new17h*
- .text._ZN4http8response7Builder7version17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5bytes5bytes12static_clone17h*
- .text._ZN78_$LT$http..uri..Parts$u20$as$u20$core..convert..From$LT$http..uri..Uri$GT$$GT$4from17h*
- .text._ZN82_$LT$http..header..name..HeaderName$u20$as$u20$core..borrow..Borrow$LT$str$GT$$GT$6borrow17h*
- .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
 )
 */libhyper-*.rlib:*(
- .text._ZN4core3ptr238drop_in_place$LT$alloc..boxed..convert..$LT$impl$u20$core..convert..From$LT$alloc..string..String$GT$$u20$for$u20$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$..from..StringError$GT$17h*
- .text._ZN4core3ptr82drop_in_place$LT$core..option..Option$LT$hyper..proto..h2..ping..KeepAlive$GT$$GT$17h*
- .text._ZN4http6header3map15hash_elem_using17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$6remove17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$7get_all17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5hyper4body8incoming8Incoming2h217h*
- .text._ZN5hyper5error5Error4with17h*
- .text._ZN5hyper5proto2h224strip_connection_headers17h*
  .text._ZN5hyper5proto2h24ping6Ponger4poll17h*
  .text._ZN5hyper5proto2h24ping6Shared9send_ping17h*
- .text._ZN5hyper5proto2h24ping7channel17h*
- .text._ZN5hyper5proto2h24ping8Recorder10for_stream17h*
- .text._ZN5hyper5proto2h24ping8Recorder11record_data17h*
- .text._ZN5hyper5proto2h24ping8Recorder15record_non_data17h*
- .text._ZN5hyper5proto2h24ping8Recorder20ensure_not_timed_out17h*
  .text._ZN5hyper5proto2h24ping9KeepAlive10maybe_ping17h*
  .text._ZN5hyper5proto2h24ping9KeepAlive14maybe_schedule17h*
- .text._ZN5hyper5proto2h26client11new_builder17h*
- .text._ZN5hyper7headers24content_length_parse_all17h*
  .text._ZN67_$LT$hyper..body..incoming..Incoming$u20$as$u20$http_body..Body$GT$10poll_frame17h*
- .text._ZN67_$LT$hyper..body..incoming..Incoming$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
- .text.unlikely._ZN5hyper6client8dispatch13dispatch_gone17h*
 )
 */libhyper_util-*.rlib:*(
- .text._ZN4core3ptr54drop_in_place$LT$hyper_util..rt..tokio..TokioSleep$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
  .text._ZN5hyper2rt5timer5Sleep9__type_id17h*
  .text._ZN77_$LT$hyper_util..rt..tokio..TokioTimer$u20$as$u20$hyper..rt..timer..Timer$GT$3now17h*
  .text._ZN77_$LT$hyper_util..rt..tokio..TokioTimer$u20$as$u20$hyper..rt..timer..Timer$GT$5reset17h*
- .text._ZN77_$LT$hyper_util..rt..tokio..TokioTimer$u20$as$u20$hyper..rt..timer..Timer$GT$5sleep17h*
  .text._ZN82_$LT$hyper_util..rt..tokio..TokioSleep$u20$as$u20$core..future..future..Future$GT$4poll17h*
 )
-*/libipnet-*.rlib:*(
- .text._ZN58_$LT$ipnet..ipnet..IpNet$u20$as$u20$core..fmt..Display$GT$3fmt17h*
-)
 */liblibcontainer-*.rlib:*(
- .text._ZN3std11collections4hash3map28HashMap$LT$K$C$V$C$S$C$A$GT$4iter17h*
  .text._ZN3std2fs14read_to_string17h*
  .text._ZN3std4path4Path4join17h*
  .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
  .text._ZN4core3ptr49drop_in_place$LT$$u5b$std..path..PathBuf$u5d$$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$$u5b$alloc..string..String$u5d$$GT$17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN5alloc3vec16in_place_collect13needs_realloc17h*
+ .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$32forget_allocation_drop_remaining17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN92_$LT$hashbrown..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
+ .text._ZN9hashbrown3raw13RawTableInner13drop_elements17h*
  .text._ZN9hashbrown3raw13RawTableInner16drop_inner_table17h*
 )
 */libmanager-*.rlib:*(
- .text._ZN7manager5clock5Clock3now17h*
- .text._ZN7manager5clock5Clock5start17h*
  .text._ZN7manager5clock9timestamp17h*
-)
-*/libmanager_store-*.rlib:*(
- .text._ZN13manager_store4disk4rows4next17h*
- .text._ZN13manager_store4disk4rows5range17h*
- .text._ZN13manager_store4disk6layout6bounds17h*
- .text._ZN13manager_store4disk6layout6prefix17h*
- .text._ZN13manager_store4disk6recent6Recent5range17h*
- .text._ZN13manager_store4disk6recent6Recent5visit17h*
- .text._ZN13manager_store4disk7guarded7guarded17h*
- .text._ZN13manager_store4disk9sled_disk8SledDisk4read17h*
- .text._ZN4core3ptr37drop_in_place$LT$sled..iter..Iter$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$core..option..Option$LT$$LP$u64$C$sled..node..Node$RP$$GT$$GT$17h*
- .text._ZN4sled4tree4Tree5range17h*
- .text._ZN5alloc11collections5btree6search91_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$BorrowType$C$K$C$V$C$Type$GT$$GT$22find_lower_bound_index17h*
- .text._ZN5alloc11collections5btree6search91_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$BorrowType$C$K$C$V$C$Type$GT$$GT$22find_upper_bound_index17h*
- .text._ZN5alloc11collections5btree8navigate142_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$BorrowType$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$30find_leaf_edges_spanning_range17h*
- .text._ZN65_$LT$sled..arc..Arc$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$manager_store..disk..sled_disk..SledDisk$u20$as$u20$manager_store..disk..Disk$GT$5range17h*
 )
 */libminiz_oxide-*.rlib:*(
  .text._RINvNtCs*_4core5slice20copy_from_slice_implhECs*_11miniz_oxide
 )
 */libmio-*.rlib:*(
- .text._ZN3mio3net3tcp6stream9TcpStream10take_error17h*
- .text._ZN3mio3net3tcp6stream9TcpStream11set_nodelay17h*
- .text._ZN3mio3net3tcp6stream9TcpStream7connect17h*
  .text._ZN3mio3sys4unix5waker5Waker4wake17h*
  .text._ZN3mio4poll4Poll4poll17h*
  .text._ZN3mio5waker5Waker4wake17h*
  .text._ZN70_$LT$$RF$mio..net..tcp..stream..TcpStream$u20$as$u20$std..io..Read$GT$4read17h*
  .text._ZN71_$LT$$RF$mio..net..tcp..stream..TcpStream$u20$as$u20$std..io..Write$GT$14write_vectored17h*
- .text._ZN79_$LT$mio..net..tcp..stream..TcpStream$u20$as$u20$mio..event..source..Source$GT$10deregister17h*
- .text._ZN79_$LT$mio..net..tcp..stream..TcpStream$u20$as$u20$mio..event..source..Source$GT$8register17h*
 )
 */libnetlink_packet_core-*.rlib:*(
  .text._ZN100_$LT$netlink_packet_core..header..NetlinkHeader$u20$as$u20$netlink_packet_core..traits..Emitable$GT$4emit17h*
@@ -761,77 +430,37 @@ SECTIONS { .text.hot : {
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
 )
 */libpki-*.rlib:*(
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.14682308235606612667
+ .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.14334526776022040168
  .text._ZN100_$LT$rustls_pki_types..pem..SliceIter$LT$T$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN101_$LT$tokio_rustls..client..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_buf_read..AsyncBufRead$GT$13poll_fill_buf17h*
- .text._ZN101_$LT$tower..util..service_fn..ServiceFn$LT$T$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN102_$LT$hyper..proto..h2..client..ClientTask$LT$B$C$E$C$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN102_$LT$hyper..proto..h2..client..ResponseFutMap$LT$B$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN103_$LT$tower..util..either..EitherResponseFuture$LT$A$C$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN106_$LT$hyper..proto..h2..client..H2ClientFuture$LT$B$C$T$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN108_$LT$tokio_util..codec..framed_impl..FramedImpl$LT$T$C$U$C$R$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN10tokio_util4util8poll_buf13poll_read_buf17h*
  .text._ZN124_$LT$arc_swap..strategy..hybrid..HybridStrategy$LT$Cfg$GT$$u20$as$u20$arc_swap..strategy..sealed..InnerStrategy$LT$T$GT$$GT$4load28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN12tokio_rustls6common20Stream$LT$IO$C$C$GT$7read_io17h*
- .text._ZN130_$LT$tonic..transport..channel..service..connector..Connector$LT$C$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN132_$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$M$C$Target$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$10poll_ready17h*
- .text._ZN132_$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$M$C$Target$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
- .text._ZN144_$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$C$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN144_$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$C$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN149_$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$S$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$ReqBody$GT$$GT$$GT$4call17h*
- .text._ZN154_$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$ReqBody$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN15futures_channel4mpsc5queue14Queue$LT$T$GT$8pop_spin17h*
- .text._ZN15futures_channel4mpsc7channel17h*
- .text._ZN15futures_channel7oneshot7channel17h*
  .text._ZN16rustls_pki_types3pem9PemObject14from_pem_slice17h*
  .text._ZN2h25codec12framed_write16Encoder$LT$B$GT$11unset_frame17h*
  .text._ZN2h25codec12framed_write16Encoder$LT$B$GT$6buffer17h*
  .text._ZN2h25codec12framed_write24FramedWrite$LT$T$C$B$GT$5flush17h*
- .text._ZN2h25codec18Codec$LT$T$C$B$GT$24with_max_recv_frame_size17h*
  .text._ZN2h25frame4head4Head6encode17h*
  .text._ZN2h25proto10connection22DynConnection$LT$B$GT$10recv_frame17h*
  .text._ZN2h25proto10connection27Connection$LT$T$C$P$C$B$GT$4poll17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize11clear_queue17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize11queue_frame17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize13reclaim_frame17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize19reclaim_frame_inner17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize9pop_frame17h*
  .text._ZN2h25proto7streams4recv4Recv14buffer_pending17h*
- .text._ZN2h25proto7streams4send4Send10send_reset17h*
- .text._ZN2h25proto7streams4send4Send12send_headers17h*
- .text._ZN2h25proto7streams4send4Send21apply_remote_settings17h*
- .text._ZN2h25proto7streams4send4Send25recv_stream_window_update17h*
- .text._ZN2h25proto7streams5store14Queue$LT$N$GT$10push_front17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$3pop17h*
- .text._ZN2h25proto7streams5store5Store8for_each17h*
  .text._ZN2h25proto7streams6buffer5Deque9pop_front17h*
- .text._ZN2h25proto7streams6counts6Counts10transition17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$10poll_reset17h*
- .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$10send_reset17h*
- .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$13poll_capacity17h*
- .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$15is_pending_open17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$16reserve_capacity17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$8capacity17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$9send_data17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$12recv_headers17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$18recv_window_update17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$8recv_eof17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$9recv_data17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$12send_request17h*
  .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$13poll_complete17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$20apply_local_settings17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$21apply_remote_settings17h*
  .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$27clear_expired_reset_streams17h*
  .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$31has_streams_or_other_references17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$33set_target_connection_window_size17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$3new17h*
- .text._ZN2h25proto7streams7streams35Streams$LT$B$C$h2..client..Peer$GT$17poll_pending_open17h*
- .text._ZN2h25proto7streams7streams7Actions33reset_on_recv_stream_err_deferred17h*
- .text._ZN2h25proto8settings8Settings13recv_settings17h*
  .text._ZN2h25proto8settings8Settings9poll_send17h*
- .text._ZN2h26client20SendRequest$LT$B$GT$10poll_ready17h*
- .text._ZN2h26client20SendRequest$LT$B$GT$12send_request17h*
  .text._ZN3pki6key_id13issuer_key_id17h*
  .text._ZN3pki6key_id3hex17h*
  .text._ZN3pki6key_id4find17h*
@@ -841,267 +470,77 @@ SECTIONS { .text.hot : {
  .text._ZN3pki8material11Credentials8identity17h*
  .text._ZN3pki8material11Credentials8material17h*
  .text._ZN3pki8material8Material6issuer17h*
- .text._ZN3pki9transport15patient_channel17h*
- .text._ZN3pki9transport17have_kernel_probe17h*
- .text._ZN3pki9transport3uri17h*
- .text._ZN3pki9transport4dial17h*
- .text._ZN3pki9transport5Trust6config17h*
- .text._ZN3pki9transport8endpoint17h*
- .text._ZN3pki9transport8patience17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN45_$LT$$RF$T$u20$as$u20$core..fmt..LowerHex$GT$3fmt17h*
- .text._ZN4core3ptr102drop_in_place$LT$h2..share..SendStream$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core3ptr104drop_in_place$LT$h2..client..SendRequest$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core3ptr106drop_in_place$LT$core..option..Option$LT$hyper..proto..h2..client..FutCtx$LT$tonic..body..Body$GT$$GT$$GT$17h*
- .text._ZN4core3ptr108drop_in_place$LT$rustls..conn..ConnectionCommon$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$17h*
- .text._ZN4core3ptr108drop_in_place$LT$tokio..net..tcp..stream..TcpStream..connect$LT$$RF$str$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr109drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..runtime..io..registration_set..Synced$GT$$GT$17h*
- .text._ZN4core3ptr110drop_in_place$LT$tokio..time..timeout..Timeout$LT$pki..transport..connect..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr117drop_in_place$LT$hyper_util..rt..tokio..TokioIo$LT$proto..gathered..Gathered$LT$pki..explained..Explained$GT$$GT$$GT$17h*
- .text._ZN4core3ptr127drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$core..option..Option$LT$tower..buffer..error..ServiceError$GT$$GT$$GT$17h*
- .text._ZN4core3ptr132drop_in_place$LT$hyper..proto..h2..client..ConnMapErr$LT$tonic..transport..channel..service..io..BoxedIo$C$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr134drop_in_place$LT$core..result..Result$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$C$hyper..error..Error$GT$$GT$17h*
- .text._ZN4core3ptr136drop_in_place$LT$h2..proto..streams..streams..Streams$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$C$h2..client..Peer$GT$$GT$17h*
- .text._ZN4core3ptr138drop_in_place$LT$h2..proto..connection..ConnectionInner$LT$h2..client..Peer$C$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core3ptr138drop_in_place$LT$hyper..client..dispatch..SendWhen$LT$tonic..body..Body$C$tonic..transport..channel..service..executor..SharedExec$GT$$GT$17h*
- .text._ZN4core3ptr147drop_in_place$LT$tokio_rustls..common..handshake..MidHandshake$LT$tokio_rustls..client..TlsStream$LT$tokio..net..tcp..stream..TcpStream$GT$$GT$$GT$17h*
- .text._ZN4core3ptr1603drop_in_place$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr161drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$GT$17h*
- .text._ZN4core3ptr164drop_in_place$LT$h2..codec..framed_write..Encoder$LT$h2..proto..streams..prioritize..Prioritized$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr166drop_in_place$LT$tower..buffer..worker..Worker$LT$tonic..transport..channel..service..connection..Connection$C$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$17h*
- .text._ZN4core3ptr175drop_in_place$LT$hyper..client..dispatch..Callback$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
- .text._ZN4core3ptr175drop_in_place$LT$hyper..client..dispatch..Envelope$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
- .text._ZN4core3ptr175drop_in_place$LT$hyper..client..dispatch..Receiver$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
- .text._ZN4core3ptr1809drop_in_place$LT$tonic..transport..service..grpc_timeout..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tower..limit..concurrency..future..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$C$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr1865drop_in_place$LT$$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$tonic..transport..channel..service..user_agent..UserAgent$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$GT$$GT$$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr193drop_in_place$LT$hyper..client..conn..http2..Connection$LT$tonic..transport..channel..service..io..BoxedIo$C$tonic..body..Body$C$tonic..transport..channel..service..executor..SharedExec$GT$$GT$17h*
- .text._ZN4core3ptr195drop_in_place$LT$hyper..proto..h2..client..H2ClientFuture$LT$tonic..body..Body$C$tonic..transport..channel..service..io..BoxedIo$C$tonic..transport..channel..service..executor..SharedExec$GT$$GT$17h*
- .text._ZN4core3ptr219drop_in_place$LT$hyper..proto..h2..client..handshake$LT$tonic..transport..channel..service..io..BoxedIo$C$tonic..body..Body$C$tonic..transport..channel..service..executor..SharedExec$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr230drop_in_place$LT$tokio..sync..mpsc..unbounded..UnboundedReceiver$LT$hyper..client..dispatch..Envelope$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr235drop_in_place$LT$h2..client..Connection$LT$hyper..common..io..compat..Compat$LT$tonic..transport..channel..service..io..BoxedIo$GT$$C$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$..handshake2..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr235drop_in_place$LT$hyper..client..conn..http2..Builder$LT$tonic..transport..channel..service..executor..SharedExec$GT$..handshake$LT$tonic..transport..channel..service..io..BoxedIo$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr254drop_in_place$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr275drop_in_place$LT$$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr301drop_in_place$LT$h2..codec..framed_read..FramedRead$LT$h2..codec..framed_write..FramedWrite$LT$hyper..common..io..compat..Compat$LT$tonic..transport..channel..service..io..BoxedIo$GT$$C$h2..proto..streams..prioritize..Prioritized$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr330drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$17h*
- .text._ZN4core3ptr335drop_in_place$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$17h*
- .text._ZN4core3ptr353drop_in_place$LT$$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
- .text._ZN4core3ptr3775drop_in_place$LT$tower..util..map_future..MapFuture$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$tonic..transport..channel..service..user_agent..UserAgent$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$GT$$GT$$GT$$C$tower..util..boxed..sync..BoxService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$..new$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$tonic..transport..channel..service..user_agent..UserAgent$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$GT$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr382drop_in_place$LT$$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr39drop_in_place$LT$rustls..quic..Quic$GT$17h*
  .text._ZN4core3ptr40drop_in_place$LT$tracing..span..Span$GT$17h*
- .text._ZN4core3ptr419drop_in_place$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$http..request..Parts$GT$17h*
  .text._ZN4core3ptr41drop_in_place$LT$rustls..error..Error$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$h2..hpack..header..Header$GT$17h*
- .text._ZN4core3ptr48drop_in_place$LT$h2..hpack..encoder..Encoder$GT$17h*
  .text._ZN4core3ptr48drop_in_place$LT$x509_parser..x509..X509Name$GT$17h*
- .text._ZN4core3ptr499drop_in_place$LT$tokio_util..sync..mpsc..make_acquire_future$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$hyper..proto..h2..ping..Ponger$GT$17h*
- .text._ZN4core3ptr54drop_in_place$LT$rustls..common_state..CommonState$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$h2..codec..framed_read..FrameDecoder$GT$17h*
  .text._ZN4core3ptr62drop_in_place$LT$x509_parser..certificate..X509Certificate$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$tonic..transport..channel..endpoint..Endpoint$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$tokio..runtime..io..registration..Registration$GT$17h*
- .text._ZN4core3ptr68drop_in_place$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr69drop_in_place$LT$futures_channel..oneshot..Sender$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
  .text._ZN4core3ptr70drop_in_place$LT$x509_parser..extensions..generalname..GeneralName$GT$17h*
- .text._ZN4core3ptr71drop_in_place$LT$futures_channel..oneshot..Receiver$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$pki..transport..connect..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$hyper..proto..h2..client..PipeMap$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr80drop_in_place$LT$core..option..Option$LT$h2..codec..framed_read..Partial$GT$$GT$17h*
- .text._ZN4core3ptr80drop_in_place$LT$hyper..proto..h2..PipeToSendStream$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr829drop_in_place$LT$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr83drop_in_place$LT$futures_channel..mpsc..Sender$LT$core..convert..Infallible$GT$$GT$17h*
- .text._ZN4core3ptr85drop_in_place$LT$hyper..client..conn..http2..SendRequest$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr94drop_in_place$LT$tokio_rustls..client..TlsStream$LT$tokio..net..tcp..stream..TcpStream$GT$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
- .text._ZN4core3ptr97drop_in_place$LT$tokio..net..tcp..stream..TcpStream..connect_mio..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr99drop_in_place$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4http10extensions10Extensions6remove17h*
- .text._ZN4http6header3map15hash_elem_using17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
  .text._ZN4slab13Slab$LT$T$GT$9insert_at17h*
- .text._ZN53_$LT$http..uri..Uri$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5alloc4task9raw_waker11clone_waker17h*
- .text._ZN5alloc4task9raw_waker4wake17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5bytes5bytes12static_clone17h*
- .text._ZN5hyper5proto2h26client27ClientTask$LT$B$C$E$C$T$GT$9poll_pipe17h*
- .text._ZN5hyper6client8dispatch21Callback$LT$T$C$U$GT$4send17h*
- .text._ZN5hyper6client8dispatch21Receiver$LT$T$C$U$GT$9poll_recv17h*
- .text._ZN5hyper6client8dispatch7channel17h*
  .text._ZN5tokio2io4util10buf_writer18BufWriter$LT$W$GT$9flush_buf17h*
- .text._ZN5tokio4sync4mpsc4chan15Rx$LT$T$C$S$GT$4recv17h*
- .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$3pop17h*
- .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$5close17h*
- .text._ZN5tokio4sync7oneshot15Sender$LT$T$GT$4send17h*
- .text._ZN5tonic9transport7channel8endpoint8Endpoint26initial_stream_window_size17h*
- .text._ZN5tonic9transport7channel8endpoint8Endpoint27connect_with_connector_lazy17h*
- .text._ZN5tonic9transport7channel8endpoint8Endpoint30initial_connection_window_size17h*
- .text._ZN5tower6buffer7service21Buffer$LT$Req$C$F$GT$4pair17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN6rustls4conn10connection57_$LT$impl$u20$rustls..conn..ConnectionCommon$LT$T$GT$$GT$14send_plaintext17h*
  .text._ZN6rustls4conn26ConnectionCore$LT$Data$GT$19process_new_packets17h*
- .text._ZN6rustls6verify18ServerCertVerifier18root_hint_subjects17h*
- .text._ZN6rustls6verify18ServerCertVerifier24requires_raw_public_keys17h*
- .text._ZN72_$LT$core..pin..Pin$LT$P$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN79_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Read$GT$9poll_read17h*
  .text._ZN80_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Write$GT$10poll_flush17h*
  .text._ZN80_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Write$GT$10poll_write17h*
  .text._ZN80_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Write$GT$17is_write_vectored17h*
  .text._ZN80_$LT$tokio_rustls..common..SyncReadAdapter$LT$T$GT$$u20$as$u20$std..io..Read$GT$4read17h*
- .text._ZN82_$LT$futures_channel..mpsc..Receiver$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN82_$LT$tokio..sync..mpsc..chan..Rx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN82_$LT$tokio_rustls..common..SyncWriteAdapter$LT$T$GT$$u20$as$u20$std..io..Write$GT$14write_vectored17h*
  .text._ZN84_$LT$h2..client..Connection$LT$T$C$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN84_$LT$tonic..transport..channel..endpoint..Endpoint$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN87_$LT$tokio..io..poll_evented..PollEvented$LT$E$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN87_$LT$tower_layer..layer_fn..LayerFn$LT$F$GT$$u20$as$u20$tower_layer..Layer$LT$S$GT$$GT$5layer17h*
- .text._ZN88_$LT$h2..proto..streams..streams..Streams$LT$B$C$P$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN88_$LT$hyper..client..dispatch..Callback$LT$T$C$U$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN89_$LT$futures_channel..mpsc..BoundedSenderInner$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN89_$LT$futures_channel..mpsc..Receiver$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN89_$LT$proto..gathered..Gathered$LT$S$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_flush17h*
  .text._ZN89_$LT$proto..gathered..Gathered$LT$S$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
  .text._ZN8arc_swap4debt4list9LocalNode4with17h*
- .text._ZN91_$LT$h2..proto..streams..streams..Streams$LT$B$C$P$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN91_$LT$hyper..proto..h2..client..PipeMap$LT$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN92_$LT$h2..codec..framed_read..FramedRead$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN92_$LT$hyper..proto..h2..PipeToSendStream$LT$S$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN92_$LT$hyper..proto..h2..client..Conn$LT$T$C$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN94_$LT$alloc..collections..vec_deque..VecDeque$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN94_$LT$tokio..io..util..write_all..WriteAll$LT$W$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN94_$LT$tokio_rustls..client..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
- .text._ZN94_$LT$tower_layer..stack..Stack$LT$Inner$C$Outer$GT$$u20$as$u20$tower_layer..Layer$LT$S$GT$$GT$5layer17h*
- .text._ZN95_$LT$hyper..client..dispatch..SendWhen$LT$B$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN96_$LT$tokio_rustls..client..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
- .text._ZN97_$LT$tower..buffer..worker..Worker$LT$T$C$Request$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN98_$LT$tower..util..either..Either$LT$A$C$B$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$10poll_ready17h*
- .text._ZN98_$LT$tower..util..either..Either$LT$A$C$B$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
  .text._ZN99_$LT$rustls..conn..ConnectionCommon$LT$T$GT$$u20$as$u20$rustls..conn..connection..PlaintextSink$GT$5flush17h*
  .text._ZN99_$LT$rustls..conn..ConnectionCommon$LT$T$GT$$u20$as$u20$rustls..conn..connection..PlaintextSink$GT$5write17h*
- .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$10poll_ready17h*
- .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$4call17h*
- .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$5clear17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
-*/libproptest-*.rlib:*(
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN81_$LT$std..thread..lifecycle..Packet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+*/libprocfs-*.rlib:*(
+ .text._ZN3std2io16append_to_string17h*
+ .text._ZN4core4hash11BuildHasher8hash_one17h*
+ .text._ZN53_$LT$procfs..FileWrapper$u20$as$u20$std..io..Read$GT$4read17h*
+ .text._ZN6procfs11FileWrapper13open_at_flags17h*
+ .text._ZN6procfs7process7Process13new_with_root17h*
+ .text._ZN6procfs7process7Process5smaps17h*
+ .text._ZN6procfs7process7Process6myself17h*
+ .text._ZN71_$LT$core..hash..sip..Hasher$LT$S$GT$$u20$as$u20$core..hash..Hasher$GT$5write17h*
+ .text._ZN77_$LT$procfs_core..process..MemoryMaps$u20$as$u20$procfs_core..FromBufRead$GT$13from_buf_read17h*
+ .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
+ .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
+ .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
+ .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
+ .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
+)
+*/libprocfs_core-*.rlib:*(
+ .text._RNvMsD_NtCs*_4core3numy16from_ascii_radix
+ .text._RNvMsp_NtCs*_4core3numl16from_ascii_radix.llvm.261353743543603702
+ .text._ZN11procfs_core14split_into_num17h*
+ .text._ZN11procfs_core7process7VmFlags8from_str17h*
+ .text._ZN11procfs_core7process8MMapPath4from17h*
+ .text._ZN11procfs_core7process9MemoryMap9from_line17h*
+ .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
+ .text._ZN4core3ops8function6FnOnce9call_once17h*
+ .text._ZN4core3str21_$LT$impl$u20$str$GT$12trim_matches17h*
+ .text._ZN4core3str4iter22SplitInternal$LT$P$GT$4next17h*
+ .text._ZN82_$LT$procfs_core..process..MMPermissions$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
 )
 */libproto-*.rlib:*(
- .text._RNvXs0_NtNtCs*_4core3str7patternNtB5_12CharSearcherNtB5_15ReverseSearcher15next_match_back.llvm.9830404049660825072
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char.llvm.9830404049660825072
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.9830404049660825072
- .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
- .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match.llvm.9830404049660825072
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN108_$LT$alloc..collections..btree..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN108_$LT$proto..model..seldom..Seldom$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$I$GT$$GT$9from_iter17h*
- .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
  .text._ZN121_$LT$hashbrown..map..HashMap$LT$K$C$V$C$S$C$A$GT$$u20$as$u20$core..iter..traits..collect..Extend$LT$$LP$K$C$V$RP$$GT$$GT$6extend17h*
- .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN4core3ptr51drop_in_place$LT$proto..model..probe..ProbeKind$GT$17h*
- .text._ZN4core3ptr52drop_in_place$LT$proto..model..service..TaskSpec$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$proto..model..service..ServiceSpec$GT$17h*
- .text._ZN4core3ptr56drop_in_place$LT$proto..model..dns_config..DnsConfig$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$proto..model..confinement..Confinement$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$proto..model..container..ContainerSpec$GT$17h*
- .text._ZN4core3ptr61drop_in_place$LT$proto..model..log..settings..LogSettings$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$proto..model..confinement..security..Security$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$proto..model..placement_rules..PlacementRules$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$alloc..vec..Vec$LT$proto..wire..PublishedPort$GT$$GT$17h*
- .text._ZN4core3ptr83drop_in_place$LT$core..option..Option$LT$proto..model..autoscale..Autoscale$GT$$GT$17h*
- .text._ZN4core4iter8adapters11try_process17h*
- .text._ZN4core4iter8adapters7flatten17and_then_or_clear17h*
- .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
- .text._ZN5alloc3vec16in_place_collect108_$LT$impl$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$u20$for$u20$alloc..vec..Vec$LT$T$GT$$GT$9from_iter17h*
- .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$32forget_allocation_drop_remaining17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
  .text._ZN5proto3nap10end_of_nap17h*
- .text._ZN5proto3nap5ticks17h*
- .text._ZN5proto5model10connection42_$LT$impl$u20$proto..model..task..Task$GT$19connections_version17h*
- .text._ZN5proto5model11confinement7runtime12runtime_name17h*
- .text._ZN5proto5model3log5given5Given4text17h*
- .text._ZN5proto5model3log5given5Given5check17h*
- .text._ZN5proto5model3log5given5Given6switch17h*
- .text._ZN5proto5model3log8settings11LogSettings4read17h*
- .text._ZN5proto5model3log8settings6picked17h*
- .text._ZN5proto5model6remark6Remark5usual17h*
- .text._ZN5proto5model7problem8Problems4take17h*
- .text._ZN5proto5model7problem8Problems6finish17h*
- .text._ZN5proto7convert10capability12capabilities17h*
- .text._ZN5proto7convert11carried_out122_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..carried_out..CarriedOut$GT$$u20$for$u20$proto..wire..CarriedOut$GT$4from17h*
- .text._ZN5proto7convert11confinement11confinement17h*
- .text._ZN5proto7convert11confinement15check_container17h*
- .text._ZN5proto7convert11cron_labels5value17h*
- .text._ZN5proto7convert11image_watch13image_updates17h*
- .text._ZN5proto7convert15image_reference21check_image_reference17h*
+ .text._ZN5proto3nap5begin17h*
  .text._ZN5proto7convert16generic_resource210_$LT$impl$u20$core..convert..From$LT$$RF$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$proto..model..generic_resource..GenericResource$GT$$GT$$u20$for$u20$proto..wire..GenericResources$GT$4from17h*
  .text._ZN5proto7convert16generic_resource7to_wire17h*
- .text._ZN5proto7convert16generic_resource9from_wire17h*
- .text._ZN5proto7convert3job6config17h*
- .text._ZN5proto7convert3log3log17h*
  .text._ZN5proto7convert4disk121_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..disk..DiskCondition$GT$$u20$for$u20$proto..wire..DiskCondition$GT$4from17h*
- .text._ZN5proto7convert4node125_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..node..NodeDescription$GT$$u20$for$u20$proto..wire..NodeDescription$GT$4from17h*
- .text._ZN5proto7convert4port5ports17h*
- .text._ZN5proto7convert4task102_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..Task$GT$$u20$for$u20$proto..model..task..Task$GT$8try_from17h*
- .text._ZN5proto7convert4task102_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..Task$GT$$u20$for$u20$proto..model..task..Task$GT$8try_from28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5proto7convert4task114_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..TaskStatus$GT$$u20$for$u20$proto..model..task..TaskStatus$GT$8try_from17h*
- .text._ZN5proto7convert5mount6mounts17h*
- .text._ZN5proto7convert5probe3own17h*
- .text._ZN5proto7convert6bounds4text17h*
- .text._ZN5proto7convert6bounds6labels17h*
- .text._ZN5proto7convert6bounds9arguments17h*
- .text._ZN5proto7convert6kernel7sysctls17h*
- .text._ZN5proto7convert6kernel7ulimits17h*
- .text._ZN5proto7convert7payload13check_targets17h*
- .text._ZN5proto7convert7payload4uses17h*
- .text._ZN5proto7convert7restart7restart17h*
- .text._ZN5proto7convert7rollout6config17h*
- .text._ZN5proto7convert7service119_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..ServiceSpec$GT$$u20$for$u20$proto..model..service..ServiceSpec$GT$8try_from17h*
- .text._ZN5proto7convert8schedule8schedule17h*
- .text._ZN5proto7convert9container9container17h*
- .text._ZN5proto7convert9io_limits9io_limits17h*
- .text._ZN5proto7convert9resources12reservations17h*
- .text._ZN5proto7convert9resources6limits17h*
- .text._ZN5proto7convert9task_spec9task_spec17h*
  .text._ZN5proto8gathered6Frames6follow17h*
- .text._ZN60_$LT$proto..wire..Task$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN61_$LT$proto..log_lines..LogLines$u20$as$u20$std..io..Write$GT$5write17h*
- .text._ZN63_$LT$proto..gathered..Reminder$u20$as$u20$alloc..task..Wake$GT$4wake17h*
- .text._ZN64_$LT$proto..wire..TaskSpec$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN65_$LT$proto..wire..LogConfig$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN67_$LT$proto..wire..ServiceSpec$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN69_$LT$proto..wire..ContainerSpec$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN76_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
- .text._ZN82_$LT$hashbrown..raw..RawIntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$proto..model..seldom..Seldom$LT$T$GT$$u20$as$u20$core..convert..From$LT$T$GT$$GT$4from17h*
- .text._ZN89_$LT$proto..model..task_state..TaskState$u20$as$u20$core..convert..TryFrom$LT$i32$GT$$GT$8try_from17h*
- .text._ZN96_$LT$proto..model..name..Name$u20$as$u20$core..convert..TryFrom$LT$alloc..string..String$GT$$GT$8try_from17h*
- .text._ZN98_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN98_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN98_$LT$proto..model..confinement..namespaces..IpcNamespace$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
- .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN99_$LT$proto..model..task..SlotKey$u20$as$u20$core..convert..TryFrom$LT$alloc..string..String$GT$$GT$8try_from17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libregex_automata-*.rlib:*(
  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$7reserve17h*
@@ -1113,101 +552,25 @@ SECTIONS { .text.hot : {
  .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
 )
 */libreqwest-*.rlib:*(
- .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
- .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN4core3ptr173drop_in_place$LT$tokio..util..sharded_list..ShardGuard$LT$tokio..runtime..task..Task$LT$alloc..sync..Arc$LT$tokio..runtime..scheduler..current_thread..Handle$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr86drop_in_place$LT$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
- .text._ZN5tokio4util11linked_list19LinkedList$LT$L$GT$10push_front17h*
- .text._ZN5tokio4util12sharded_list19ShardGuard$LT$L$GT$4push17h*
+ .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
+ .text._ZN4core4hash11BuildHasher8hash_one17h*
+ .text._ZN52_$LT$Q$u20$as$u20$hashbrown..Equivalent$LT$K$GT$$GT$10equivalent17h*
  .text._ZN5tokio7runtime4task3raw8schedule17h*
- .text._ZN5tokio7runtime4task4list19OwnedTasks$LT$S$GT$10bind_inner17h*
+ .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN72_$LT$core..pin..Pin$LT$P$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN71_$LT$core..hash..sip..Hasher$LT$S$GT$$u20$as$u20$core..hash..Hasher$GT$5write17h*
  .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN89_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
- .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6remove17h*
- .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$12remove_entry17h*
 )
 */libring-*.rlib:*(
- .text._ZN125_$LT$ring..ec..suite_b..ecdsa..verification..EcdsaVerificationAlgorithm$u20$as$u20$ring..signature..VerificationAlgorithm$GT$6verify17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN4ring2ec10curve255196x2551911x25519_ecdh17h*
- .text._ZN4ring2ec10curve255196x2551926x25519_public_from_private17h*
- .text._ZN4ring2ec10curve255196x2551927x25519_generate_private_key17h*
- .text._ZN4ring2ec4keys4Seed18compute_public_key17h*
- .text._ZN4ring2ec7suite_b10public_key24parse_uncompressed_point17h*
- .text._ZN4ring2ec7suite_b11private_key20affine_from_jacobian17h*
- .text._ZN4ring2ec7suite_b3ops12PublicKeyOps10elem_parse17h*
- .text._ZN4ring2ec7suite_b3ops4p25617twin_mul_nistz25617h*
- .text._ZN4ring2ec7suite_b3ops4p25621p256_elem_inv_squared17h*
- .text._ZN4ring2ec7suite_b3ops4p25623p256_scalar_inv_to_mont17h*
- .text._ZN4ring2ec7suite_b3ops4p25624p256_point_mul_base_impl17h*
- .text._ZN4ring2ec7suite_b42verify_affine_point_is_on_the_curve_scaled17h*
- .text._ZN4ring2ec7suite_b5ecdsa12verification13split_rs_asn117h*
- .text._ZN4ring2ec7suite_b5ecdsa13digest_scalar13digest_scalar17h*
- .text._ZN4ring2ec7suite_b5ecdsa7signing12EcdsaKeyPair4sign17h*
- .text._ZN4ring2ec7suite_b5ecdsa7signing14format_rs_asn117h*
- .text._ZN4ring2ec7suite_b5ecdsa7signing14format_rs_asn118format_integer_tlv17h*
  .text._ZN4ring3cpu5intel12featureflags11get_or_init17h*
- .text._ZN4ring4aead13less_safe_key11LessSafeKey4new_17h*
- .text._ZN4ring4aead3gcm13clmulavxmovbe3Key3new17h*
- .text._ZN4ring4aead7aes_gcm15aeshwclmulmovbe4open17h*
- .text._ZN4ring4aead7aes_gcm15aeshwclmulmovbe4seal17h*
- .text._ZN4ring4aead7aes_gcm3Key3new17h*
+ .text._ZN4ring4aead7aes_gcm13vaesclmulavx226open_whole_vaes_clmul_avx217h*
  .text._ZN4ring4aead7aes_gcm4open17h*
  .text._ZN4ring4aead7aes_gcm4seal17h*
  .text._ZN4ring4aead9algorithm12aes_gcm_open17h*
  .text._ZN4ring4aead9algorithm12aes_gcm_seal17h*
- .text._ZN4ring4aead9algorithm16aes_gcm_init_25617h*
  .text._ZN4ring4aead9algorithm9Algorithm11open_within17h*
- .text._ZN4ring4hkdf3Prk13new_less_safe17h*
- .text._ZN4ring4hkdf4Salt7extract17h*
- .text._ZN4ring4hkdf8fill_okm17h*
- .text._ZN4ring4hmac3Key3new17h*
- .text._ZN4ring4hmac3Key7try_new17h*
- .text._ZN4ring4hmac4sign17h*
- .text._ZN4ring4hmac7Context8try_sign17h*
- .text._ZN4ring4hmac7Context8with_key17h*
- .text._ZN4ring4limb43parse_big_endian_in_range_and_pad_consttime17h*
- .text._ZN4ring6digest12BlockContext10try_finish17h*
- .text._ZN4ring6digest6digest17h*
- .text._ZN4ring6digest7Context3new17h*
- .text._ZN4ring6digest7Context6finish17h*
- .text._ZN4ring6digest7Context6update17h*
- .text._ZN4ring6digest8dynstate23sha256_block_data_order17h*
- .text._ZN4ring6digest8dynstate23sha512_block_data_order17h*
- .text._ZN4ring6digest8dynstate8DynState13format_output17h*
- .text._ZN4ring9agreement19EphemeralPrivateKey8generate17h*
- .text._ZN71_$LT$ring..digest..dynstate..DynState$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN87_$LT$ring..agreement..PublicKey$u20$as$u20$core..convert..AsRef$LT$$u5b$u8$u5d$$GT$$GT$6as_ref17h*
- .text._ZN87_$LT$ring..signature..Signature$u20$as$u20$core..convert..AsRef$LT$$u5b$u8$u5d$$GT$$GT$6as_ref17h*
- .text.ecp_nistz256_windowed_mul
- .text.fe4_canon
- .text.fe4_cswap
- .text.fe4_sub
- .text.fe_loose_invert
- .text.fiat_25519_from_bytes
- .text.inline_x25519_ge_dbl_4
  .text.ring_core_0_17_14__CRYPTO_memcmp
- .text.ring_core_0_17_14__LIMBS_add_mod
- .text.ring_core_0_17_14__LIMBS_less_than
- .text.ring_core_0_17_14__LIMBS_reduce_once
- .text.ring_core_0_17_14__LIMB_is_zero
- .text.ring_core_0_17_14__p256_mul_mont
- .text.ring_core_0_17_14__p256_point_add
- .text.ring_core_0_17_14__p256_point_mul
- .text.ring_core_0_17_14__p256_point_mul_base
- .text.ring_core_0_17_14__p256_point_mul_base_vartime
- .text.ring_core_0_17_14__p256_scalar_mul_mont
- .text.ring_core_0_17_14__p256_scalar_sqr_rep_mont
- .text.ring_core_0_17_14__p256_sqr_mont
- .text.ring_core_0_17_14__x25519_ge_scalarmult_base
- .text.ring_core_0_17_14__x25519_ge_scalarmult_base_adx
- .text.ring_core_0_17_14__x25519_public_from_private_generic_masked
- .text.ring_core_0_17_14__x25519_sc_mask
- .text.ring_core_0_17_14__x25519_scalar_mult_adx
 )
 */librtnetlink-*.rlib:*(
  .text._ZN102_$LT$netlink_packet_core..message..NetlinkMessage$LT$T$GT$$u20$as$u20$core..convert..From$LT$T$GT$$GT$4from17h*
@@ -1222,7 +585,6 @@ SECTIONS { .text.hot : {
  .text._ZN15futures_channel4mpsc5queue14Queue$LT$T$GT$8pop_spin17h*
  .text._ZN15futures_channel4mpsc9unbounded17h*
  .text._ZN3std4path4Path3new17h*
- .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
  .text._ZN4core3ptr190drop_in_place$LT$alloc..boxed..Box$LT$futures_channel..mpsc..queue..Node$LT$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr338drop_in_place$LT$alloc..boxed..Box$LT$futures_channel..mpsc..queue..Node$LT$netlink_proto..protocol..request..Request$LT$netlink_packet_route..message..RouteNetlinkMessage$C$futures_channel..mpsc..UnboundedSender$LT$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$$GT$$GT$$GT$$GT$17h*
  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$14extend_trusted17h*
@@ -1237,298 +599,57 @@ SECTIONS { .text.hot : {
 */librustc_demangle-*.rlib:*(
  .text._RNvXs1i_NtCs*_4core3fmtReNtB6_7Display3fmtCs*_14rustc_demangle
 )
-*/librustls-*.rlib:*(
- .text._RNvNtCs*_5alloc5boxed14box_new_uninit
- .text._ZN100_$LT$rustls..msgs..handshake..CertificateRequestExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN100_$LT$rustls..msgs..handshake..NewSessionTicketPayloadTls13$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN101_$LT$rustls..crypto..ring..tls13..RingHkdfExpander$u20$as$u20$rustls..crypto..tls13..HkdfExpander$GT$12expand_block17h*
- .text._ZN101_$LT$rustls..crypto..ring..tls13..RingHkdfExpander$u20$as$u20$rustls..crypto..tls13..HkdfExpander$GT$12expand_slice17h*
- .text._ZN101_$LT$rustls..crypto..ring..tls13..RingHkdfExpander$u20$as$u20$rustls..crypto..tls13..HkdfExpander$GT$8hash_len17h*
- .text._ZN101_$LT$webpki..ring_algs..RingAlgorithm$u20$as$u20$rustls_pki_types..SignatureVerificationAlgorithm$GT$16signature_alg_id17h*
- .text._ZN101_$LT$webpki..ring_algs..RingAlgorithm$u20$as$u20$rustls_pki_types..SignatureVerificationAlgorithm$GT$17public_key_alg_id17h*
- .text._ZN102_$LT$rustls..msgs..handshake..CertificateRequestPayloadTls13$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN104_$LT$rustls..crypto..ring..tls12..GcmAlgorithm$u20$as$u20$rustls..crypto..cipher..Tls12AeadAlgorithm$GT$4fips17h*
- .text._ZN105_$LT$rustls..crypto..ring..tls13..Aes128GcmAead$u20$as$u20$rustls..crypto..cipher..Tls13AeadAlgorithm$GT$7key_len17h*
- .text._ZN105_$LT$rustls..crypto..ring..tls13..Aes128GcmAead$u20$as$u20$rustls..crypto..cipher..Tls13AeadAlgorithm$GT$9decrypter17h*
- .text._ZN105_$LT$rustls..crypto..ring..tls13..Aes128GcmAead$u20$as$u20$rustls..crypto..cipher..Tls13AeadAlgorithm$GT$9encrypter17h*
- .text._ZN107_$LT$rustls..msgs..deframer..handshake..HandshakeIter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN108_$LT$rustls..crypto..signer..SingleCertAndKey$u20$as$u20$rustls..client..client_conn..ResolvesClientCert$GT$7resolve17h*
- .text._ZN108_$LT$rustls..crypto..signer..SingleCertAndKey$u20$as$u20$rustls..client..client_conn..ResolvesClientCert$GT$9has_certs17h*
- .text._ZN108_$LT$rustls..webpki..server_verifier..WebPkiServerVerifier$u20$as$u20$rustls..verify..ServerCertVerifier$GT$18verify_server_cert17h*
- .text._ZN108_$LT$rustls..webpki..server_verifier..WebPkiServerVerifier$u20$as$u20$rustls..verify..ServerCertVerifier$GT$22verify_tls13_signature17h*
- .text._ZN108_$LT$rustls..webpki..server_verifier..WebPkiServerVerifier$u20$as$u20$rustls..verify..ServerCertVerifier$GT$24supported_verify_schemes17h*
- .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN111_$LT$rustls..crypto..ring..tls13..Tls13MessageDecrypter$u20$as$u20$rustls..crypto..cipher..MessageDecrypter$GT$7decrypt17h*
- .text._ZN111_$LT$rustls..crypto..ring..tls13..Tls13MessageEncrypter$u20$as$u20$rustls..crypto..cipher..MessageEncrypter$GT$7encrypt17h*
- .text._ZN113_$LT$rustls..msgs..message..PlainMessage$u20$as$u20$core..convert..From$LT$rustls..msgs..message..Message$GT$$GT$4from17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$11set_kx_hint17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$17take_tls13_ticket17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$19insert_tls13_ticket17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$19insert_tls13_ticket28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$20remove_tls12_session17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$7kx_hint17h*
- .text._ZN132_$LT$rustls..msgs..handshake..ServerNamePayload$u20$as$u20$core..convert..From$LT$$RF$rustls_pki_types..server_name..DnsName$GT$$GT$4from17h*
- .text._ZN132_$LT$rustls..msgs..message..Message$u20$as$u20$core..convert..TryFrom$LT$rustls..msgs..message..inbound..InboundPlainMessage$GT$$GT$8try_from17h*
- .text._ZN141_$LT$rustls..client..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN141_$LT$rustls..client..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN142_$LT$rustls..client..hs..ExpectServerHello$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN142_$LT$rustls..client..tls13..ExpectFinished$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN142_$LT$rustls..client..tls13..ExpectFinished$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN145_$LT$rustls..client..tls13..ExpectCertificate$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN145_$LT$rustls..client..tls13..ExpectCertificate$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN151_$LT$rustls..client..tls13..ExpectCertificateVerify$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN151_$LT$rustls..client..tls13..ExpectCertificateVerify$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN152_$LT$rustls..client..tls13..ExpectCertificateRequest$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN153_$LT$rustls..client..tls13..ExpectEncryptedExtensions$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN153_$LT$rustls..client..tls13..ExpectEncryptedExtensions$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN154_$LT$rustls..client..tls13..ExpectCertificateOrCertReq$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
- .text._ZN154_$LT$rustls..client..tls13..ExpectCertificateOrCertReq$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN161_$LT$rustls..client..hs..ExpectServerHelloOrHelloRetryRequest$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
- .text._ZN46_$LT$T$u20$as$u20$ring..rand..SecureRandom$GT$4fill17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN4core3ptr105drop_in_place$LT$core..result..Result$LT$webpki..verify_cert..VerifiedPath$C$webpki..error..Error$GT$$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$rustls..error..Error$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$webpki..error..Error$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$rustls..hash_hs..HandshakeHash$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$rustls..client..hs..ClientHelloInput$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$rustls..client..tls13..ExpectTraffic$GT$17h*
- .text._ZN4core3ptr58drop_in_place$LT$rustls..client..hs..ExpectServerHello$GT$17h*
- .text._ZN4core3ptr58drop_in_place$LT$rustls..msgs..message..MessagePayload$GT$17h*
- .text._ZN4core3ptr60drop_in_place$LT$rustls..crypto..ring..sign..EcdsaSigner$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$rustls..msgs..handshake..ClientExtensions$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$rustls..msgs..handshake..HandshakePayload$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$rustls..msgs..handshake..ServerExtensions$GT$17h*
- .text._ZN4core3ptr63drop_in_place$LT$rustls..client..common..ClientHelloDetails$GT$17h*
- .text._ZN4core3ptr63drop_in_place$LT$rustls..msgs..handshake..PresharedKeyOffer$GT$17h*
- .text._ZN4core3ptr63drop_in_place$LT$rustls..msgs..persist..ClientSessionCommon$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$rustls..tls13..key_schedule..KeyScheduleEarly$GT$17h*
- .text._ZN4core3ptr69drop_in_place$LT$rustls..msgs..handshake..CertificatePayloadTls13$GT$17h*
- .text._ZN4core3ptr77drop_in_place$LT$rustls..client..hs..ExpectServerHelloOrHelloRetryRequest$GT$17h*
- .text._ZN4core3ptr78drop_in_place$LT$core..option..Option$LT$rustls..client..ech..EchState$GT$$GT$17h*
- .text._ZN4core3ptr87drop_in_place$LT$alloc..boxed..Box$LT$rustls..msgs..handshake..ServerExtensions$GT$$GT$17h*
- .text._ZN4core3ptr90drop_in_place$LT$core..option..Option$LT$rustls..msgs..handshake..CertificateChain$GT$$GT$17h*
- .text._ZN4core3ptr91drop_in_place$LT$core..option..Option$LT$rustls..msgs..handshake..PresharedKeyOffer$GT$$GT$17h*
- .text._ZN4core3ptr94drop_in_place$LT$core..option..Option$LT$rustls..msgs..handshake..EncryptedClientHello$GT$$GT$17h*
- .text._ZN4core4hash11BuildHasher8hash_one17h*
- .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
- .text._ZN53_$LT$T$u20$as$u20$core..slice..cmp..SliceContains$GT$14slice_contains17h*
- .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$14extend_trusted17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$6retain17h*
- .text._ZN5alloc3vec16in_place_collect18from_iter_in_place17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$rustls..conn..connection..Writer$u20$as$u20$std..io..Write$GT$5flush17h*
- .text._ZN67_$LT$rustls..conn..connection..Writer$u20$as$u20$std..io..Write$GT$5write17h*
- .text._ZN69_$LT$rustls..conn..connection..Reader$u20$as$u20$std..io..BufRead$GT$7consume17h*
- .text._ZN69_$LT$rustls..key_log..NoKeyLog$u20$as$u20$rustls..key_log..KeyLog$GT$8will_log17h*
- .text._ZN6rustls12common_state11CommonState16buffer_plaintext17h*
- .text._ZN6rustls12common_state11CommonState16current_io_state17h*
- .text._ZN6rustls12common_state11CommonState16send_msg_encrypt17h*
- .text._ZN6rustls12common_state11CommonState17queue_tls_message17h*
- .text._ZN6rustls12common_state11CommonState20send_appdata_encrypt17h*
- .text._ZN6rustls12common_state11CommonState22start_outgoing_traffic17h*
- .text._ZN6rustls12common_state11CommonState23check_aligned_handshake17h*
- .text._ZN6rustls12common_state11CommonState24check_pre_encrypt_action17h*
- .text._ZN6rustls12common_state11CommonState8send_msg17h*
- .text._ZN6rustls12record_layer11RecordLayer16decrypt_incoming17h*
- .text._ZN6rustls4conn10connection6Reader16into_first_chunk17h*
- .text._ZN6rustls4conn24InboundUnborrowedMessage8reborrow17h*
- .text._ZN6rustls4msgs5codec10ListLength4read17h*
- .text._ZN6rustls4msgs7message14MessagePayload6encode17h*
- .text._ZN6rustls4msgs7message8outbound14OutboundChunks11copy_to_vec17h*
- .text._ZN6rustls4msgs7message8outbound14OutboundChunks8split_at17h*
- .text._ZN6rustls4msgs7message8outbound15PrefixedPayload13with_capacity17h*
- .text._ZN6rustls4msgs7message8outbound20OutboundPlainMessage21to_unencrypted_opaque17h*
- .text._ZN6rustls4msgs7message8outbound21OutboundOpaqueMessage6encode17h*
- .text._ZN6rustls4msgs7message8outbound26read_opaque_message_header17h*
- .text._ZN6rustls4msgs7persist19ClientSessionCommon17compatible_config17h*
- .text._ZN6rustls4msgs7persist19ClientSessionCommon3new17h*
- .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer10filled_mut17h*
- .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer4read17h*
- .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer7discard17h*
- .text._ZN6rustls4msgs8deframer9handshake17HandshakeDeframer13input_message17h*
- .text._ZN6rustls4msgs8deframer9handshake17HandshakeDeframer17has_message_ready17h*
- .text._ZN6rustls4msgs8deframer9handshake17HandshakeDeframer8coalesce17h*
- .text._ZN6rustls4msgs9handshake16ClientExtensions12collect_used17h*
- .text._ZN6rustls4msgs9handshake16ClientExtensions33used_extensions_in_encoding_order17h*
- .text._ZN6rustls4msgs9handshake16ServerExtensions10into_owned17h*
- .text._ZN6rustls4msgs9handshake16ServerExtensions12collect_used17h*
- .text._ZN6rustls4msgs9handshake16ServerExtensions12contains_any17h*
- .text._ZN6rustls4msgs9handshake16ServerExtensions13only_contains17h*
- .text._ZN6rustls4msgs9handshake17PresharedKeyOffer3new17h*
- .text._ZN6rustls4msgs9handshake18ClientHelloPayload14payload_encode17h*
- .text._ZN6rustls4msgs9handshake21ClientExtensionsInput10into_owned17h*
- .text._ZN6rustls4msgs9handshake23CertificatePayloadTls1315end_entity_ocsp17h*
- .text._ZN6rustls4msgs9handshake23HandshakeMessagePayload12read_version17h*
- .text._ZN6rustls4msgs9handshake23HandshakeMessagePayload14payload_encode17h*
- .text._ZN6rustls4msgs9handshake23HandshakeMessagePayload27encoding_for_binder_signing17h*
- .text._ZN6rustls5enums87_$LT$impl$u20$core..convert..From$LT$rustls..enums..CipherSuite$GT$$u20$for$u20$u16$GT$4from17h*
- .text._ZN6rustls5tls1312key_schedule11KeySchedule20derive_logged_secret17h*
- .text._ZN6rustls5tls1312key_schedule11KeySchedule21derive_for_empty_hash17h*
- .text._ZN6rustls5tls1312key_schedule16KeyScheduleEarly46resumption_psk_binder_key_and_sign_verify_data17h*
- .text._ZN6rustls5tls1312key_schedule16KeyScheduleSuite13set_encrypter17h*
- .text._ZN6rustls5tls1312key_schedule16KeyScheduleSuite16derive_decrypter17h*
- .text._ZN6rustls5tls1312key_schedule16KeyScheduleSuite16sign_verify_data17h*
- .text._ZN6rustls5tls1312key_schedule20KeyScheduleHandshake32into_pre_finished_client_traffic17h*
- .text._ZN6rustls5tls1312key_schedule21KeyScheduleResumption17derive_ticket_psk17h*
- .text._ZN6rustls5tls1312key_schedule23KeySchedulePreHandshake14into_handshake17h*
- .text._ZN6rustls5tls1312key_schedule25KeyScheduleBeforeFinished12into_traffic17h*
- .text._ZN6rustls5tls1312key_schedule25KeyScheduleBeforeFinished3new17h*
- .text._ZN6rustls5tls1312key_schedule25KeyScheduleHandshakeStart14into_handshake17h*
- .text._ZN6rustls5tls1312key_schedule25KeyScheduleHandshakeStart31derive_client_handshake_secrets17h*
- .text._ZN6rustls5tls1312key_schedule31KeyScheduleClientBeforeFinished12into_traffic17h*
- .text._ZN6rustls6client11client_conn103_$LT$impl$u20$rustls..conn..ConnectionCore$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10for_client17h*
- .text._ZN6rustls6client11client_conn10connection16ClientConnection13new_with_alpn17h*
- .text._ZN6rustls6client11client_conn12ClientConfig17find_cipher_suite17h*
- .text._ZN6rustls6client11client_conn12ClientConfig4fips17h*
- .text._ZN6rustls6client11client_conn18ResolvesClientCert20only_raw_public_keys17h*
- .text._ZN6rustls6client2hs16ClientHelloInput15start_handshake17h*
- .text._ZN6rustls6client2hs16ClientHelloInput3new17h*
- .text._ZN6rustls6client2hs21process_alpn_protocol17h*
- .text._ZN6rustls6client2hs27emit_client_hello_for_retry17h*
- .text._ZN6rustls6client2hs34process_client_cert_type_extension17h*
- .text._ZN6rustls6client2hs34process_server_cert_type_extension17h*
- .text._ZN6rustls6client5tls1313ExpectTraffic22handle_new_ticket_impl17h*
- .text._ZN6rustls6client5tls1318fill_in_psk_binder17h*
- .text._ZN6rustls6client5tls1318prepare_resumption17h*
- .text._ZN6rustls6client5tls1319handle_server_hello17h*
- .text._ZN6rustls6client5tls1321emit_certverify_tls1317h*
- .text._ZN6rustls6client5tls1322emit_certificate_tls1317h*
- .text._ZN6rustls6client6common17ClientAuthDetails7resolve17h*
- .text._ZN6rustls6client6common18ClientHelloDetails34server_sent_unsolicited_extensions17h*
- .text._ZN6rustls6crypto16SupportedKxGroup18usable_for_version17h*
- .text._ZN6rustls6crypto17ActiveKeyExchange16hybrid_component17h*
- .text._ZN6rustls6crypto4hmac3Tag3new17h*
- .text._ZN6rustls6crypto4ring5tls1313AeadAlgorithm9decrypter17h*
- .text._ZN6rustls6crypto4ring5tls1313AeadAlgorithm9encrypter17h*
- .text._ZN6rustls6crypto4ring9ring_shim15agree_ephemeral17h*
- .text._ZN6rustls6crypto5tls138OkmBlock3new17h*
- .text._ZN6rustls6crypto6cipher7AeadKey11with_length17h*
- .text._ZN6rustls6vecbuf14ChunkVecBuffer19consume_first_chunk17h*
- .text._ZN6rustls6vecbuf14ChunkVecBuffer7is_full17h*
- .text._ZN6rustls6vecbuf14ChunkVecBuffer8write_to17h*
- .text._ZN6rustls6webpki6verify22verify_tls13_signature17h*
- .text._ZN6rustls6webpki6verify46verify_server_cert_signed_by_trust_anchor_impl17h*
- .text._ZN6rustls7hash_hs13HandshakeHash11add_message17h*
- .text._ZN6rustls7hash_hs19HandshakeHashBuffer10start_hash17h*
- .text._ZN6subtle9black_box17h*
- .text._ZN6webpki11verify_cert21ChainOptions$LT$V$GT$17build_chain_inner17h*
- .text._ZN71_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN71_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN71_$LT$core..hash..sip..Hasher$LT$S$GT$$u20$as$u20$core..hash..Hasher$GT$5write17h*
- .text._ZN75_$LT$rustls..crypto..ring..Ring$u20$as$u20$rustls..crypto..SecureRandom$GT$4fill17h*
- .text._ZN77_$LT$rustls..enums..CipherSuite$u20$as$u20$core..convert..From$LT$u16$GT$$GT$4from17h*
- .text._ZN77_$LT$rustls..enums..ProtocolVersion$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN77_$LT$rustls..enums..SignatureScheme$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN77_$LT$rustls..enums..SignatureScheme$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN78_$LT$rustls..msgs..enums..NamedGroup$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN78_$LT$rustls..msgs..handshake..Random$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN79_$LT$rustls..crypto..ring..hash..Hash$u20$as$u20$rustls..crypto..hash..Hash$GT$10output_len17h*
- .text._ZN79_$LT$rustls..crypto..ring..hash..Hash$u20$as$u20$rustls..crypto..hash..Hash$GT$5start17h*
- .text._ZN79_$LT$rustls..crypto..ring..hash..Hash$u20$as$u20$rustls..crypto..hash..Hash$GT$9algorithm17h*
- .text._ZN81_$LT$rustls..msgs..enums..ExtensionType$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN81_$LT$rustls..msgs..enums..ExtensionType$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN83_$LT$rustls..msgs..codec..LengthPrefixedBuffer$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN84_$LT$rustls..verify..DigitallySignedStruct$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN85_$LT$rustls..crypto..ring..hash..Context$u20$as$u20$rustls..crypto..hash..Context$GT$11fork_finish17h*
- .text._ZN85_$LT$rustls..crypto..ring..hash..Context$u20$as$u20$rustls..crypto..hash..Context$GT$6finish17h*
- .text._ZN85_$LT$rustls..crypto..ring..hash..Context$u20$as$u20$rustls..crypto..hash..Context$GT$6update17h*
- .text._ZN85_$LT$rustls..crypto..ring..tls13..RingHkdf$u20$as$u20$rustls..crypto..tls13..Hkdf$GT$16expander_for_okm17h*
- .text._ZN85_$LT$rustls..crypto..ring..tls13..RingHkdf$u20$as$u20$rustls..crypto..tls13..Hkdf$GT$19extract_from_secret17h*
- .text._ZN85_$LT$rustls..crypto..ring..tls13..RingHkdf$u20$as$u20$rustls..crypto..tls13..Hkdf$GT$21extract_from_zero_ikm17h*
- .text._ZN85_$LT$rustls..crypto..ring..tls13..RingHkdf$u20$as$u20$rustls..crypto..tls13..Hkdf$GT$9hmac_sign17h*
- .text._ZN85_$LT$rustls..msgs..base..PayloadU8$LT$C$GT$$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN85_$LT$rustls..msgs..handshake..KeyShareEntry$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN86_$LT$rustls..crypto..ring..kx..KxGroup$u20$as$u20$rustls..crypto..SupportedKxGroup$GT$4name17h*
- .text._ZN86_$LT$rustls..crypto..ring..kx..KxGroup$u20$as$u20$rustls..crypto..SupportedKxGroup$GT$5start17h*
- .text._ZN86_$LT$rustls..msgs..base..PayloadU16$LT$C$GT$$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN88_$LT$rustls..msgs..handshake..CertificateEntry$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN88_$LT$rustls..msgs..handshake..ClientExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN88_$LT$rustls..msgs..handshake..ServerExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN89_$LT$rustls..msgs..handshake..ServerNamePayload$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN90_$LT$rustls..crypto..ring..sign..EcdsaSigner$u20$as$u20$rustls..crypto..signer..Signer$GT$4sign17h*
- .text._ZN90_$LT$rustls..crypto..ring..sign..EcdsaSigner$u20$as$u20$rustls..crypto..signer..Signer$GT$6scheme17h*
- .text._ZN90_$LT$rustls..msgs..deframer..handshake..HandshakeIter$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN90_$LT$rustls..msgs..handshake..ServerHelloPayload$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN90_$LT$rustls..msgs..handshake..SingleProtocolName$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN91_$LT$rustls..crypto..ring..kx..KeyExchange$u20$as$u20$rustls..crypto..ActiveKeyExchange$GT$5group17h*
- .text._ZN91_$LT$rustls..crypto..ring..kx..KeyExchange$u20$as$u20$rustls..crypto..ActiveKeyExchange$GT$7pub_key17h*
- .text._ZN91_$LT$rustls..crypto..ring..kx..KeyExchange$u20$as$u20$rustls..crypto..ActiveKeyExchange$GT$8complete17h*
- .text._ZN91_$LT$rustls..msgs..handshake..PskKeyExchangeModes$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN92_$LT$rustls..msgs..handshake..PresharedKeyIdentity$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN93_$LT$rustls..msgs..handshake..CertificateExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN93_$LT$rustls..msgs..handshake..CertificateExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN95_$LT$rustls..msgs..deframer..DeframerIter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN95_$LT$rustls..msgs..handshake..CertificatePayloadTls13$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN95_$LT$rustls..msgs..handshake..SupportedEcPointFormats$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN96_$LT$rustls..msgs..handshake..CertificateStatusRequest$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN97_$LT$rustls..msgs..handshake..SupportedProtocolVersions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN98_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN98_$LT$rustls..crypto..ring..sign..EcdsaSigningKey$u20$as$u20$rustls..crypto..signer..SigningKey$GT$13choose_scheme17h*
- .text._ZN98_$LT$rustls..msgs..handshake..NewSessionTicketExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN98_$LT$rustls..time_provider..DefaultTimeProvider$u20$as$u20$rustls..time_provider..TimeProvider$GT$12current_time17h*
- .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN9hashbrown11rustc_entry62_$LT$impl$u20$hashbrown..map..HashMap$LT$K$C$V$C$S$C$A$GT$$GT$11rustc_entry17h*
- .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$4find17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
+*/librustix-*.rlib:*(
+ .text._ZN6rustix2fs2at11_readlinkat17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
+*/librustls-*.rlib:*(
+ .text._ZN111_$LT$rustls..crypto..ring..tls13..Tls13MessageDecrypter$u20$as$u20$rustls..crypto..cipher..MessageDecrypter$GT$7decrypt17h*
+ .text._ZN111_$LT$rustls..crypto..ring..tls13..Tls13MessageEncrypter$u20$as$u20$rustls..crypto..cipher..MessageEncrypter$GT$7encrypt17h*
+ .text._ZN132_$LT$rustls..msgs..message..Message$u20$as$u20$core..convert..TryFrom$LT$rustls..msgs..message..inbound..InboundPlainMessage$GT$$GT$8try_from17h*
+ .text._ZN141_$LT$rustls..client..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$10into_owned17h*
+ .text._ZN141_$LT$rustls..client..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..client..client_conn..ClientConnectionData$GT$$GT$6handle17h*
+ .text._ZN67_$LT$rustls..conn..connection..Writer$u20$as$u20$std..io..Write$GT$5flush17h*
+ .text._ZN67_$LT$rustls..conn..connection..Writer$u20$as$u20$std..io..Write$GT$5write17h*
+ .text._ZN69_$LT$rustls..conn..connection..Reader$u20$as$u20$std..io..BufRead$GT$7consume17h*
+ .text._ZN6rustls12common_state11CommonState16buffer_plaintext17h*
+ .text._ZN6rustls12common_state11CommonState16current_io_state17h*
+ .text._ZN6rustls12common_state11CommonState17queue_tls_message17h*
+ .text._ZN6rustls12common_state11CommonState20send_appdata_encrypt17h*
+ .text._ZN6rustls12common_state11CommonState24check_pre_encrypt_action17h*
+ .text._ZN6rustls12record_layer11RecordLayer16decrypt_incoming17h*
+ .text._ZN6rustls4conn10connection6Reader16into_first_chunk17h*
+ .text._ZN6rustls4conn24InboundUnborrowedMessage8reborrow17h*
+ .text._ZN6rustls4msgs7message8outbound14OutboundChunks11copy_to_vec17h*
+ .text._ZN6rustls4msgs7message8outbound14OutboundChunks8split_at17h*
+ .text._ZN6rustls4msgs7message8outbound15PrefixedPayload13with_capacity17h*
+ .text._ZN6rustls4msgs7message8outbound21OutboundOpaqueMessage6encode17h*
+ .text._ZN6rustls4msgs7message8outbound26read_opaque_message_header17h*
+ .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer10filled_mut17h*
+ .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer4read17h*
+ .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer7discard17h*
+ .text._ZN6rustls4msgs8deframer9handshake17HandshakeDeframer17has_message_ready17h*
+ .text._ZN6rustls6vecbuf14ChunkVecBuffer19consume_first_chunk17h*
+ .text._ZN6rustls6vecbuf14ChunkVecBuffer7is_full17h*
+ .text._ZN6rustls6vecbuf14ChunkVecBuffer8write_to17h*
+ .text._ZN95_$LT$rustls..msgs..deframer..DeframerIter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
+)
 */librustls_pki_types-*.rlib:*(
  .text._ZN101_$LT$rustls_pki_types..pem..SectionKind$u20$as$u20$core..convert..TryFrom$LT$$RF$$u5b$u8$u5d$$GT$$GT$8try_from17h*
- .text._ZN113_$LT$rustls_pki_types..server_name..ServerName$u20$as$u20$core..convert..TryFrom$LT$alloc..string..String$GT$$GT$8try_from17h*
- .text._ZN16rustls_pki_types11server_name7DnsName8to_owned17h*
- .text._ZN16rustls_pki_types11server_name8validate17h*
- .text._ZN16rustls_pki_types14CertificateDer10into_owned17h*
  .text._ZN16rustls_pki_types3pem4read17h*
  .text._ZN16rustls_pki_types6base6413decode_public17h*
- .text._ZN16rustls_pki_types8UnixTime3now17h*
  .text._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$15try_allocate_in17h*
- .text._ZN84_$LT$rustls_pki_types..server_name..DnsNameInner$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
-)
-*/libsled-*.rlib:*(
- .text._ZN15crossbeam_epoch7default11with_handle17h*
- .text._ZN4core3ptr32drop_in_place$LT$sled..Guard$GT$17h*
- .text._ZN4core3ptr37drop_in_place$LT$sled..node..Node$GT$17h*
- .text._ZN4sled13binary_search17binary_search_lub17h*
- .text._ZN4sled3lru3Lru8accessed17h*
- .text._ZN4sled4iter4Iter10next_inner17h*
- .text._ZN4sled4node4Node13prefix_encode17h*
- .text._ZN4sled4node4Node15index_next_node17h*
- .text._ZN4sled4node4Node20contains_lower_bound17h*
- .text._ZN4sled4node4Node9successor17h*
- .text._ZN4sled4tree4Tree12view_for_key17h*
- .text._ZN4sled4tree4Tree12view_for_pid17h*
- .text._ZN4sled9pagecache9PageCache3get17h*
- .text._ZN4sled9pagecache9pagetable9PageTable8traverse17h*
- .text._ZN51_$LT$sled..ivec..IVec$u20$as$u20$core..cmp..Ord$GT$3cmp17h*
- .text._ZN55_$LT$sled..node..Node$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN73_$LT$sled..lazy..Lazy$LT$T$C$F$GT$$u20$as$u20$core..ops..deref..Deref$GT$5deref17h*
- .text._ZN75_$LT$sled..iter..Iter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN80_$LT$sled..ivec..IVec$u20$as$u20$core..convert..From$LT$$RF$$u5b$u8$u5d$$GT$$GT$4from17h*
- .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
-)
-*/libsocket2-*.rlib:*(
- .text._ZN7socket23sys17set_tcp_keepalive17h*
- .text._ZN7socket23sys81_$LT$impl$u20$std..os..fd..raw..FromRawFd$u20$for$u20$socket2..socket..Socket$GT$11from_raw_fd17h*
- .text._ZN7socket26socket6Socket17set_tcp_keepalive17h*
 )
 */libstd-*.rlib:*(
- .text._RINvMs5_NtNtCs*_3std2io5errorNtB6_5Error3newReEBa_
  .text._RINvMs_NtNtNtCs*_5alloc11collections5btree6removeINtNtB7_4node6HandleINtBY_7NodeRefNtNtBY_6marker3MutjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoNtB1v_4LeafENtB1v_2KVE14remove_leaf_kvNCNvMs7_NtNtB7_3map5entryINtB3S_13OccupiedEntryjB1M_E9remove_kv0NtNtBb_5alloc6GlobalEB1Y_
  .text._RINvNtCs*_3std2io19default_read_to_endNtNtB4_2fs4FileEB4_
- .text._RINvNtCs*_4core3ptr13drop_in_placeNtNvXsf_NtNtCs*_5alloc5boxed7convertINtBQ_3BoxDNtNtB4_5error5ErrorNtNtB4_6marker4SyncNtB1W_4SendEL_EINtNtB4_7convert4FromNtNtBS_6string6StringE4from11StringErrorECs*_3std
  .text._RINvNtCs*_4core3ptr13drop_in_placeSINtNtCs*_5alloc5boxed3BoxDINtNtNtB4_3ops8function6FnOnceuEp6OutputuNtNtB4_6marker4SendEL_EECs*_3std
  .text._RINvNtNtNtNtCs*_3std3sys12thread_local6native5eager7destroyINtNtCs*_4core4cell4CellNtNtNtBa_6thread9spawnhook10SpawnHooksEEBa_
  .text._RINvNvNtCs*_3std2io19default_read_to_end16small_probe_readNtNtB6_2fs4FileEB6_
- .text._RNvMNtCs*_3std4timeNtB2_7Instant11checked_add
  .text._RNvMNtCs*_3std4timeNtB2_7Instant14duration_since
  .text._RNvMNtCs*_3std4timeNtB2_7Instant3now
  .text._RNvMNtCs*_3std4timeNtB2_7Instant7elapsed
- .text._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream10take_error
- .text._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream11set_nodelay
  .text._RNvMNtNtCs*_3std6thread2idNtB2_8ThreadId3new
  .text._RNvMNtNtCs*_3std6thread7builderNtB2_7Builder4name
  .text._RNvMNtNtNtCs*_3std4sync6poison7condvarNtB2_7Condvar10notify_one
@@ -1538,6 +659,7 @@ SECTIONS { .text.hot : {
  .text._RNvMNtNtNtNtCs*_3std3sys4sync7condvar5futexNtB2_7Condvar21wait_optional_timeout
  .text._RNvMNtNtNtNtCs*_3std3sys4sync7condvar5futexNtB2_7Condvar4wait
  .text._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB5_6Thread3new
+ .text._RNvMs16_NtCs*_3std4pathNtB6_4Path10components
  .text._RNvMs16_NtCs*_3std4pathNtB6_4Path11to_path_buf
  .text._RNvMs16_NtCs*_3std4pathNtB6_4Path12__starts_with
  .text._RNvMs16_NtCs*_3std4pathNtB6_4Path13__strip_prefix
@@ -1546,8 +668,6 @@ SECTIONS { .text.hot : {
  .text._RNvMs2_NtCs*_3std2fsNtB5_4File8metadata
  .text._RNvMs5_NtCs*_3std4timeNtB5_10SystemTime14duration_since
  .text._RNvMs5_NtCs*_3std4timeNtB5_10SystemTime3now
- .text._RNvMs5_NtCs*_3std4timeNtB5_10SystemTime7elapsed
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4__new
  .text._RNvMs8_NtCs*_3std4pathNtB5_10Components25parse_next_component_back
  .text._RNvMs8_NtCs*_3std4pathNtB5_10Components7as_path
  .text._RNvMs_NtNtCs*_3std6thread6threadNtB4_6Thread3new
@@ -1567,10 +687,9 @@ SECTIONS { .text.hot : {
  .text._RNvNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB7_6Thread3new12thread_start
  .text._RNvNvNtCs*_3std2fs14read_to_string5inner
  .text._RNvNvNtNtNtNtCs*_3std3sys12thread_local5guard3key6enable3run
+ .text._RNvXNtCs*_3std2ioNtB2_5GuardNtNtNtCs*_4core3ops4drop4Drop4drop
  .text._RNvXNtNtCs*_3std6thread9spawnhookNtB2_10SpawnHooksNtNtNtCs*_4core3ops4drop4Drop4drop
  .text._RNvXNtNtNtCs*_3std6thread6thread18thread_name_stringNtB2_16ThreadNameStringINtNtCs*_4core7convert4FromNtNtCs*_5alloc6string6StringE4from
- .text._RNvXs0_NtCs*_3std4timeNtB5_7InstantINtNtNtCs*_4core3ops5arith9AddAssignNtNtBO_4time8DurationE10add_assign
- .text._RNvXs0_NtNtCs*_3std2io5stdioNtB5_9StderrRawNtB7_5Write9write_all
  .text._RNvXs1Y_NtCs*_3std4pathNtB6_9ComponentNtNtCs*_4core3cmp9PartialEq2eq
  .text._RNvXs1_NtNtCs*_3std3net3tcpRNtB5_9TcpStreamNtNtB9_2io4Read4read
  .text._RNvXs1_NtNtNtCs*_3std3sys6thread4unixNtB5_6ThreadNtNtNtCs*_4core3ops4drop4Drop4drop
@@ -1578,16 +697,13 @@ SECTIONS { .text.hot : {
  .text._RNvXs2_NtNtCs*_3std3net3tcpRNtB5_9TcpStreamNtNtB9_2io5Write14write_vectored
  .text._RNvXs3_NtCs*_3std4timeNtB5_7InstantNtNtNtCs*_4core3ops5arith3Sub3sub
  .text._RNvXs3_NtNtNtCs*_3std3sys2fd4unixNtB5_8FileDescNtNtNtNtBb_2os2fd5owned4AsFd5as_fd
- .text._RNvXs6_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3AddNtNtBS_4time8DurationE3add
  .text._RNvXs8_NtCs*_3std2fsRNtB5_4FileNtNtB7_2io5Write5write
  .text._RNvXs_NtCs*_3std4timeNtB4_7InstantINtNtNtCs*_4core3ops5arith3AddNtNtBN_4time8DurationE3add
+ .text._RNvXsa_NtCs*_3std2fsNtB5_4FileNtNtB7_2io4Read4read
  .text._RNvXsi_NtCs*_3std4pathNtB5_10ComponentsNtNtNtNtCs*_4core4iter6traits8iterator8Iterator4next
- .text._RNvXso_NtNtCs*_3std2io5stdioNtB5_6StderrNtB7_5Write9write_all
- .text._RNvXsp_NtNtCs*_3std2io5stdioRNtB5_6StderrNtB7_5Write9write_all
  .text.unlikely._RINvNvMs2_NtCs*_5alloc7raw_vecINtB8_11RawVecInnerpE7reserve21do_reserve_and_handleNtNtBa_5alloc6GlobalECs*_3std
  .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync5mutex5futexNtB2_5Mutex14lock_contended
  .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync5mutex5futexNtB2_5Mutex4wake
- .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB5_6RawVecINtNtB7_3vec3VechEE8grow_oneCs*_3std
  .text.unlikely._RNvMs4_NtCs*_5alloc7raw_vecNtB5_11RawVecInner11finish_growCs*_3std
 )
 */libtikv_jemalloc_sys-*.rlib:*(
@@ -1604,7 +720,6 @@ SECTIONS { .text.hot : {
  .text._rjem_je_arena_ptr_array_fill_small
  .text._rjem_je_arena_ptr_array_flush
  .text._rjem_je_arena_ralloc_no_move
- .text._rjem_je_base_alloc_edata
  .text._rjem_je_base_ehooks_get
  .text._rjem_je_bin_choose
  .text._rjem_je_bin_current_slab_addr
@@ -1657,9 +772,6 @@ SECTIONS { .text.hot : {
  .text._rjem_je_extent_record
  .text._rjem_je_iarena_cleanup
  .text._rjem_je_large_dalloc
- .text._rjem_je_large_dalloc_finish
- .text._rjem_je_large_dalloc_prep_locked
- .text._rjem_je_large_malloc
  .text._rjem_je_large_palloc
  .text._rjem_je_malloc_default
  .text._rjem_je_malloc_dispatch_palloc
@@ -1709,7 +821,6 @@ SECTIONS { .text.hot : {
  .text._rjem_realloc
  .text._rjem_sdallocx
  .text.arena_slab_alloc
- .text.base_alloc_impl
  .text.decay_deadline_init
  .text.do_rallocx
  .text.emap_try_acquire_edata_neighbor_impl
@@ -1744,29 +855,18 @@ SECTIONS { .text.hot : {
  .text.tsd_tcache_data_init_impl
 )
 */libtokio-*.rlib:*(
- .text._ZN103_$LT$tokio..runtime..blocking..schedule..BlockingSchedule$u20$as$u20$tokio..runtime..task..Schedule$GT$7release17h*
  .text._ZN3std3sys12thread_local6native5eager7destroy17h*
- .text._ZN4core3ptr129drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$alloc..sync..Arc$LT$tokio..runtime..io..scheduled_io..ScheduledIo$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr67drop_in_place$LT$std..thread..lifecycle..Packet$LT$$LP$$RP$$GT$$GT$17h*
  .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5tokio2io12poll_evented20PollEvented$LT$E$GT$17new_with_interest17h*
- .text._ZN5tokio3net3tcp6stream3sys89_$LT$impl$u20$std..os..fd..owned..AsFd$u20$for$u20$tokio..net..tcp..stream..TcpStream$GT$5as_fd17h*
- .text._ZN5tokio3net3tcp6stream9TcpStream11set_nodelay17h*
- .text._ZN5tokio3net3tcp6stream9TcpStream14poll_read_priv17h*
- .text._ZN5tokio3net3tcp6stream9TcpStream24poll_write_vectored_priv17h*
- .text._ZN5tokio3net3tcp6stream9TcpStream3new17h*
- .text._ZN5tokio3net4addr77_$LT$impl$u20$tokio..net..addr..sealed..ToSocketAddrsPriv$u20$for$u20$str$GT$15to_socket_addrs17h*
+ .text._ZN5tokio2io12poll_evented20PollEvented$LT$E$GT$9poll_read17h*
  .text._ZN5tokio3net4unix6stream10UnixStream14poll_read_priv17h*
  .text._ZN5tokio4sync15batch_semaphore9Semaphore11try_acquire17h*
  .text._ZN5tokio4sync15batch_semaphore9Semaphore18add_permits_locked17h*
- .text._ZN5tokio4sync15batch_semaphore9Semaphore3new17h*
- .text._ZN5tokio4sync15batch_semaphore9Semaphore5close17h*
  .text._ZN5tokio4sync15batch_semaphore9Semaphore7acquire17h*
  .text._ZN5tokio4sync15batch_semaphore9Semaphore7release17h*
  .text._ZN5tokio4sync4task12atomic_waker11AtomicWaker15register_by_ref17h*
  .text._ZN5tokio4sync4task12atomic_waker11AtomicWaker4wake17h*
- .text._ZN5tokio4sync5watch10big_notify9BigNotify14notify_waiters17h*
- .text._ZN5tokio4sync5watch10big_notify9BigNotify3new17h*
  .text._ZN5tokio4sync5watch10big_notify9BigNotify8notified17h*
  .text._ZN5tokio4sync5watch5state11AtomicState4load17h*
  .text._ZN5tokio4sync6notify11NotifyGuard14notify_waiters17h*
@@ -1781,33 +881,21 @@ SECTIONS { .text.hot : {
  .text._ZN5tokio4sync7oneshot5State12set_complete17h*
  .text._ZN5tokio4sync7oneshot5State4load17h*
  .text._ZN5tokio4task4coop4stop17h*
- .text._ZN5tokio4time5clock3now17h*
- .text._ZN5tokio4time5clock5Clock3now17h*
  .text._ZN5tokio4time5sleep11sleep_until17h*
- .text._ZN5tokio4time5sleep5Sleep11new_timeout17h*
  .text._ZN5tokio4time5sleep5Sleep5reset17h*
  .text._ZN5tokio4time5sleep5sleep17h*
- .text._ZN5tokio4time7instant7Instant11checked_add17h*
  .text._ZN5tokio4time7instant7Instant3now17h*
- .text._ZN5tokio4time7instant7Instant7elapsed17h*
- .text._ZN5tokio4time7timeout10poll_delay17h*
- .text._ZN5tokio4time8interval11interval_at17h*
- .text._ZN5tokio4time8interval20internal_interval_at17h*
  .text._ZN5tokio4time8interval8Interval9poll_tick17h*
- .text._ZN5tokio4util12sharded_list20ShardedList$LT$L$GT$6remove17h*
  .text._ZN5tokio6macros7support12thread_rng_n17h*
  .text._ZN5tokio7process3imp6orphan24OrphanQueueImpl$LT$T$GT$12reap_orphans17h*
- .text._ZN5tokio7runtime10task_hooks9TaskHooks5spawn17h*
  .text._ZN5tokio7runtime2io12registration12Registration10poll_ready17h*
  .text._ZN5tokio7runtime2io12registration12Registration15clear_readiness17h*
  .text._ZN5tokio7runtime2io12registration12Registration15poll_read_ready17h*
  .text._ZN5tokio7runtime2io12registration12Registration16poll_write_ready17h*
- .text._ZN5tokio7runtime2io12registration12Registration6handle17h*
+ .text._ZN5tokio7runtime2io12registration12Registration7poll_io17h*
+ .text._ZN5tokio7runtime2io12scheduled_io11ScheduledIo14poll_readiness17h*
  .text._ZN5tokio7runtime2io12scheduled_io11ScheduledIo4wake17h*
- .text._ZN5tokio7runtime2io16registration_set15RegistrationSet10deregister17h*
- .text._ZN5tokio7runtime2io16registration_set15RegistrationSet8allocate17h*
  .text._ZN5tokio7runtime2io6driver6Driver4turn17h*
- .text._ZN5tokio7runtime2io6driver6Handle10add_source17h*
  .text._ZN5tokio7runtime4task3raw7RawTask21drop_join_handle_slow17h*
  .text._ZN5tokio7runtime4task4core11TaskIdGuard5enter17h*
  .text._ZN5tokio7runtime4task4core7Trailer9set_waker17h*
@@ -1836,244 +924,81 @@ SECTIONS { .text.hot : {
  .text._ZN5tokio7runtime4time5wheel5Wheel6insert17h*
  .text._ZN5tokio7runtime4time5wheel5Wheel6remove17h*
  .text._ZN5tokio7runtime4time6Driver13park_internal17h*
- .text._ZN5tokio7runtime4time6Driver19park_thread_timeout17h*
  .text._ZN5tokio7runtime5Timer5reset17h*
  .text._ZN5tokio7runtime6driver6Driver12park_timeout17h*
  .text._ZN5tokio7runtime6handle6Handle7current17h*
  .text._ZN5tokio7runtime6signal6Driver7process17h*
- .text._ZN5tokio7runtime7context12thread_rng_n17h*
- .text._ZN5tokio7runtime7context14with_scheduler17h*
- .text._ZN5tokio7runtime7context5defer17h*
  .text._ZN5tokio7runtime8blocking4pool7Spawner10spawn_task17h*
- .text._ZN5tokio7runtime8blocking8schedule16BlockingSchedule3new17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4idle4Idle16worker_to_notify17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4idle4Idle19unpark_worker_by_id17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4idle4Idle27transition_worker_to_parked17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4idle4Idle9is_parked17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4park5Inner11park_driver17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread4park8Unparker6unpark17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread5queue14Local$LT$T$GT$21push_back_or_overflow17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread5queue14Local$LT$T$GT$9push_back17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread5queue14Steal$LT$T$GT$10steal_into17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6handle140_$LT$impl$u20$tokio..runtime..task..Schedule$u20$for$u20$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$7release17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6handle140_$LT$impl$u20$tokio..runtime..task..Schedule$u20$for$u20$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$8schedule17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6handle140_$LT$impl$u20$tokio..runtime..task..Schedule$u20$for$u20$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$9yield_now17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$14schedule_local17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$22notify_if_work_pending17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$34schedule_option_task_without_yield17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6worker4Core11maintenance17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$13schedule_task17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$16push_remote_task17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6worker7Context13park_internal17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6worker7Context8run_task17h*
- .text._ZN5tokio7runtime9scheduler5defer5Defer5defer17h*
  .text._ZN5tokio7runtime9scheduler6Handle7current17h*
- .text._ZN5tokio7runtime9scheduler6inject15Inject$LT$T$GT$3pop17h*
- .text._ZN5tokio7runtime9scheduler6inject15Inject$LT$T$GT$4push17h*
- .text._ZN5tokio7runtime9scheduler6inject15rt_multi_thread68_$LT$impl$u20$tokio..runtime..scheduler..inject..Inject$LT$T$GT$$GT$5pop_n17h*
  .text._ZN71_$LT$tokio..sync..notify..Notified$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN71_$LT$tokio..time..instant..Instant$u20$as$u20$core..ops..arith..Sub$GT$3sub17h*
  .text._ZN74_$LT$tokio..time..sleep..Sleep$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN77_$LT$tokio..task..coop..RestoreOnPending$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN78_$LT$tokio..sync..notify..Notified$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN79_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN80_$LT$tokio..sync..notify..NotifyWaitersList$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN81_$LT$tokio..runtime..task..core..TaskIdGuard$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN85_$LT$tokio..net..addr..sealed..MaybeReady$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN86_$LT$tokio..sync..batch_semaphore..Acquire$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN87_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
- .text._ZN88_$LT$tokio..runtime..io..registration..Registration$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN89_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$19poll_write_vectored17h*
  .text._ZN89_$LT$tokio..net..unix..stream..UnixStream$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
  .text._ZN92_$LT$tokio..sync..mpsc..bounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$10add_permit17h*
- .text._ZN92_$LT$tokio..sync..mpsc..bounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$5close17h*
- .text._ZN94_$LT$tokio..net..addr..sealed..OneOrMore$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN94_$LT$tokio..sync..mpsc..unbounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$10add_permit17h*
  .text._ZN99_$LT$tokio..time..instant..Instant$u20$as$u20$core..ops..arith..Add$LT$core..time..Duration$GT$$GT$3add17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
 )
 */libtokio_util-*.rlib:*(
  .text._ZN10tokio_util4sync18cancellation_token17CancellationToken12is_cancelled17h*
- .text._ZN10tokio_util4sync18cancellation_token17CancellationToken3new17h*
  .text._ZN10tokio_util4sync18cancellation_token17CancellationToken9cancelled17h*
- .text._ZN10tokio_util5codec16length_delimited20LengthDelimitedCodec20set_max_frame_length17h*
- .text._ZN10tokio_util5codec16length_delimited7Builder19length_field_length17h*
- .text._ZN10tokio_util5codec16length_delimited7Builder9new_codec17h*
  .text._ZN112_$LT$tokio_util..sync..cancellation_token..WaitForCancellationFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN113_$LT$tokio_util..codec..length_delimited..LengthDelimitedCodec$u20$as$u20$tokio_util..codec..decoder..Decoder$GT$6decode17h*
- .text._ZN117_$LT$tokio_util..sync..cancellation_token..WaitForCancellationFutureOwned$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN84_$LT$tokio_util..codec..framed_impl..ReadFrame$u20$as$u20$core..default..Default$GT$7default17h*
  .text._ZN94_$LT$tokio_util..sync..cancellation_token..CancellationToken$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN97_$LT$tokio_util..sync..cancellation_token..CancellationToken$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
 )
 */libtonic-*.rlib:*(
- .text._ZN107_$LT$tonic..transport..channel..endpoint..Endpoint$u20$as$u20$core..convert..From$LT$http..uri..Uri$GT$$GT$4from17h*
- .text._ZN10tokio_util4sync4mpsc19make_acquire_future28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN132_$LT$tonic..transport..channel..Channel$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
- .text._ZN132_$LT$tonic..transport..channel..Channel$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
- .text._ZN156_$LT$tonic..transport..channel..service..connection..Connection$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
- .text._ZN156_$LT$tonic..transport..channel..service..connection..Connection$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
- .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
- .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
- .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN4core3ptr128drop_in_place$LT$hyper..client..conn..http2..SendRequest$LT$tonic..body..Body$GT$..send_request..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr156drop_in_place$LT$slab..Entry$LT$h2..proto..streams..buffer..Slot$LT$h2..frame..Frame$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr202drop_in_place$LT$tokio..runtime..task..core..Stage$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr211drop_in_place$LT$tokio..loom..std..unsafe_cell..UnsafeCell$LT$core..option..Option$LT$core..result..Result$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$C$hyper..error..Error$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr212drop_in_place$LT$$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr241drop_in_place$LT$core..option..Option$LT$tokio..sync..mpsc..block..Read$LT$hyper..client..dispatch..Envelope$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr283drop_in_place$LT$tokio..runtime..task..core..Cell$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
- .text._ZN4core3ptr433drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$C$tower..buffer..error..ServiceError$GT$$GT$$GT$17h*
- .text._ZN4core3ptr456drop_in_place$LT$tokio_util..sync..mpsc..State$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr466drop_in_place$LT$tokio..sync..mpsc..bounded..OwnedPermit$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr499drop_in_place$LT$tokio_util..sync..mpsc..make_acquire_future$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
- .text._ZN4core3ptr505drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr505drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..reserve_owned..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr72drop_in_place$LT$$u5b$http..header..name..HeaderName$u3b$$u20$5$u5d$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
- .text._ZN4http6header3map15hash_elem_using17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$15try_reserve_one17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$17try_with_capacity17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$6remove17h*
- .text._ZN4http6header4name7HdrName10from_bytes17h*
- .text._ZN53_$LT$http..uri..Uri$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN53_$LT$tonic..body..Body$u20$as$u20$http_body..Body$GT$10poll_frame17h*
  .text._ZN53_$LT$tonic..body..Body$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
- .text._ZN53_$LT$tonic..body..Body$u20$as$u20$http_body..Body$GT$9size_hint17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5hyper6client8dispatch28UnboundedSender$LT$T$C$U$GT$4send17h*
- .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$3pop17h*
- .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$10find_block17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
- .text._ZN5tokio7runtime4task3raw7dealloc17h*
  .text._ZN5tokio7runtime4task3raw8schedule17h*
- .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$8complete17h*
- .text._ZN5tokio7runtime4task8new_task17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6handle6Handle13bind_new_task17h*
- .text._ZN5tonic4body4Body3new17h*
- .text._ZN5tonic5codec11compression19CompressionEncoding20from_encoding_header17h*
  .text._ZN5tonic5codec6decode14StreamingInner10poll_frame17h*
  .text._ZN5tonic5codec6decode14StreamingInner12decode_chunk17h*
  .text._ZN5tonic5codec6encode15finish_encoding17h*
- .text._ZN5tonic6client4grpc10GrpcConfig15prepare_request17h*
- .text._ZN5tonic6status6Status15from_header_map17h*
- .text._ZN5tonic7request16Request$LT$T$GT$9into_http17h*
- .text._ZN5tonic8metadata3map11MetadataMap22into_sanitized_headers17h*
- .text._ZN5tonic8metadata3map11MetadataMap3new17h*
- .text._ZN5tonic9transport7channel8endpoint8Endpoint7new_uri17h*
- .text._ZN5tonic9transport7service12grpc_timeout22try_parse_grpc_timeout17h*
- .text._ZN87_$LT$hyper_util..rt..tokio..TokioExecutor$u20$as$u20$hyper..rt..Executor$LT$Fut$GT$$GT$7execute17h*
  .text._ZN87_$LT$tonic..transport..channel..service..io..BoxedIo$u20$as$u20$hyper..rt..io..Read$GT$9poll_read17h*
- .text._ZN88_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN88_$LT$tonic..transport..channel..service..io..BoxedIo$u20$as$u20$hyper..rt..io..Write$GT$10poll_flush17h*
  .text._ZN88_$LT$tonic..transport..channel..service..io..BoxedIo$u20$as$u20$hyper..rt..io..Write$GT$10poll_write17h*
  .text._ZN88_$LT$tonic..transport..channel..service..io..BoxedIo$u20$as$u20$hyper..rt..io..Write$GT$17is_write_vectored17h*
- .text._ZN90_$LT$tonic..transport..channel..ResponseFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
- .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
-)
-*/libtracing-*.rlib:*(
- .text._ZN12tracing_core10dispatcher11get_default17h*
- .text._ZN7tracing15__macro_support12__is_enabled17h*
- .text._ZN7tracing4span4Span3new17h*
- .text._ZN7tracing4span4Span7current17h*
- .text._ZN7tracing4span4Span9make_with17h*
 )
 */libtracing_core-*.rlib:*(
- .text._ZN12tracing_core10dispatcher11get_default17h*
  .text._ZN12tracing_core10dispatcher8Dispatch4exit17h*
  .text._ZN12tracing_core10dispatcher8Dispatch5enter17h*
- .text._ZN12tracing_core10dispatcher8Dispatch9try_close17h*
- .text._ZN12tracing_core4span10Attributes6record17h*
- .text._ZN12tracing_core4span2Id8from_u6417h*
- .text._ZN12tracing_core5event5Event8dispatch17h*
- .text._ZN12tracing_core5field8ValueSet6record17h*
- .text._ZN67_$LT$core..fmt..Arguments$u20$as$u20$tracing_core..field..Value$GT$6record17h*
 )
 */libtracing_subscriber-*.rlib:*(
- .text._ZN102_$LT$tracing_subscriber..registry..sharded..Data$u20$as$u20$tracing_subscriber..registry..SpanData$GT$10extensions17h*
- .text._ZN102_$LT$tracing_subscriber..registry..sharded..Data$u20$as$u20$tracing_subscriber..registry..SpanData$GT$14extensions_mut17h*
- .text._ZN102_$LT$tracing_subscriber..registry..sharded..Data$u20$as$u20$tracing_subscriber..registry..SpanData$GT$2id17h*
- .text._ZN103_$LT$tracing_subscriber..fmt..time..SystemTime$u20$as$u20$tracing_subscriber..fmt..time..FormatTime$GT$11format_time17h*
- .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$10clone_span17h*
- .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$12current_span17h*
- .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$13event_enabled17h*
  .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$4exit17h*
  .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$5enter17h*
- .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$9try_close17h*
- .text._ZN108_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_subscriber..registry..LookupSpan$GT$9span_data17h*
- .text._ZN118_$LT$tracing_subscriber..fmt..time..datetime..DateTime$u20$as$u20$core..convert..From$LT$std..time..SystemTime$GT$$GT$4from17h*
- .text._ZN12sharded_slab4pool17Pool$LT$T$C$C$GT$3get17h*
- .text._ZN12sharded_slab4pool17Pool$LT$T$C$C$GT$5clear17h*
- .text._ZN18tracing_subscriber3fmt6format6Writer9write_fmt17h*
  .text._ZN18tracing_subscriber6filter3env9EnvFilter16cares_about_span17h*
- .text._ZN18tracing_subscriber8registry7sharded8Registry11start_close17h*
- .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN80_$LT$tracing_subscriber..fmt..format..FmtLevel$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN86_$LT$tracing_core..event..Event$u20$as$u20$tracing_subscriber..field..RecordFields$GT$6record17h*
- .text._ZN88_$LT$tracing_subscriber..fmt..time..datetime..DateTime$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN90_$LT$tracing_core..span..Attributes$u20$as$u20$tracing_subscriber..field..RecordFields$GT$6record17h*
- .text._ZN91_$LT$tracing_subscriber..registry..sharded..CloseGuard$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN92_$LT$tracing_subscriber..fmt..format..escape..EscapingWriter$u20$as$u20$core..fmt..Write$GT$9write_str17h*
- .text._ZN94_$LT$tracing_subscriber..fmt..format..DefaultVisitor$u20$as$u20$tracing_core..field..Visit$GT$12record_debug17h*
- .text._ZN95_$LT$tracing_subscriber..registry..sharded..DataInner$u20$as$u20$sharded_slab..clear..Clear$GT$5clear17h*
- .text._ZN98_$LT$tracing_subscriber..fmt..format..escape..EscapeGuard$LT$T$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
-)
-*/libwant-*.rlib:*(
- .text._ZN4want3new17h*
- .text._ZN64_$LT$want..State$u20$as$u20$core..convert..From$LT$usize$GT$$GT$4from17h*
-)
-*/libwebpki-*.rlib:*(
- .text._ZN101_$LT$webpki..ring_algs..RingAlgorithm$u20$as$u20$rustls_pki_types..SignatureVerificationAlgorithm$GT$16verify_signature17h*
- .text._ZN120_$LT$webpki..end_entity..EndEntityCert$u20$as$u20$core..convert..TryFrom$LT$$RF$rustls_pki_types..CertificateDer$GT$$GT$8try_from17h*
- .text._ZN45_$LT$bool$u20$as$u20$webpki..der..FromDer$GT$8from_der17h*
- .text._ZN4core3ptr41drop_in_place$LT$webpki..error..Error$GT$17h*
- .text._ZN59_$LT$webpki..error..Error$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN6webpki10end_entity13EndEntityCert16verify_signature17h*
- .text._ZN6webpki10end_entity13EndEntityCert32verify_is_valid_for_subject_name17h*
- .text._ZN6webpki11signed_data16verify_signature17h*
- .text._ZN6webpki11signed_data18verify_signed_data17h*
- .text._ZN6webpki11verify_cert11PartialPath3new17h*
- .text._ZN6webpki11verify_cert11PartialPath4head17h*
- .text._ZN6webpki11verify_cert11PartialPath4node17h*
- .text._ZN6webpki11verify_cert12KeyPurposeId14to_decoded_oid17h*
- .text._ZN6webpki11verify_cert14check_validity17h*
- .text._ZN6webpki11verify_cert23check_basic_constraints17h*
- .text._ZN6webpki11verify_cert35check_signed_chain_name_constraints17h*
- .text._ZN6webpki12subject_name8dns_name15is_valid_dns_id17h*
- .text._ZN6webpki12subject_name8dns_name33presented_id_matches_reference_id17h*
- .text._ZN6webpki3der10expect_tag17h*
- .text._ZN6webpki3der13nested_of_mut17h*
- .text._ZN6webpki3der14nested_limited17h*
- .text._ZN6webpki3der30bit_string_with_no_unused_bits17h*
- .text._ZN6webpki4cert4Cert10from_input17h*
- .text._ZN6webpki4time20time_from_ymdhms_utc17h*
- .text._ZN6webpki4x50918remember_extension17h*
- .text._ZN74_$LT$webpki..subject_name..GeneralName$u20$as$u20$webpki..der..FromDer$GT$8from_der17h*
- .text._ZN88_$LT$webpki..verify_cert..PathIter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN96_$LT$webpki..verify_cert..KeyUsage$u20$as$u20$webpki..verify_cert..ExtendedKeyUsageValidator$GT$8validate17h*
- .text._ZN9untrusted5input5Input8read_all17h*
- .text._ZN9untrusted6reader6Reader12read_partial17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libworker-*.rlib:*(
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.6959760149157417452
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.1597620161734994593
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.888912821045185000
+ .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.17420627452692243533
+ .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.17420627452692243533
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
  .text._ZN102_$LT$tokio..runtime..blocking..task..BlockingTask$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
  .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN106_$LT$core..iter..adapters..GenericShunt$LT$I$C$R$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
  .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
  .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN107_$LT$tokio..io..util..buf_reader..BufReader$LT$R$GT$$u20$as$u20$tokio..io..async_buf_read..AsyncBufRead$GT$13poll_fill_buf17h*
@@ -2081,16 +1006,13 @@ SECTIONS { .text.hot : {
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
  .text._ZN112_$LT$alloc..collections..btree..set..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN115_$LT$core..iter..adapters..filter_map..FilterMap$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN116_$LT$alloc..collections..btree..map..IntoIter$LT$K$C$V$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN119_$LT$tokio_util..sync..cancellation_token..RunUntilCancelledFuture$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN11worker_core8attached9unsettled17h*
  .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
  .text._ZN12futures_task10noop_waker10noop_clone17h*
  .text._ZN12futures_task10noop_waker4noop17h*
  .text._ZN12futures_util6future6future9FutureExt12now_or_never17h*
  .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
  .text._ZN137_$LT$alloc..collections..btree..dedup_sorted_iter..DedupSortedIter$LT$K$C$V$C$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN142_$LT$alloc..vec..Vec$LT$T$C$A1$GT$$u20$as$u20$alloc..vec..spec_extend..SpecExtend$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$C$A2$GT$$GT$$GT$11spec_extend17h*
  .text._ZN14worker_network10nft_loaded6Loaded11differences28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN14worker_network3own50_$LT$impl$u20$worker_network..network..Network$GT$6glance28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN14worker_network3own50_$LT$impl$u20$worker_network..network..Network$GT$8findings28_$u7b$$u7b$closure$u7d$$u7d$17h*
@@ -2122,31 +1044,19 @@ SECTIONS { .text.hot : {
  .text._ZN4core3ops8function5FnMut8call_mut17h*
  .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
  .text._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
  .text._ZN4core3ptr100drop_in_place$LT$alloc..vec..Vec$LT$$LP$std..path..PathBuf$C$u64$C$u64$C$u64$C$i64$C$i64$RP$$GT$$GT$17h*
+ .text._ZN4core3ptr100drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$worker..ledger..patient_disk..State$GT$$GT$17h*
  .text._ZN4core3ptr101drop_in_place$LT$alloc..vec..Vec$LT$proto..model..id..Id$LT$proto..model..id..NetworkKind$GT$$GT$$GT$17h*
- .text._ZN4core3ptr102drop_in_place$LT$worker_network..overlay..overlays..Overlays..awaited..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr103drop_in_place$LT$tokio..sync..mutex..Mutex$LT$$LP$$RP$$GT$..lock_owned..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr103drop_in_place$LT$tokio..sync..watch..Receiver$LT$$LP$$RP$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr105drop_in_place$LT$alloc..vec..Vec$LT$$LP$alloc..vec..Vec$LT$u8$GT$$C$alloc..vec..Vec$LT$u8$GT$$RP$$GT$$GT$17h*
  .text._ZN4core3ptr105drop_in_place$LT$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr1068drop_in_place$LT$$LP$tonic..codec..decode..Streaming$LT$proto..wire..ManagerMessage$GT$..message..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..interval..Interval..tick..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$proto..model..disk..DiskCondition$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$core..option..Option$LT$alloc..collections..btree..set..BTreeSet$LT$alloc..string..String$GT$$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$proto..model..generic_resource..GenericResource$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$worker_core..acknowledgement..Progress$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$worker..session..exchange..send_word..$u7b$$u7b$closure$u7d$$u7d$$C$worker..containers..Containers..awaited..$u7b$$u7b$closure$u7d$$u7d$$C$tokio_util..sync..cancellation_token..WaitForCancellationFuture$C$tokio_util..sync..cancellation_token..WaitForCancellationFuture$RP$$GT$17h*
- .text._ZN4core3ptr106drop_in_place$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$GT$17h*
  .text._ZN4core3ptr107drop_in_place$LT$worker_network..overlay..overlays..Overlays..put_in_place..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr108drop_in_place$LT$worker_network..overlay..overlays..Overlays..renew_watches..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr108drop_in_place$LT$worker_network..overlay..overlays..Overlays..repair_inside..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr109drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
- .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
- .text._ZN4core3ptr113drop_in_place$LT$worker..session..Sessions..session..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr114drop_in_place$LT$worker_network..sysctl..differences..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr117drop_in_place$LT$core..option..Option$LT$tokio_util..sync..cancellation_token..WaitForCancellationFutureOwned$GT$$GT$17h*
- .text._ZN4core3ptr120drop_in_place$LT$$LP$tokio..time..sleep..Sleep$C$tokio_util..sync..cancellation_token..WaitForCancellationFuture$RP$$GT$17h*
- .text._ZN4core3ptr123drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$worker..session..Incoming$GT$..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr123drop_in_place$LT$worker_network..dump..$LT$impl$u20$worker_network..links..Links$GT$..dump..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr124drop_in_place$LT$worker..own..settling..$LT$impl$u20$worker..own..OwnContainers$GT$..settle..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr125drop_in_place$LT$tracing..instrument..Instrumented$LT$worker..session..Sessions..session..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr125drop_in_place$LT$worker_network..wiring..$LT$impl$u20$worker_network..links..Links$GT$..read..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr127drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..sync..broadcast..Slot$LT$proto..wire..ClusterEvents$GT$$GT$$GT$17h*
  .text._ZN4core3ptr127drop_in_place$LT$worker_network..wiring..$LT$impl$u20$worker_network..links..Links$GT$..wiring..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr128drop_in_place$LT$worker_network..dump..$LT$impl$u20$worker_network..links..Links$GT$..dump_once..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr128drop_in_place$LT$worker_network..own..$LT$impl$u20$worker_network..network..Network$GT$..glance..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
@@ -2154,27 +1064,19 @@ SECTIONS { .text.hot : {
  .text._ZN4core3ptr130drop_in_place$LT$worker_network..own..$LT$impl$u20$worker_network..network..Network$GT$..findings..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr130drop_in_place$LT$worker_network..wiring..$LT$impl$u20$worker_network..links..Links$GT$..wiring_by..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr131drop_in_place$LT$worker_network..present..$LT$impl$u20$worker_network..links..Links$GT$..routes_by..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr132drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$proto..wire..AgentMessage$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr132drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$worker..session..Incoming$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr132drop_in_place$LT$tokio..sync..mutex..Mutex$LT$$LP$$RP$$GT$..lock_owned..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr132drop_in_place$LT$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..concerned..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr133drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$hyper..rt..timer..Sleep$u2b$Output$u20$$u3d$$u20$$LP$$RP$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr133drop_in_place$LT$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..hold_again..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr133drop_in_place$LT$worker_network..present..$LT$impl$u20$worker_network..links..Links$GT$..list_routes..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr136drop_in_place$LT$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..renew_watches..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr138drop_in_place$LT$core..option..Option$LT$$LP$std..path..PathBuf$C$core..result..Result$LT$$LP$$RP$$C$alloc..string..String$GT$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr139drop_in_place$LT$$LP$tokio..sync..watch..Receiver$LT$$LP$$RP$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..sleep..Sleep$RP$$GT$17h*
  .text._ZN4core3ptr139drop_in_place$LT$worker_network..policy..$LT$impl$u20$worker_network..links..Links$GT$..policy_differences..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr142drop_in_place$LT$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..put_namespaces_back..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr152drop_in_place$LT$tokio..sync..watch..Sender$LT$core..option..Option$LT$alloc..collections..btree..set..BTreeSet$LT$alloc..string..String$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr156drop_in_place$LT$tokio..time..timeout..Timeout$LT$tokio..sync..watch..Receiver$LT$proto..wire..UsageDemand$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr159drop_in_place$LT$core..iter..adapters..flatten..Flatten$LT$core..iter..adapters..flatten..Flatten$LT$core..result..IntoIter$LT$std..fs..ReadDir$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr162drop_in_place$LT$tokio..sync..watch..Receiver$LT$alloc..collections..btree..set..BTreeSet$LT$proto..model..id..Id$LT$proto..model..id..ServiceKind$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr164drop_in_place$LT$worker_network..overlay..counting..$LT$impl$u20$worker_network..overlay..overlays..Overlays$GT$..count_connections..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr171drop_in_place$LT$core..option..Option$LT$core..option..Option$LT$$LP$worker_core..network..wiring..LedRoute$C$alloc..collections..btree..set_val..SetValZST$RP$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr171drop_in_place$LT$futures_channel..mpsc..UnboundedReceiver$LT$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$$GT$17h*
- .text._ZN4core3ptr175drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$alloc..collections..btree..map..BTreeMap$LT$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$C$usize$GT$$GT$$GT$17h*
- .text._ZN4core3ptr187drop_in_place$LT$$LP$worker..session..Sessions..session..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$tokio_util..sync..cancellation_token..WaitForCancellationFuture$RP$$GT$17h*
  .text._ZN4core3ptr198drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr198drop_in_place$LT$worker..executor..node..blocking$LT$$LP$$RP$$C$worker..devices..DescribedDevices..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr198drop_in_place$LT$worker..executor..node..blocking$LT$alloc..string..String$C$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
@@ -2182,16 +1084,11 @@ SECTIONS { .text.hot : {
  .text._ZN4core3ptr202drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr203drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr204drop_in_place$LT$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..look_after$LT$tokio_util..sync..cancellation_token..WaitForCancellationFuture$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr205drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..own..OwnContainers..tasks..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr207drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr209drop_in_place$LT$worker..own..places..$LT$impl$u20$worker..own..OwnContainers$GT$..give_back$LT$alloc..collections..btree..set..IntoIter$LT$worker_core..attached..Place$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr211drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..devices..DescribedDevices..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr215drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..devices..DescribedDevices..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr215drop_in_place$LT$tokio..sync..oneshot..Inner$LT$core..result..Result$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr216drop_in_place$LT$tokio..sync..oneshot..Sender$LT$core..result..Result$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr217drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..volume_plugins..VolumePlugins..follow..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr218drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
- .text._ZN4core3ptr220drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..plugins..running..RunningPlugins..settle..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr221drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..volume_plugins..VolumePlugins..follow..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr233drop_in_place$LT$worker..executor..node..blocking$LT$core..option..Option$LT$worker_core..disk..Disk$GT$$C$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr238drop_in_place$LT$tokio..sync..oneshot..Inner$LT$core..result..Result$LT$core..result..Result$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
@@ -2199,128 +1096,73 @@ SECTIONS { .text.hot : {
  .text._ZN4core3ptr240drop_in_place$LT$tokio..sync..oneshot..Inner$LT$core..result..Result$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr241drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$core..result..Result$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr241drop_in_place$LT$tokio..sync..oneshot..Sender$LT$core..result..Result$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
- .text._ZN4core3ptr242drop_in_place$LT$proto..wire..dispatcher_client..DispatcherClient$LT$tonic..transport..channel..Channel$GT$..session$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr243drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..namespace..NamespaceError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr266drop_in_place$LT$alloc..collections..btree..dedup_sorted_iter..DedupSortedIter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$C$alloc..vec..into_iter..IntoIter$LT$$LP$alloc..string..String$C$worker_core..network..wiring..LinkShape$RP$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr275drop_in_place$LT$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..sysctl..read..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr277drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
- .text._ZN4core3ptr279drop_in_place$LT$tokio..time..timeout..Timeout$LT$proto..wire..dispatcher_client..DispatcherClient$LT$tonic..transport..channel..Channel$GT$..session$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr282drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
- .text._ZN4core3ptr284drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..own..OwnContainers..tasks..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
  .text._ZN4core3ptr290drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..devices..DescribedDevices..look..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
  .text._ZN4core3ptr292drop_in_place$LT$core..iter..adapters..flatten..Flatten$LT$core..iter..adapters..flatten..Flatten$LT$core..iter..adapters..filter_map..FilterMap$LT$core..slice..iter..Iter$LT$std..path..PathBuf$GT$$C$worker..volume_plugins..finding..Folders..names..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr296drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..volume_plugins..VolumePlugins..follow..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
- .text._ZN4core3ptr299drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..plugins..running..RunningPlugins..settle..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$$GT$17h*
  .text._ZN4core3ptr305drop_in_place$LT$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..sysctl..differences..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr319drop_in_place$LT$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..nft_loaded..Loaded..differences..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr330drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$17h*
- .text._ZN4core3ptr340drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..AgentMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$C$core..result..Result$LT$proto..wire..AgentMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$GT$17h*
- .text._ZN4core3ptr343drop_in_place$LT$worker..executor..node..blocking$LT$core..result..Result$LT$alloc..vec..Vec$LT$proto..model..task..Task$GT$$C$worker..ledger..LedgerError$GT$$C$worker..own..settling..$LT$impl$u20$worker..own..OwnContainers$GT$..tasks_with_networks..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr352drop_in_place$LT$tokio..time..timeout..Timeout$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$tonic..transport..channel..Channel$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr356drop_in_place$LT$tokio..task..coop..Coop$LT$tokio..sync..watch..Receiver$LT$alloc..collections..btree..set..BTreeSet$LT$proto..model..id..Id$LT$proto..model..id..ServiceKind$GT$$GT$$GT$..wait_for_inner$LT$worker_network..overlay..overlays..Overlays..awaited..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
- .text._ZN4core3ptr375drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..streaming$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$C$proto..wire..AgentMessage$C$proto..wire..ManagerMessage$C$tonic_prost..codec..ProstCodec$LT$proto..wire..AgentMessage$C$proto..wire..ManagerMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr380drop_in_place$LT$$LP$tokio..sync..watch..Receiver$LT$$LP$$RP$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$core..option..Option$LT$tonic..transport..channel..Channel$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..watch..Receiver$LT$worker_core..known..Known$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..sleep..Sleep$RP$$GT$17h*
- .text._ZN4core3ptr401drop_in_place$LT$core..iter..adapters..flatten..FlatMap$LT$core..iter..adapters..enumerate..Enumerate$LT$core..slice..iter..Iter$LT$std..path..PathBuf$GT$$GT$$C$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$std..path..PathBuf$GT$$C$worker..devices..files..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker..devices..files..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr40drop_in_place$LT$tracing..span..Span$GT$17h*
- .text._ZN4core3ptr418drop_in_place$LT$tower..buffer..service..Buffer$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
  .text._ZN4core3ptr43drop_in_place$LT$tracing..span..Entered$GT$17h*
- .text._ZN4core3ptr456drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..AgentMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$C$core..result..Result$LT$proto..wire..AgentMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr456drop_in_place$LT$tokio_util..sync..mpsc..State$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr458drop_in_place$LT$worker..session..answered$LT$core..result..Result$LT$tonic..response..Response$LT$tonic..codec..decode..Streaming$LT$proto..wire..ManagerMessage$GT$$GT$$C$tonic..status..Status$GT$$C$proto..wire..dispatcher_client..DispatcherClient$LT$tonic..transport..channel..Channel$GT$..session$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..AgentMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr467drop_in_place$LT$tokio_util..sync..mpsc..PollSenderFuture$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$http..uri..scheme..Scheme$GT$17h*
  .text._ZN4core3ptr46drop_in_place$LT$proto..wire..AgentMessage$GT$17h*
  .text._ZN4core3ptr46drop_in_place$LT$rtnetlink..handle..Handle$GT$17h*
  .text._ZN4core3ptr46drop_in_place$LT$tokio..time..sleep..Sleep$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$worker_core..known..Known$GT$17h*
- .text._ZN4core3ptr48drop_in_place$LT$$u5b$proto..wire..Task$u5d$$GT$17h*
- .text._ZN4core3ptr494drop_in_place$LT$tokio..sync..mpsc..chan..Tx$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tokio..sync..mpsc..bounded..Semaphore$GT$$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$http..extensions..Extensions$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
- .text._ZN4core3ptr503drop_in_place$LT$tokio_util..sync..mpsc..PollSenderFuture$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..empty..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr50drop_in_place$LT$tokio..sync..notify..Notified$GT$17h*
- .text._ZN4core3ptr50drop_in_place$LT$worker..session..SessionError$GT$17h*
  .text._ZN4core3ptr50drop_in_place$LT$worker_network..own..Findings$GT$17h*
  .text._ZN4core3ptr515drop_in_place$LT$alloc..collections..btree..dedup_sorted_iter..DedupSortedIter$LT$worker_core..network..wiring..LedRoute$C$alloc..collections..btree..set_val..SetValZST$C$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$worker_core..network..wiring..LedRoute$GT$$C$alloc..collections..btree..set..BTreeSet$LT$worker_core..network..wiring..LedRoute$GT$..from_sorted_iter$LT$alloc..vec..into_iter..IntoIter$LT$worker_core..network..wiring..LedRoute$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr525drop_in_place$LT$core..iter..adapters..filter_map..FilterMap$LT$core..iter..adapters..flatten..FlatMap$LT$core..iter..adapters..enumerate..Enumerate$LT$core..slice..iter..Iter$LT$std..path..PathBuf$GT$$GT$$C$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$std..path..PathBuf$GT$$C$worker..devices..files..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker..devices..files..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker..devices..DescribedDevices..follow..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr539drop_in_place$LT$worker_network..namespace..on_thread$LT$core..result..Result$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$C$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$alloc..string..String$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..sysctl..read..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$proto..model..platform..Platform$GT$17h*
- .text._ZN4core3ptr542drop_in_place$LT$worker..session..answered$LT$core..result..Result$LT$tonic..transport..channel..Channel$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$tonic..transport..channel..Channel$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr54drop_in_place$LT$$u5b$proto..wire..PayloadKey$u5d$$GT$17h*
- .text._ZN4core3ptr54drop_in_place$LT$proto..model..disk..DiskCondition$GT$17h*
  .text._ZN4core3ptr54drop_in_place$LT$tokio..runtime..scheduler..Handle$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$$u5b$proto..model..task..Task$u5d$$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$$u5b$proto..wire..ManagerPeer$u5d$$GT$17h*
  .text._ZN4core3ptr55drop_in_place$LT$worker_network..nft_loaded..Loaded$GT$17h*
- .text._ZN4core3ptr56drop_in_place$LT$proto..model..node..NodeDescription$GT$17h*
  .text._ZN4core3ptr56drop_in_place$LT$tokio..runtime..task..core..Trailer$GT$17h*
  .text._ZN4core3ptr56drop_in_place$LT$worker_network..network..NodeTables$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$$u5b$proto..wire..NetworkUpdate$u5d$$GT$17h*
  .text._ZN4core3ptr57drop_in_place$LT$worker_core..network..wiring..Wiring$GT$17h*
  .text._ZN4core3ptr57drop_in_place$LT$worker_network..namespace..Namespace$GT$17h*
  .text._ZN4core3ptr58drop_in_place$LT$tokio..sync..batch_semaphore..Acquire$GT$17h*
  .text._ZN4core3ptr58drop_in_place$LT$worker..volume_plugins..VolumePlugins$GT$17h*
  .text._ZN4core3ptr592drop_in_place$LT$worker_network..namespace..on_thread$LT$core..result..Result$LT$core..result..Result$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..namespace..NamespaceError$GT$$C$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$C$worker_network..sysctl..SysctlError$GT$$C$worker_network..sysctl..differences..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$$u5b$proto..wire..PayloadDelivery$u5d$$GT$17h*
  .text._ZN4core3ptr608drop_in_place$LT$worker_network..namespace..on_thread$LT$core..result..Result$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..namespace..NamespaceError$GT$$C$worker_network..namespace..Namespace..run$LT$core..result..Result$LT$core..option..Option$LT$worker_network..nft_dump..Tables$GT$$C$std..io..error..Error$GT$$C$worker_network..nft_loaded..Loaded..differences..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr61drop_in_place$LT$worker..volume_plugins..finding..Folders$GT$17h*
  .text._ZN4core3ptr62drop_in_place$LT$alloc..vec..Vec$LT$std..path..PathBuf$GT$$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$tonic..transport..channel..ResponseFuture$GT$17h*
  .text._ZN4core3ptr65drop_in_place$LT$alloc..vec..Vec$LT$alloc..string..String$GT$$GT$17h*
- .text._ZN4core3ptr69drop_in_place$LT$core..option..Option$LT$tracing..span..Inner$GT$$GT$17h*
  .text._ZN4core3ptr69drop_in_place$LT$netlink_packet_route..rule..message..RuleMessage$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$alloc..vec..Vec$LT$proto..wire..AttachedPlace$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$proto..wire..TaskSpec$GT$$GT$17h*
  .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
  .text._ZN4core3ptr70drop_in_place$LT$worker_network..netfilter_socket..NetfilterSocket$GT$17h*
  .text._ZN4core3ptr71drop_in_place$LT$alloc..vec..Vec$LT$worker_network..links..Link$GT$$GT$17h*
  .text._ZN4core3ptr71drop_in_place$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$17h*
  .text._ZN4core3ptr71drop_in_place$LT$netlink_packet_route..route..message..RouteMessage$GT$17h*
  .text._ZN4core3ptr72drop_in_place$LT$alloc..vec..Vec$LT$worker_network..policy..Rule$GT$$GT$17h*
- .text._ZN4core3ptr72drop_in_place$LT$core..option..Option$LT$proto..wire..TaskStatus$GT$$GT$17h*
  .text._ZN4core3ptr72drop_in_place$LT$tokio..sync..mutex..OwnedMutexGuard$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$core..option..Option$LT$proto..wire..ServiceSpec$GT$$GT$17h*
  .text._ZN4core3ptr73drop_in_place$LT$std..thread..join_handle..JoinHandle$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$tokio..runtime..blocking..schedule..BlockingSchedule$GT$17h*
  .text._ZN4core3ptr743drop_in_place$LT$core..iter..adapters..chain..Chain$LT$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$$LP$std..path..PathBuf$C$core..result..Result$LT$bool$C$worker_network..namespace..NamespaceError$GT$$RP$$GT$$C$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..put_namespaces_back..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..iter..adapters..map..Map$LT$alloc..vec..into_iter..IntoIter$LT$$LP$std..path..PathBuf$C$core..result..Result$LT$$LP$$RP$$C$worker_network..overlay..error..OverlayError$GT$$RP$$GT$$C$worker_network..keep..$LT$impl$u20$worker_network..network..Network$GT$..put_namespaces_back..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr74drop_in_place$LT$$u5b$worker..plugins..installed..InstalledPlugin$u5d$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$alloc..vec..Vec$LT$proto..wire..ServiceConnections$GT$$GT$17h*
  .text._ZN4core3ptr75drop_in_place$LT$alloc..vec..Vec$LT$worker_network..sysctl..Setting$GT$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$core..option..Option$LT$proto..wire..ContainerSpec$GT$$GT$17h*
  .text._ZN4core3ptr75drop_in_place$LT$core..option..Option$LT$proto..wire..DiskCondition$GT$$GT$17h*
  .text._ZN4core3ptr75drop_in_place$LT$netlink_packet_route..address..message..AddressMessage$GT$17h*
  .text._ZN4core3ptr75drop_in_place$LT$netlink_packet_route..route..attribute..RouteAttribute$GT$17h*
  .text._ZN4core3ptr76drop_in_place$LT$worker..disks..Disks..look..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr77drop_in_place$LT$core..option..Option$LT$proto..wire..NodeDescription$GT$$GT$17h*
- .text._ZN4core3ptr784drop_in_place$LT$$LP$tokio..sync..mpsc..bounded..Receiver$LT$worker..session..Incoming$GT$..recv..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..mpsc..bounded..Receiver$LT$$LP$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$C$worker_core..agent..message..Outcome$RP$$GT$..recv..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..sync..mpsc..bounded..Receiver$LT$worker..own..Wished$GT$..recv..$u7b$$u7b$closure$u7d$$u7d$$C$worker..driver..Driver..wait..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..sleep..Sleep$C$tokio..sync..mpsc..bounded..Receiver$LT$$LP$$RP$$GT$..recv..$u7b$$u7b$closure$u7d$$u7d$$C$$RF$mut$u20$core..pin..Pin$LT$$RF$mut$u20$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$GT$$RP$$GT$17h*
  .text._ZN4core3ptr81drop_in_place$LT$alloc..vec..Vec$LT$worker_network..present..PresentRoute$GT$$GT$17h*
  .text._ZN4core3ptr81drop_in_place$LT$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr81drop_in_place$LT$worker..driver..Driver..perform..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr82drop_in_place$LT$tokio..sync..watch..Receiver$LT$worker_core..known..Known$GT$$GT$17h*
- .text._ZN4core3ptr83drop_in_place$LT$core..option..Option$LT$proto..wire..manager_message..Kind$GT$$GT$17h*
- .text._ZN4core3ptr85drop_in_place$LT$alloc..vec..Vec$LT$worker_core..agent..message..LedgerChange$GT$$GT$17h*
- .text._ZN4core3ptr85drop_in_place$LT$worker..session..Sessions..register..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr847drop_in_place$LT$core..iter..adapters..flatten..FlatMap$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..vec..Vec$LT$worker_network..sysctl..Setting$GT$$C$worker_network..sandbox..settle_settings$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr85drop_in_place$LT$worker_network..sysctl..differences..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr879drop_in_place$LT$core..option..Option$LT$core..iter..adapters..flatten..FlatMap$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..vec..Vec$LT$worker_network..sysctl..Setting$GT$$C$worker_network..sandbox..setting_differences$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr87drop_in_place$LT$worker_network..links..Links..listing..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$proto..wire..AgentMessage$GT$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$$GT$17h*
  .text._ZN4core3ptr89drop_in_place$LT$core..result..Result$LT$std..fs..ReadDir$C$std..io..error..Error$GT$$GT$17h*
+ .text._ZN4core3ptr89drop_in_place$LT$worker..containers..Containers..awaited..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr89drop_in_place$LT$worker_network..forwarding..differences..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr91drop_in_place$LT$worker..session..exchange..Exchange..take..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr91drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$worker..name_servers..Held$GT$$GT$17h*
  .text._ZN4core3ptr92drop_in_place$LT$alloc..vec..Vec$LT$netlink_packet_route..rule..message..RuleMessage$GT$$GT$17h*
  .text._ZN4core3ptr93drop_in_place$LT$$u5b$$LP$alloc..string..String$C$worker..volume_plugins..Answer$RP$$u5d$$GT$17h*
  .text._ZN4core3ptr93drop_in_place$LT$worker_network..sandbox..policy_differences..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr94drop_in_place$LT$alloc..vec..Vec$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$17h*
  .text._ZN4core3ptr966drop_in_place$LT$core..iter..adapters..chain..Chain$LT$alloc..vec..into_iter..IntoIter$LT$worker_network..sysctl..Setting$GT$$C$core..iter..adapters..flatten..FlatMap$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..vec..Vec$LT$worker_network..sysctl..Setting$GT$$C$worker_network..sandbox..setting_differences$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..filter..Filter$LT$alloc..collections..btree..map..Iter$LT$alloc..string..String$C$worker_core..network..wiring..LinkShape$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$worker_network..own..routed..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr96drop_in_place$LT$alloc..vec..Vec$LT$netlink_packet_route..link..attribute..LinkAttribute$GT$$GT$17h*
- .text._ZN4core3ptr98drop_in_place$LT$worker..plugins..running..RunningPlugins..settle..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core4iter8adapters11try_process17h*
+ .text._ZN4core3ptr96drop_in_place$LT$core..option..Option$LT$core..result..IntoIter$LT$std..fs..DirEntry$GT$$GT$$GT$17h*
  .text._ZN4core5slice4sort6shared9smallsort11insert_tail17h*
- .text._ZN4http10extensions10Extensions6insert17h*
- .text._ZN4http10extensions10Extensions6remove17h*
- .text._ZN59_$LT$worker..chain..Chain$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN5alloc11collections5btree3fix178_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$29fix_right_border_of_plentiful17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$12remove_entry17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$16extract_if_inner17h*
@@ -2344,68 +1186,33 @@ SECTIONS { .text.hot : {
  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
  .text._ZN5alloc5boxed16Box$LT$T$C$A$GT$13new_uninit_in17h*
  .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5bytes5bytes12static_clone17h*
- .text._ZN5prost7message7Message5merge17h*
- .text._ZN5prost7message7Message6decode17h*
  .text._ZN5prost7message7Message6encode17h*
- .text._ZN5prost8encoding10merge_loop17h*
- .text._ZN5prost8encoding4bool5merge17h*
- .text._ZN5prost8encoding4bool6encode17h*
- .text._ZN5prost8encoding5bytes14merge_one_copy17h*
- .text._ZN5prost8encoding5int325merge17h*
- .text._ZN5prost8encoding5int645merge17h*
- .text._ZN5prost8encoding5int646encode17h*
- .text._ZN5prost8encoding6string5merge17h*
  .text._ZN5prost8encoding6string6encode17h*
- .text._ZN5prost8encoding6uint326encode17h*
- .text._ZN5prost8encoding6varint13decode_varint17h*
- .text._ZN5prost8encoding7message14merge_repeated17h*
- .text._ZN5prost8encoding7message5merge17h*
  .text._ZN5prost8encoding7message6encode17h*
- .text._ZN5prost8encoding8hash_map11encoded_len17h*
  .text._ZN5prost8encoding8hash_map19encode_with_default17h*
  .text._ZN5prost8encoding8hash_map24encoded_len_with_default17h*
- .text._ZN5prost8encoding8hash_map6encode17h*
- .text._ZN5prost8encoding93_$LT$impl$u20$prost..encoding..sealed..BytesAdapter$u20$for$u20$alloc..vec..Vec$LT$u8$GT$$GT$12replace_with17h*
  .text._ZN5proto3nap3nap28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5proto4wire12service_spec4Mode5merge17h*
  .text._ZN5proto4wire13agent_message4Kind6encode17h*
- .text._ZN5proto4wire15manager_message4Kind5merge17h*
  .text._ZN5tokio2io4util10read_until19read_until_internal17h*
  .text._ZN5tokio2io4util5lines14Lines$LT$R$GT$14poll_next_line17h*
  .text._ZN5tokio4sync4mpsc4chan15Rx$LT$T$C$S$GT$4recv17h*
- .text._ZN5tokio4sync4mpsc4chan15Rx$LT$T$C$S$GT$5close17h*
- .text._ZN5tokio4sync4mpsc4chan17channel_from_list17h*
- .text._ZN5tokio4sync4mpsc4chan7channel17h*
  .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$14reclaim_blocks17h*
  .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$3pop17h*
- .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$7try_pop17h*
  .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$10find_block17h*
  .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$13reclaim_block17h*
  .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$4push17h*
- .text._ZN5tokio4sync4mpsc5block14Block$LT$T$GT$3new17h*
- .text._ZN5tokio4sync4mpsc5block14Block$LT$T$GT$4grow17h*
- .text._ZN5tokio4sync4mpsc7bounded15Sender$LT$T$GT$4send28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4sync4mpsc7bounded15Sender$LT$T$GT$8try_send17h*
- .text._ZN5tokio4sync4mpsc7bounded17Receiver$LT$T$GT$8try_recv17h*
  .text._ZN5tokio4sync5mutex14Mutex$LT$T$GT$10lock_owned28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4sync5mutex14Mutex$LT$T$GT$4lock28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4sync5mutex14Mutex$LT$T$GT$7acquire28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4sync5watch12changed_impl28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4sync5watch15Sender$LT$T$GT$12send_replace17h*
  .text._ZN5tokio4sync5watch15Sender$LT$T$GT$16send_if_modified17h*
  .text._ZN5tokio4sync5watch15Sender$LT$T$GT$9subscribe17h*
  .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$17borrow_and_update17h*
  .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$6borrow17h*
- .text._ZN5tokio4sync5watch7channel17h*
- .text._ZN5tokio4sync7oneshot14Inner$LT$T$GT$5close17h*
  .text._ZN5tokio4sync7oneshot14Inner$LT$T$GT$8complete17h*
  .text._ZN5tokio4sync7oneshot14Inner$LT$T$GT$9poll_recv17h*
  .text._ZN5tokio4sync7oneshot15Sender$LT$T$GT$4send17h*
  .text._ZN5tokio4sync7oneshot7channel17h*
- .text._ZN5tokio4task5spawn11spawn_inner17h*
- .text._ZN5tokio4time7timeout7timeout17h*
  .text._ZN5tokio7runtime4task3raw15try_read_output17h*
  .text._ZN5tokio7runtime4task3raw21drop_join_handle_slow17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
@@ -2413,7 +1220,6 @@ SECTIONS { .text.hot : {
  .text._ZN5tokio7runtime4task4core17Cell$LT$T$C$S$GT$3new17h*
  .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$4poll17h*
  .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$9set_stage17h*
- .text._ZN5tokio7runtime4task4list19OwnedTasks$LT$S$GT$4bind17h*
  .text._ZN5tokio7runtime4task7harness11poll_future17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$10poll_inner17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$14drop_reference17h*
@@ -2424,159 +1230,71 @@ SECTIONS { .text.hot : {
  .text._ZN5tokio7runtime8blocking4pool14spawn_blocking17h*
  .text._ZN5tokio7runtime8blocking4pool7Spawner14spawn_blocking17h*
  .text._ZN5tokio7runtime8blocking4pool7Spawner20spawn_blocking_inner17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread6handle6Handle13bind_new_task17h*
- .text._ZN5tokio7runtime9scheduler6Handle5spawn17h*
- .text._ZN5tonic4body4Body3new17h*
  .text._ZN5tonic5codec6decode18Streaming$LT$T$GT$12decode_chunk17h*
- .text._ZN5tonic5codec6decode18Streaming$LT$T$GT$3new17h*
  .text._ZN5tonic5codec6encode11encode_item17h*
- .text._ZN5tonic5codec6encode23EncodeBody$LT$T$C$U$GT$28new_client_with_cancellation17h*
- .text._ZN5tonic5codec6encode25EncodedBytes$LT$T$C$U$GT$3new17h*
- .text._ZN5tonic6client4grpc13Grpc$LT$T$GT$15create_response17h*
- .text._ZN5tonic7request16Request$LT$T$GT$3map17h*
- .text._ZN5tonic7request16Request$LT$T$GT$3new17h*
- .text._ZN5tonic8response17Response$LT$T$GT$10into_inner17h*
  .text._ZN61_$LT$ipnet..ipnet..IpNet$u20$as$u20$core..cmp..PartialOrd$GT$11partial_cmp17h*
- .text._ZN61_$LT$proto..wire..Task$u20$as$u20$prost..message..Message$GT$11merge_field17h*
  .text._ZN63_$LT$A$u20$as$u20$core..slice..cmp..SlicePartialEq$LT$B$GT$$GT$17equal_same_length17h*
- .text._ZN65_$LT$proto..wire..Register$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN65_$LT$proto..wire..TaskSpec$u20$as$u20$prost..message..Message$GT$11merge_field17h*
  .text._ZN66_$LT$proto..wire..Heartbeat$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
  .text._ZN66_$LT$proto..wire..Heartbeat$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
- .text._ZN66_$LT$proto..wire..LogConfig$u20$as$u20$prost..message..Message$GT$11merge_field17h*
  .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$proto..wire..CarriedOut$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN67_$LT$proto..wire..Registered$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN67_$LT$proto..wire..TaskStatus$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN68_$LT$proto..wire..Assignments$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN68_$LT$proto..wire..ManagerList$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN68_$LT$proto..wire..ManagerPeer$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN68_$LT$proto..wire..ServiceSpec$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN68_$LT$worker..session..SessionError$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN68_$LT$worker..session..SessionError$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN6worker14volume_plugins13VolumePlugins5names17h*
  .text._ZN6worker14volume_plugins7finding7Folders5names17h*
- .text._ZN6worker15registry_logins14RegistryLogins4take17h*
- .text._ZN6worker3own8settling44_$LT$impl$u20$worker..own..OwnContainers$GT$19tasks_with_networks28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker3own8settling44_$LT$impl$u20$worker..own..OwnContainers$GT$6settle28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker5board5Board4show17h*
  .text._ZN6worker5disks5Disks4look28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6worker5disks5Disks8pressure17h*
  .text._ZN6worker5disks7look_at17h*
- .text._ZN6worker6driver5Clock3now17h*
- .text._ZN6worker6driver6Driver12take_waiting17h*
- .text._ZN6worker6driver6Driver4take17h*
- .text._ZN6worker6driver6Driver4tell17h*
- .text._ZN6worker6driver6Driver7perform28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker6ledger12patient_disk11PatientDisk4disk17h*
- .text._ZN6worker6ledger12patient_disk4with17h*
- .text._ZN6worker6ledger3own40_$LT$impl$u20$worker..ledger..Ledger$GT$3own17h*
- .text._ZN6worker6ledger6Ledger3raw17h*
- .text._ZN6worker6uplink6Uplink3set17h*
- .text._ZN6worker6worker6Worker4work28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6worker6worker6Worker4work28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6worker7devices16DescribedDevices4look28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6worker7devices16DescribedDevices6follow17h*
  .text._ZN6worker7plugins9installed16InstalledPlugins4list17h*
- .text._ZN6worker7session15new_connections4tell28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker7session15new_connections5rates17h*
- .text._ZN6worker7session5usage4tell28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker7session7convert11assignments17h*
- .text._ZN6worker7session7convert8managers17h*
  .text._ZN6worker7session8Sessions3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker7session8Sessions7channel28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker7session8Sessions7session28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN6worker7session8Sessions8register28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN6worker7session8exchange8Exchange14send_heartbeat17h*
- .text._ZN6worker7session8exchange8Exchange3new17h*
  .text._ZN6worker7session8exchange8Exchange4send17h*
  .text._ZN6worker8executor4life4Life3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN70_$LT$proto..wire..ContainerSpec$u20$as$u20$prost..message..Message$GT$11merge_field17h*
  .text._ZN70_$LT$proto..wire..DiskCondition$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN70_$LT$proto..wire..RestartPolicy$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN70_$LT$proto..wire..RolloutConfig$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN71_$LT$proto..wire..ManagerMessage$u20$as$u20$prost..message..Message$GT$11merge_field17h*
- .text._ZN72_$LT$core..pin..Pin$LT$P$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN72_$LT$proto..wire..NodeDescription$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN72_$LT$proto..wire..NodeDescription$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
  .text._ZN74_$LT$worker_network..network..NodeTables$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN76_$LT$worker..volume_plugins..VolumePlugins$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN77_$LT$bytes..buf..take..Take$LT$T$GT$$u20$as$u20$bytes..buf..buf_impl..Buf$GT$7advance17h*
  .text._ZN78_$LT$tokio..sync..oneshot..Inner$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN79_$LT$tokio..sync..watch..Receiver$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN79_$LT$tracing_core..field..DisplayValue$LT$T$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN7tracing10instrument1_94_$LT$impl$u20$core..ops..drop..Drop$u20$for$u20$tracing..instrument..Instrumented$LT$T$GT$$GT$4drop12__drop_inner17h*
  .text._ZN81_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN81_$LT$tokio..task..coop..Coop$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN81_$LT$tonic..codec..encode..EncodeBody$LT$T$C$U$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
- .text._ZN82_$LT$tokio..sync..mpsc..chan..Rx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN82_$LT$tokio..sync..mpsc..chan..Rx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop28_$u7b$$u7b$closure$u7d$$u7d$18Guard$LT$T$C$S$GT$5drain17h*
  .text._ZN82_$LT$tokio..sync..mpsc..chan..Tx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN82_$LT$tokio_util..sync..mpsc..PollSender$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN83_$LT$tonic_prost..codec..ProstDecoder$LT$U$GT$$u20$as$u20$tonic..codec..Decoder$GT$15buffer_settings17h*
- .text._ZN83_$LT$tonic_prost..codec..ProstDecoder$LT$U$GT$$u20$as$u20$tonic..codec..Decoder$GT$6decode17h*
  .text._ZN83_$LT$tonic_prost..codec..ProstEncoder$LT$T$GT$$u20$as$u20$tonic..codec..Encoder$GT$6encode17h*
- .text._ZN84_$LT$manager_store..sealed..Sealed$LT$D$GT$$u20$as$u20$manager_store..disk..Disk$GT$5range17h*
- .text._ZN84_$LT$tokio..sync..mpsc..chan..Chan$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN84_$LT$tower..buffer..service..Buffer$LT$Req$C$F$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN87_$LT$tokio..time..timeout..Timeout$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN87_$LT$tracing_core..field..DebugValue$LT$T$GT$$u20$as$u20$tracing_core..field..Value$GT$6record17h*
  .text._ZN88_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN89_$LT$tonic..codec..decode..Streaming$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
- .text._ZN89_$LT$tracing_core..field..DisplayValue$LT$T$GT$$u20$as$u20$tracing_core..field..Value$GT$6record17h*
  .text._ZN91_$LT$tracing..instrument..Instrumented$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
- .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$9size_hint17h*
  .text._ZN94_$LT$std..sync..poison..rwlock..RwLockWriteGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN94_$LT$tokio_stream..stream_ext..fuse..Fuse$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
- .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN96_$LT$tokio..future..maybe_done..MaybeDone$LT$Fut$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN96_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN96_$LT$tonic..codec..encode..EncodedBytes$LT$T$C$U$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN97_$LT$http_body_util..combinators..map_frame..MapFrame$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
  .text._ZN98_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN99_$LT$alloc..collections..btree..map..IntoIter$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN9hashbrown3raw13RawTableInner16drop_inner_table17h*
  .text._ZN9hashbrown3raw21RawIterRange$LT$T$GT$9fold_impl17h*
- .text._ZN9http_body5frame14Frame$LT$T$GT$8map_data17h*
 )
 */libworker_core-*.rlib:*(
- .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match.llvm.9738731093000299879
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.9738731093000299879
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN104_$LT$core..iter..adapters..cloned..Cloned$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
+ .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match.llvm.9417727925005671550
+ .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.11044245734369806505
+ .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.9417727925005671550
  .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN108_$LT$alloc..collections..btree..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN108_$LT$alloc..collections..btree..map..Keys$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
  .text._ZN114_$LT$alloc..collections..btree..set..Difference$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN11worker_core15acknowledgement15Acknowledgement3say17h*
- .text._ZN11worker_core15acknowledgement15Acknowledgement4told17h*
- .text._ZN11worker_core15acknowledgement15Acknowledgement7is_next17h*
  .text._ZN11worker_core15acknowledgement15Acknowledgement7reached17h*
- .text._ZN11worker_core3dns5zones5Zones6update17h*
  .text._ZN11worker_core4disk10to_collect17h*
  .text._ZN11worker_core4disk8pressure17h*
  .text._ZN11worker_core4disk8pressure28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN11worker_core5agent5Agent6handle17h*
- .text._ZN11worker_core5agent5Agent6settle17h*
- .text._ZN11worker_core5agent5Agent8deadline17h*
- .text._ZN11worker_core5agent5ports7awaited17h*
- .text._ZN11worker_core5agent5ports8released17h*
- .text._ZN11worker_core5agent7Changes4note17h*
- .text._ZN11worker_core5agent7writers7awaited17h*
- .text._ZN11worker_core5agent7writers8released17h*
- .text._ZN11worker_core5known5Known4take17h*
  .text._ZN11worker_core6memory5bytes17h*
  .text._ZN11worker_core6memory8pressure17h*
- .text._ZN11worker_core6tables6Tables4take17h*
- .text._ZN11worker_core7backoff7Backoff13after_failure17h*
  .text._ZN11worker_core7network5names9NodeShort6uplink17h*
  .text._ZN11worker_core7network5names9TaskShort2of17h*
  .text._ZN11worker_core7network6wiring6Wiring10foreign_in17h*
@@ -2588,55 +1306,26 @@ SECTIONS { .text.hot : {
  .text._ZN11worker_core7network6wiring6Wiring9container17h*
  .text._ZN11worker_core7network6wiring6Wiring9of_uplink17h*
  .text._ZN11worker_core7renewal11Certificate3due17h*
- .text._ZN11worker_core8attached4told17h*
- .text._ZN11worker_core8payloads5Known4take17h*
- .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
  .text._ZN142_$LT$alloc..vec..Vec$LT$T$C$A1$GT$$u20$as$u20$alloc..vec..spec_extend..SpecExtend$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$C$A2$GT$$GT$$GT$11spec_extend17h*
  .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN4core3ptr45drop_in_place$LT$proto..model..task..Task$GT$17h*
- .text._ZN4core3ptr47drop_in_place$LT$worker_core..agent..Before$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$proto..model..task..TaskStatus$GT$17h*
- .text._ZN4core3ptr84drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$proto..model..task..Task$GT$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$proto..model..network..NetworkUpdate$GT$$GT$17h*
- .text._ZN4core3ptr98drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$proto..model..payload..PayloadDelivery$GT$$GT$17h*
  .text._ZN4core3str21_$LT$impl$u20$str$GT$12trim_matches17h*
  .text._ZN54_$LT$ipnet..ipnet..IpNet$u20$as$u20$core..cmp..Ord$GT$3cmp17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$27bulk_build_from_sorted_iter17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$5clear17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6insert17h*
  .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
- .text._ZN5alloc11collections5btree3map5entry28VacantEntry$LT$K$C$V$C$A$GT$12insert_entry17h*
  .text._ZN5alloc11collections5btree3set21BTreeSet$LT$T$C$A$GT$10difference17h*
  .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$16insert_recursing17h*
- .text._ZN5alloc11collections5btree6append178_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$9bulk_push17h*
  .text._ZN5alloc11collections5btree6search142_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$BorrowType$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$11search_tree17h*
- .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
- .text._ZN69_$LT$proto..model..task..TaskStatus$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN73_$LT$worker_core..network..wiring..LedRoute$u20$as$u20$core..cmp..Ord$GT$3cmp17h*
- .text._ZN78_$LT$proto..model..seldom..Seldom$LT$T$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN95_$LT$alloc..string..String$u20$as$u20$core..iter..traits..collect..FromIterator$LT$char$GT$$GT$9from_iter17h*
  .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libworker_images-*.rlib:*(
  .text._ZN13worker_images5store10ImageStore4root17h*
- .text._ZN142_$LT$alloc..vec..Vec$LT$T$C$A1$GT$$u20$as$u20$alloc..vec..spec_extend..SpecExtend$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$C$A2$GT$$GT$$GT$11spec_extend17h*
- .text._ZN3std4path4Path4join17h*
- .text._ZN4core3ptr52drop_in_place$LT$$u5b$alloc..string..String$u5d$$GT$17h*
- .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
- .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$tokio..sync..mutex..OwnedMutexGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN99_$LT$alloc..collections..btree..map..IntoIter$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
 )
 */libworker_network-*.rlib:*(
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.7942616417415760255
+ .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind
  .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
@@ -2652,7 +1341,6 @@ SECTIONS { .text.hot : {
  .text._ZN111_$LT$netlink_packet_core..message..NetlinkMessage$LT$I$GT$$u20$as$u20$netlink_packet_core..traits..Emitable$GT$10buffer_len17h*
  .text._ZN111_$LT$netlink_packet_core..message..NetlinkMessage$LT$I$GT$$u20$as$u20$netlink_packet_core..traits..Emitable$GT$4emit17h*
  .text._ZN114_$LT$core..iter..adapters..flatten..FlatMap$LT$I$C$U$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN11netlink_sys6socket6Socket4recv17h*
  .text._ZN11netlink_sys6socket6Socket9recv_from17h*
  .text._ZN11worker_core7network6wiring6Wiring10of_sandbox17h*
  .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
@@ -2666,6 +1354,7 @@ SECTIONS { .text.hot : {
  .text._ZN13netlink_proto8protocol8protocol21Protocol$LT$T$C$M$GT$14handle_message17h*
  .text._ZN13netlink_proto8protocol8protocol21Protocol$LT$T$C$M$GT$15handle_response17h*
  .text._ZN13netlink_proto8protocol8protocol21Protocol$LT$T$C$M$GT$7request17h*
+ .text._ZN142_$LT$alloc..vec..Vec$LT$T$C$A1$GT$$u20$as$u20$alloc..vec..spec_extend..SpecExtend$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$C$A2$GT$$GT$$GT$11spec_extend17h*
  .text._ZN14worker_network10nft_loaded6Loaded8catch_up17h*
  .text._ZN14worker_network12nft_messages6Answer9attribute17h*
  .text._ZN14worker_network12nft_messages7Message6answer17h*
@@ -2680,10 +1369,8 @@ SECTIONS { .text.hot : {
  .text._ZN14worker_network4held14HeldNamespaces12put_in_place17h*
  .text._ZN14worker_network4keep50_$LT$impl$u20$worker_network..network..Network$GT$9alarm_all17h*
  .text._ZN14worker_network5links7link_of17h*
- .text._ZN14worker_network6alarms10is_lasting17h*
  .text._ZN14worker_network6alarms6Alarms4take17h*
  .text._ZN14worker_network6alarms6Alarms5raise17h*
- .text._ZN14worker_network6alarms6listen28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN14worker_network6policy4Rule2of17h*
  .text._ZN14worker_network6policy6wanted17h*
  .text._ZN14worker_network6sysctl15kernel_has_ipv617h*
@@ -2733,21 +1420,21 @@ SECTIONS { .text.hot : {
  .text._ZN19netlink_packet_core7message23NetlinkMessage$LT$I$GT$8finalize17h*
  .text._ZN3nix5sched16sched_linux_like5setns17h*
  .text._ZN3std3sys9backtrace28__rust_begin_short_backtrace17h*
+ .text._ZN3std4path4Path4join17h*
  .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
  .text._ZN3std6thread7builder7Builder15spawn_unchecked17h*
  .text._ZN3std6thread9lifecycle15spawn_unchecked17h*
  .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
  .text._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
  .text._ZN4core3ptr101drop_in_place$LT$alloc..vec..Vec$LT$netlink_packet_route..link..af_spec..unspec..AfSpecUnspec$GT$$GT$17h*
+ .text._ZN4core3ptr101drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$worker_core..network..ledger..Ledger$GT$$GT$17h*
  .text._ZN4core3ptr102drop_in_place$LT$alloc..vec..Vec$LT$netlink_packet_route..address..attribute..AddressAttribute$GT$$GT$17h*
  .text._ZN4core3ptr107drop_in_place$LT$core..option..Option$LT$netlink_packet_route..link..link_info..info_data..InfoData$GT$$GT$17h*
  .text._ZN4core3ptr123drop_in_place$LT$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$17h*
- .text._ZN4core3ptr133drop_in_place$LT$$u5b$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$u5d$$GT$17h*
  .text._ZN4core3ptr142drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$alloc..collections..btree..set..BTreeSet$LT$worker_network..alarms..Place$GT$$GT$$GT$17h*
  .text._ZN4core3ptr169drop_in_place$LT$futures_channel..mpsc..UnboundedSender$LT$netlink_packet_core..message..NetlinkMessage$LT$netlink_packet_route..message..RouteNetlinkMessage$GT$$GT$$GT$17h*
- .text._ZN4core3ptr169drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..util..idle_notified_set..ListsInner$LT$tokio..runtime..task..join..JoinHandle$LT$$LP$$RP$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr173drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$worker_network..namespace..Namespace$GT$$GT$$GT$17h*
  .text._ZN4core3ptr214drop_in_place$LT$core..iter..adapters..flatten..FlatMap$LT$core..slice..iter..Iter$LT$$LP$u16$C$$RF$str$RP$$GT$$C$alloc..vec..Vec$LT$u8$GT$$C$worker_network..nft_dump..Dump..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
+ .text._ZN4core3ptr270drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$alloc..collections..btree..map..BTreeMap$LT$proto..model..id..Id$LT$proto..model..id..NetworkKind$GT$$C$alloc..sync..Arc$LT$tokio..sync..mutex..Mutex$LT$worker_network..overlay..settle..Overlay$GT$$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
  .text._ZN4core3ptr46drop_in_place$LT$alloc..vec..Vec$LT$u8$GT$$GT$17h*
  .text._ZN4core3ptr48drop_in_place$LT$worker_network..links..Link$GT$17h*
@@ -2803,24 +1490,21 @@ SECTIONS { .text.hot : {
  .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
  .text._ZN5tokio2io8async_fd30AsyncFdReadyGuard$LT$Inner$GT$6try_io17h*
  .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$13try_join_next17h*
- .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$3new17h*
  .text._ZN5tokio4util17idle_notified_set24IdleNotifiedSet$LT$T$GT$16try_pop_notified17h*
- .text._ZN5tokio4util17idle_notified_set24IdleNotifiedSet$LT$T$GT$3new17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
  .text._ZN5tokio7runtime4task3raw8schedule17h*
  .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$4poll17h*
  .text._ZN5tokio7runtime4task7harness11poll_future17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$10poll_inner17h*
- .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$14drop_reference17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$4poll17h*
  .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN76_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
  .text._ZN77_$LT$alloc..raw_vec..RawVec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN81_$LT$tokio..sync..mutex..MutexGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN86_$LT$tokio..sync..mutex..OwnedMutexGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN90_$LT$netlink_sys..tokio..TokioSocket$u20$as$u20$netlink_sys..async_socket..AsyncSocket$GT$14poll_recv_from17h*
- .text._ZN90_$LT$netlink_sys..tokio..TokioSocket$u20$as$u20$netlink_sys..async_socket..AsyncSocket$GT$9poll_recv17h*
  .text._ZN91_$LT$futures_channel..mpsc..UnboundedSenderInner$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN91_$LT$worker_network..netfilter_socket..NetfilterSocket$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN93_$LT$netlink_packet_route..route..attribute..RouteAttribute$u20$as$u20$core..clone..Clone$GT$5clone17h*
@@ -2838,7 +1522,7 @@ SECTIONS { .text.hot : {
  .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$6remove17h*
 )
 */libworker_runtime-*.rlib:*(
- .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match.llvm.11751660792471108965
+ .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match.llvm.2326591891608982285
  .text._ZN14worker_runtime6cgroup11Hierarchies9oom_kills17h*
  .text._ZN14worker_runtime6cgroup5texts7counter17h*
  .text._ZN14worker_runtime7running7Running9oom_kills17h*
@@ -2895,26 +1579,11 @@ SECTIONS { .text.hot : {
  .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
 )
 /* idle managers */
-*/libaead-*.rlib:*(
- .text._ZN58_$LT$alloc..vec..Vec$LT$u8$GT$$u20$as$u20$aead..Buffer$GT$17extend_from_slice17h*
-)
 */liballoc-*.rlib:*(
- .text._RNvXs0_NvXsf_NtNtCs*_5alloc5boxed7convertINtBd_3BoxDNtNtCs*_4core5error5ErrorNtNtB12_6marker4SyncNtB1z_4SendEL_EINtNtB12_7convert4FromNtNtBf_6string6StringE4fromNtB5_11StringErrorNtNtB12_3fmt5Debug3fmt
  .text._RNvXs4_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core5clone5Clone10clone_from
- .text._RNvXsD_NtCs*_5alloc3vecINtB5_3VechEINtNtCs*_4core7convert4FromReE4from
-)
-*/libanyerror-*.rlib:*(
  .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN73_$LT$anyerror..any_error_impl..AnyError$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN8anyerror14any_error_impl8AnyError8from_dyn17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libarc_swap-*.rlib:*(
- .text._ZN73_$LT$arc_swap..debt..list..LocalNode$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN8arc_swap4debt4list4Node3get17h*
 )
 */libaxum-*.rlib:*(
@@ -2929,410 +1598,324 @@ SECTIONS { .text.hot : {
  .text._ZN7matchit4tree13Node$LT$T$GT$2at17h*
  .text._ZN98_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$GT$9from_iter17h*
 )
-*/libaxum_core-*.rlib:*(
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
-)
 */libbytes-*.rlib:*(
- .text._ZN5bytes5bytes12static_clone17h*
+ .text._ZN5bytes5bytes11shared_drop17h*
+ .text._ZN5bytes5bytes11static_drop17h*
+ .text._ZN5bytes5bytes12shared_clone17h*
+ .text._ZN5bytes5bytes20promotable_even_drop17h*
+ .text._ZN5bytes5bytes21promotable_even_clone17h*
+ .text._ZN5bytes5bytes5Bytes15copy_from_slice17h*
+ .text._ZN5bytes5bytes5Bytes8split_to17h*
  .text._ZN5bytes9bytes_mut14shared_v_clone17h*
+ .text._ZN5bytes9bytes_mut8BytesMut5split17h*
+ .text._ZN65_$LT$bytes..bytes..Bytes$u20$as$u20$bytes..buf..buf_impl..Buf$GT$13copy_to_bytes17h*
  .text._ZN72_$LT$bytes..bytes_mut..BytesMut$u20$as$u20$bytes..buf..buf_impl..Buf$GT$13copy_to_bytes17h*
+ .text._ZN92_$LT$bytes..bytes..Bytes$u20$as$u20$core..convert..From$LT$alloc..vec..Vec$LT$u8$GT$$GT$$GT$4from17h*
+ .text.unlikely._ZN5bytes5bytes17shallow_clone_vec17h*
 )
-*/libchrono-*.rlib:*(
- .text._RNvXs2_NtNtCs*_4core3str7patterncNtB5_7Pattern15is_contained_in
- .text._ZN100_$LT$core..iter..adapters..take..Take$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN131_$LT$chrono..datetime..DateTime$LT$chrono..offset..local..Local$GT$$u20$as$u20$core..convert..From$LT$std..time..SystemTime$GT$$GT$4from17h*
- .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
- .text._ZN4core3str11validations15next_code_point17h*
- .text._ZN4core3str21_$LT$impl$u20$str$GT$12trim_matches17h*
- .text._ZN6chrono5naive4date9NaiveDate25from_num_days_from_ce_opt17h*
- .text._ZN6chrono5naive8datetime13NaiveDateTime22overflowing_add_offset17h*
- .text._ZN6chrono6offset5local5inner12current_zone17h*
- .text._ZN6chrono6offset5local5inner5Cache6offset17h*
- .text._ZN6chrono6offset5local5inner6Source3new17h*
- .text._ZN6chrono6offset5local7tz_info4rule12parse_hhmmss17h*
- .text._ZN6chrono6offset5local7tz_info4rule14TransitionRule14from_tz_string17h*
- .text._ZN6chrono6offset5local7tz_info4rule14TransitionRule20find_local_time_type17h*
- .text._ZN6chrono6offset5local7tz_info6parser5State3new17h*
- .text._ZN6chrono6offset5local7tz_info6parser5parse17h*
- .text._ZN6chrono6offset5local7tz_info6parser6Cursor8read_int17h*
- .text._ZN6chrono6offset5local7tz_info8timezone13LocalTimeType3new17h*
- .text._ZN6chrono6offset5local7tz_info8timezone8TimeZone13from_posix_tz17h*
- .text._ZN6chrono6offset5local7tz_info8timezone8TimeZone3new17h*
- .text._ZN71_$LT$chrono..offset..fixed..FixedOffset$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN73_$LT$chrono..offset..fixed..FixedOffset$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN78_$LT$chrono..offset..local..inner..Cache$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN98_$LT$chrono..format..strftime..StrftimeItems$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
+*/libclap_builder-*.rlib:*(
+ .text._ZN53_$LT$T$u20$as$u20$core..slice..cmp..SliceContains$GT$14slice_contains17h*
 )
 */libcore-*.rlib:*(
- .text._RNvMNtNtCs*_4core3net6parserNtB2_6Parser14read_ipv6_addr
+ .text._RNCNvNvXsa_NtCs*_4core4timeNtB9_8DurationNtNtBb_3fmt5Debug3fmt11fmt_decimals_0Bb_
  .text._RNvMs0_NtNtCs*_4core3fmt3numo10__fmt_inner
- .text._RNvMs1_NtNtCs*_4core3fmt8buildersNtB5_11DebugStruct5field
- .text._RNvMs2_NtNtCs*_4core3fmt8buildersNtB5_10DebugTuple5field
- .text._RNvMs2_NtNtCs*_4core3fmt8buildersNtB5_10DebugTuple6finish
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter11debug_tuple
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter25debug_tuple_field1_finish
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter25debug_tuple_field3_finish
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter26debug_struct_field1_finish
- .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter26debug_struct_field2_finish
- .text._RNvNvMNtNtCs*_4core3net6parserNtB4_6Parser14read_ipv6_addr11read_groups
+ .text._RNvMsa_NtCs*_4core3fmtNtB5_9Formatter9write_str
+ .text._RNvMsu_NtNtCs*_4core3str7patternNtB5_11StrSearcher3new
+ .text._RNvNtNtCs*_4core5slice6memchr7memrchr
+ .text._RNvNvXsa_NtCs*_4core4timeNtB7_8DurationNtNtB9_3fmt5Debug3fmt11fmt_decimal
  .text._RNvXNtNtCs*_4core3fmt3numoNtB4_7Display3fmt
- .text._RNvXs0_NtNtCs*_4core3net6parserNtNtB7_7ip_addr6IpAddrNtNtNtB9_3str6traits7FromStr8from_str
- .text._RNvXs9_NtNtNtCs*_4core3fmt3num3implNtB9_7Display3fmt
- .text._RNvXsg_NtCs*_4core3fmtbNtB5_7Display3fmt
- .text._RNvXsh_NtCs*_4core3fmteNtB5_5Debug3fmt
+ .text._RNvXs1i_NtCs*_4core3fmtReNtB6_7Display3fmtB8_
+ .text._RNvXs7_NtCs*_4core3fmtNtB5_9ArgumentsNtB5_5Debug3fmt
+ .text._RNvXs8_NtNtNtCs*_4core3fmt3num3impmNtB9_7Display3fmt
+ .text._RNvXsa_NtCs*_4core4timeNtB5_8DurationNtNtB7_3fmt5Debug3fmt
+ .text._RNvXsb_NtCs*_4core3fmtNtB5_9FormatterNtB5_5Write10write_char
+ .text._RNvXse_NtNtNtCs*_4core3fmt3num3impxNtB9_7Display3fmt
  .text._RNvXsk_NtCs*_4core3fmtcNtB5_7Display3fmt
 )
-*/libcrc32fast-*.rlib:*(
- .text._ZN9crc32fast11specialized9pclmulqdq9calculate17h*
-)
-*/libcrossbeam_epoch-*.rlib:*(
- .text._ZN15crossbeam_epoch5guard5Guard15defer_unchecked17h*
- .text.unlikely._ZN15crossbeam_epoch8internal5Local8finalize17h*
-)
 */libctl-*.rlib:*(
- .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.9008037920170716676
- .text._RNvXsX_NtNtCs*_4core3fmt3numyNtB7_5Debug3fmt
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
+ .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.4982474013438005826
+ .text._RNvXsv_NtNtCs*_4core3str7patternNtB5_11StrSearcherNtB5_8Searcher10next_match
+ .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$12current_span17h*
+ .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$13event_enabled17h*
  .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$17register_callsite17h*
- .text._ZN12sharded_slab5shard18Shard$LT$T$C$C$GT$3new17h*
- .text._ZN12tracing_core5field5Visit10record_u6417h*
+ .text._ZN113_$LT$tracing_subscriber..fmt..Subscriber$LT$N$C$E$C$F$C$W$GT$$u20$as$u20$tracing_core..subscriber..Subscriber$GT$5event17h*
+ .text._ZN117_$LT$ctl..commands..daemon..repeats..Sparing$u20$as$u20$tracing_subscriber..fmt..format..FormatEvent$LT$S$C$N$GT$$GT$12format_event17h*
+ .text._ZN166_$LT$tracing_subscriber..fmt..format..Format$LT$tracing_subscriber..fmt..format..Full$C$T$GT$$u20$as$u20$tracing_subscriber..fmt..format..FormatEvent$LT$S$C$N$GT$$GT$12format_event17h*
+ .text._ZN18tracing_subscriber5layer7context16Context$LT$S$GT$11event_scope17h*
  .text._ZN18tracing_subscriber5layer7layered24Layered$LT$A$C$B$C$S$GT$13pick_interest17h*
+ .text._ZN3ctl8commands6daemon7repeats10is_limited17h*
  .text._ZN3ctl8commands6daemon7repeats4next17h*
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
- .text._ZN3std3sys12thread_local6native5eager7destroy17h*
+ .text._ZN3std2io5Write9write_all17h*
  .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
+ .text._ZN4core3ops8function6FnOnce9call_once17h*
  .text._ZN4core3ptr109drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..runtime..io..registration_set..Synced$GT$$GT$17h*
- .text._ZN4core3ptr182drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$std..collections..hash..map..HashMap$LT$tracing_core..callsite..Identifier$C$ctl..commands..daemon..repeats..Told$GT$$GT$$GT$17h*
  .text._ZN4core3ptr196drop_in_place$LT$hashbrown..scopeguard..ScopeGuard$LT$hashbrown..raw..RawTableInner$C$hashbrown..raw..RawTableInner..prepare_resize$LT$alloc..alloc..Global$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
+ .text._ZN4core3str7pattern14TwoWaySearcher4next17h*
  .text._ZN4core4hash11BuildHasher8hash_one17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$14extend_trusted17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16into_boxed_slice17h*
+ .text._ZN50_$LT$$RF$mut$u20$W$u20$as$u20$core..fmt..Write$GT$10write_char17h*
+ .text._ZN50_$LT$$RF$mut$u20$W$u20$as$u20$core..fmt..Write$GT$9write_fmt17h*
  .text._ZN71_$LT$tracing_core..callsite..Identifier$u20$as$u20$core..hash..Hash$GT$4hash17h*
- .text.unlikely._ZN12sharded_slab3tid12Registration8register17h*
- .text.unlikely._ZN12sharded_slab4page19Shared$LT$T$C$C$GT$8allocate17h*
- .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
+ .text._ZN76_$LT$tracing_subscriber..fmt..format..Writer$u20$as$u20$core..fmt..Write$GT$9write_fmt17h*
+ .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
+ .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$7get_mut17h*
  .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
 )
 */libdaemon-*.rlib:*(
- .text._ZN4core3ptr125drop_in_place$LT$worker..plugins..running..RunningPlugins..find..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr149drop_in_place$LT$tokio..sync..watch..Receiver$LT$openraft..metrics..raft_metrics..RaftServerMetrics$LT$u64$C$manager..raft..types..Member$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr74drop_in_place$LT$$LP$alloc..string..String$C$alloc..string..String$RP$$GT$17h*
  .text._ZN4core3ptr84drop_in_place$LT$manager..manager..Manager..failure..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$6insert17h*
  .text._ZN5tokio4sync5watch12changed_impl28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN73_$LT$daemon..managers..Managers$u20$as$u20$worker..connect..Connector$GT$10on_refusal17h*
-)
-*/libfutures_util-*.rlib:*(
- .text._ZN12futures_util9abortable11AbortHandle8new_pair17h*
 )
 */libgotmpl-*.rlib:*(
+ .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char.llvm.14509971295757131812
+ .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.14509971295757131812
+ .text._ZN4core3fmt5Write9write_fmt17h*
  .text._ZN4core3ptr25swap_nonoverlapping_bytes26swap_nonoverlapping_chunks17h*
 )
 */libh2-*.rlib:*(
- .text._ZN2h25codec11framed_read7map_err17h*
- .text._ZN2h25error5Error7into_io17h*
+ .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.12273630804569506895
+ .text._ZN2h25frame4data4Data4load17h*
+ .text._ZN2h25frame4head4Head6encode17h*
+ .text._ZN2h25frame7headers11HeaderBlock4load17h*
+ .text._ZN2h25frame7headers11HeaderBlock4load28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN2h25frame7headers24calculate_headermap_size17h*
+ .text._ZN2h25frame7headers6Pseudo10set_scheme17h*
+ .text._ZN2h25frame7headers6Pseudo7request17h*
+ .text._ZN2h25frame7headers7Headers4load17h*
+ .text._ZN2h25frame7headers7Headers6encode17h*
  .text._ZN2h25frame7headers7Headers8trailers17h*
- .text._ZN2h25hpack6header6Header3new17h*
+ .text._ZN2h25hpack5table5Table5index17h*
+ .text._ZN2h25hpack5table5Table8converge17h*
+ .text._ZN2h25hpack6header4Name10into_entry17h*
+ .text._ZN2h25hpack6header6Header3len17h*
+ .text._ZN2h25hpack7decoder12StringMarker7consume17h*
+ .text._ZN2h25hpack7decoder4take17h*
+ .text._ZN2h25hpack7decoder5Table3get17h*
+ .text._ZN2h25hpack7decoder7Decoder14decode_literal17h*
+ .text._ZN2h25hpack7decoder7Decoder17try_decode_string17h*
+ .text._ZN2h25hpack7decoder7Decoder6decode17h*
+ .text._ZN2h25hpack7encoder10encode_int17h*
+ .text._ZN2h25hpack7encoder10encode_str17h*
+ .text._ZN2h25hpack7encoder7Encoder6encode17h*
+ .text._ZN2h25hpack7huffman6decode6decode17h*
+ .text._ZN2h25proto4peer3Dyn13is_local_init17h*
  .text._ZN2h25proto4peer3Dyn15ensure_can_open17h*
- .text._ZN2h25proto7go_away6GoAway11go_away_now17h*
+ .text._ZN2h25proto4peer3Dyn20convert_poll_message17h*
+ .text._ZN2h25proto7streams10prioritize10Prioritize10queue_open17h*
+ .text._ZN2h25proto7streams10prioritize10Prioritize20reclaim_all_capacity17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize25reclaim_reserved_capacity17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize26assign_connection_capacity17h*
+ .text._ZN2h25proto7streams12flow_control11FlowControl10inc_window17h*
  .text._ZN2h25proto7streams4recv4Recv10recv_reset17h*
- .text._ZN2h25proto7streams4recv4Recv11ignore_data17h*
- .text._ZN2h25proto7streams4recv4Recv12handle_error17h*
+ .text._ZN2h25proto7streams4recv4Recv12recv_headers17h*
  .text._ZN2h25proto7streams4recv4Recv12take_request17h*
  .text._ZN2h25proto7streams4recv4Recv13next_incoming17h*
+ .text._ZN2h25proto7streams4recv4Recv13poll_response17h*
  .text._ZN2h25proto7streams4recv4Recv13poll_trailers17h*
  .text._ZN2h25proto7streams4recv4Recv13recv_trailers17h*
  .text._ZN2h25proto7streams4recv4Recv15ensure_not_idle17h*
+ .text._ZN2h25proto7streams4recv4Recv16release_capacity17h*
+ .text._ZN2h25proto7streams4recv4Recv17clear_recv_buffer17h*
+ .text._ZN2h25proto7streams4recv4Recv23release_closed_capacity17h*
+ .text._ZN2h25proto7streams4recv4Recv24enqueue_reset_expiration17h*
+ .text._ZN2h25proto7streams4recv4Recv25consume_connection_window17h*
+ .text._ZN2h25proto7streams4recv4Recv27release_connection_capacity17h*
  .text._ZN2h25proto7streams4recv4Recv4open17h*
- .text._ZN2h25proto7streams4send4Send12recv_go_away17h*
+ .text._ZN2h25proto7streams4recv4Recv9recv_data17h*
+ .text._ZN2h25proto7streams4send4Send13check_headers17h*
+ .text._ZN2h25proto7streams4send4Send13poll_capacity17h*
  .text._ZN2h25proto7streams4send4Send23schedule_implicit_reset17h*
  .text._ZN2h25proto7streams5state5State10recv_close17h*
  .text._ZN2h25proto7streams5state5State10recv_reset17h*
  .text._ZN2h25proto7streams5state5State10send_close17h*
- .text._ZN2h25proto7streams5state5State12handle_error17h*
+ .text._ZN2h25proto7streams5state5State9recv_open17h*
+ .text._ZN2h25proto7streams5state5State9send_open17h*
  .text._ZN2h25proto7streams5store11VacantEntry6insert17h*
- .text._ZN2h25proto7streams6counts6Counts26inc_num_local_error_resets17h*
+ .text._ZN2h25proto7streams5store14Queue$LT$N$GT$6pop_if17h*
+ .text._ZN2h25proto7streams5store3Ptr6remove17h*
+ .text._ZN2h25proto7streams5store5Store10find_entry17h*
+ .text._ZN2h25proto7streams5store5Store6insert17h*
+ .text._ZN2h25proto7streams5store5Store8find_mut17h*
+ .text._ZN2h25proto7streams6buffer5Deque9push_back17h*
+ .text._ZN2h25proto7streams6counts6Counts10transition17h*
+ .text._ZN2h25proto7streams6counts6Counts15dec_num_streams17h*
  .text._ZN2h25proto7streams6counts6Counts28dec_num_remote_reset_streams17h*
+ .text._ZN2h25proto7streams6stream6Stream11notify_recv17h*
+ .text._ZN2h25proto7streams6stream6Stream3new17h*
+ .text._ZN2h25proto7streams6stream6Stream9set_reset17h*
+ .text._ZN2h25proto7streams7streams12maybe_cancel17h*
+ .text._ZN2h25proto7streams7streams15OpaqueStreamRef3new17h*
  .text._ZN2h25proto7streams7streams7Actions15ensure_not_idle17h*
- .text._ZN2h25proto7streams7streams7Actions25may_have_forgotten_stream17h*
+ .text._ZN2h25proto7streams7streams7Actions20ensure_no_conn_error17h*
+ .text._ZN2h25share10RecvStream13is_end_stream17h*
  .text._ZN2h25share10RecvStream13poll_trailers17h*
+ .text._ZN2h25share11FlowControl16release_capacity17h*
+ .text._ZN2h26client4Peer20convert_send_message17h*
  .text._ZN2h26server4Peer20convert_send_message17h*
- .text._ZN2h26server7Builder14max_frame_size17h*
- .text._ZN2h26server7Builder20max_send_buffer_size17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
  .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$http..request..Parts$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$h2..proto..peer..PollMessage$GT$17h*
+ .text._ZN4core3ptr46drop_in_place$LT$h2..hpack..header..Header$GT$17h*
+ .text._ZN4core3ptr47drop_in_place$LT$h2..frame..headers..Pseudo$GT$17h*
+ .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
+ .text._ZN4core3ptr53drop_in_place$LT$h2..proto..streams..state..Inner$GT$17h*
+ .text._ZN4core3ptr55drop_in_place$LT$h2..proto..streams..stream..Stream$GT$17h*
  .text._ZN4core3ptr69drop_in_place$LT$core..option..Option$LT$http..method..Method$GT$$GT$17h*
  .text._ZN4core3ptr83drop_in_place$LT$core..result..Result$LT$$LP$$RP$$C$h2..proto..error..Error$GT$$GT$17h*
+ .text._ZN4core3ptr88drop_in_place$LT$http..header..map..IntoIter$LT$http..header..value..HeaderValue$GT$$GT$17h*
+ .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
+ .text._ZN4core4hash11BuildHasher8hash_one17h*
  .text._ZN4http3uri4path12PathAndQuery17from_maybe_shared17h*
+ .text._ZN4http6header3map15hash_elem_using17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_append217h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$12contains_key17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$7get_all17h*
+ .text._ZN4http6header4name14StandardHeader6as_str17h*
  .text._ZN4http7request7Builder8and_then17h*
- .text._ZN55_$LT$h2..error..Error$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN4slab13Slab$LT$T$GT$9insert_at17h*
+ .text._ZN58_$LT$h2..client..Peer$u20$as$u20$h2..proto..peer..Peer$GT$20convert_poll_message17h*
  .text._ZN58_$LT$h2..server..Peer$u20$as$u20$h2..proto..peer..Peer$GT$20convert_poll_message17h*
  .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$14push_front_mut17h*
- .text._ZN62_$LT$h2..frame..reason..Reason$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
+ .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
+ .text._ZN5bytes5bytes11static_drop17h*
  .text._ZN63_$LT$h2..share..RecvStream$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN64_$LT$h2..frame..reason..Reason$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN81_$LT$h2..frame..stream_id..StreamId$u20$as$u20$core..convert..From$LT$u32$GT$$GT$4from17h*
+ .text._ZN73_$LT$h2..hpack..header..Header$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN75_$LT$h2..client..ResponseFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN78_$LT$http..header..map..IntoIter$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN83_$LT$h2..frame..headers..Iter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
+ .text._ZN83_$LT$h2..proto..streams..streams..OpaqueStreamRef$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN86_$LT$h2..proto..streams..streams..OpaqueStreamRef$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$11insert_full17h*
+ .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$11swap_remove17h*
+ .text._ZN8indexmap3map25IndexMap$LT$K$C$V$C$S$GT$3get17h*
  .text._ZN8indexmap5inner17Core$LT$K$C$V$GT$13insert_unique17h*
  .text._ZN9hashbrown3raw13RawTableInner17find_insert_index17h*
  .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$6insert17h*
+ .text._ZN9hashbrown5table22HashTable$LT$T$C$A$GT$5entry17h*
+ .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
+ .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
+ .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
 )
 */libhttp-*.rlib:*(
- .text._ZN105_$LT$http..header..name..HeaderName$u20$as$u20$core..convert..From$LT$http..header..name..HdrName$GT$$GT$4from17h*
- .text._ZN4http10extensions154_$LT$impl$u20$core..clone..Clone$u20$for$u20$alloc..boxed..Box$LT$dyn$u20$http..extensions..AnyClone$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$5clone17h*
+ .text._RNvXs0_NtNtCs*_4core3str7patternNtB5_12CharSearcherNtB5_15ReverseSearcher15next_match_back.llvm.759185079811098426
+ .text._RNvXs_NtNtCs*_4core3str7patternNtB4_12CharSearcherNtB4_8Searcher10next_match
+ .text._ZN4core3str4iter22SplitInternal$LT$P$GT$9next_back17h*
+ .text._ZN4http3uri3Uri10from_parts17h*
+ .text._ZN4http3uri3Uri11from_shared17h*
+ .text._ZN4http3uri3Uri8port_u1617h*
  .text._ZN4http3uri4path12PathAndQuery11from_shared17h*
+ .text._ZN4http3uri6scheme20Scheme2$LT$usize$GT$5parse17h*
+ .text._ZN4http3uri9authority4host17h*
  .text._ZN4http3uri9authority9Authority11from_shared17h*
+ .text._ZN4http3uri9authority9Authority4port17h*
  .text._ZN4http6header4name10HeaderName11from_static17h*
- .text._ZN4http6header4name10HeaderName14from_lowercase17h*
- .text._ZN4http6header5value11HeaderValue11from_shared17h*
+ .text._ZN4http6header4name14StandardHeader10from_bytes17h*
+ .text._ZN4http6header4name14StandardHeader6as_str17h*
+ .text._ZN4http6header4name9parse_hdr17h*
+ .text._ZN4http7request5Parts3new17h*
  .text._ZN4http7request7Builder7version17h*
+ .text._ZN4http8response5Parts3new17h*
+ .text._ZN4http8response7Builder7version17h*
+ .text._ZN5bytes5bytes11static_drop17h*
  .text._ZN72_$LT$http..uri..scheme..Scheme$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
- .text._ZN83_$LT$http..header..value..HeaderValue$u20$as$u20$core..convert..From$LT$i64$GT$$GT$4from17h*
+ .text._ZN78_$LT$http..uri..Parts$u20$as$u20$core..convert..From$LT$http..uri..Uri$GT$$GT$4from17h*
+ .text._ZN82_$LT$http..header..name..HeaderName$u20$as$u20$core..borrow..Borrow$LT$str$GT$$GT$6borrow17h*
+ .text.unlikely._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$14reserve_rehash17h*
 )
 */libhttpdate-*.rlib:*(
  .text._ZN63_$LT$httpdate..date..HttpDate$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN93_$LT$httpdate..date..HttpDate$u20$as$u20$core..convert..From$LT$std..time..SystemTime$GT$$GT$4from17h*
 )
 */libhyper-*.rlib:*(
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
  .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
- .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
  .text._ZN4core3ops8function6FnOnce9call_once17h*
  .text._ZN4core3ptr37drop_in_place$LT$h2..error..Error$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
- .text._ZN4core5error5Error5cause17h*
- .text._ZN4core5error5Error6source17h*
- .text._ZN4core5error5Error7type_id17h*
- .text._ZN53_$LT$h2..error..Error$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN55_$LT$hyper..error..Kind$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN56_$LT$hyper..error..Error$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN58_$LT$hyper..error..Error$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN4http6header3map15hash_elem_using17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$6remove17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$7get_all17h*
+ .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
  .text._ZN5bytes5bytes11static_drop17h*
- .text._ZN5hyper5error5Error10is_timeout17h*
- .text._ZN5hyper5error5Error10new_closed17h*
- .text._ZN5hyper5error5Error3new17h*
+ .text._ZN5hyper4body8incoming8Incoming2h217h*
+ .text._ZN5hyper5error5Error4with17h*
  .text._ZN5hyper5error5Error6new_h217h*
- .text._ZN5hyper5error5Error8new_body17h*
- .text._ZN5hyper5error5Error8new_user17h*
- .text._ZN5hyper5error5Error9h2_reason17h*
+ .text._ZN5hyper5proto2h224strip_connection_headers17h*
+ .text._ZN5hyper5proto2h24ping8Recorder10for_stream17h*
+ .text._ZN5hyper5proto2h24ping8Recorder11record_data17h*
+ .text._ZN5hyper5proto2h24ping8Recorder15record_non_data17h*
  .text._ZN5hyper6common4date10CachedDate6update17h*
  .text._ZN5hyper6common4date23update_and_header_value17h*
- .text._ZN61_$LT$hyper..error..TimedOut$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN67_$LT$alloc..boxed..Box$LT$T$C$A$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN67_$LT$h2..frame..stream_id..StreamId$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
+ .text._ZN5hyper7headers24content_length_parse_all17h*
+ .text._ZN67_$LT$hyper..body..incoming..Incoming$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
  .text._ZN68_$LT$hyper..common..date..CachedDate$u20$as$u20$core..fmt..Write$GT$9write_str17h*
- .text._ZN78_$LT$hyper..proto..h2..ping..KeepAliveTimedOut$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN80_$LT$hyper..proto..h2..ping..KeepAliveTimedOut$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN80_$LT$hyper..proto..h2..ping..KeepAliveTimedOut$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
 )
-*/libipnet-*.rlib:*(
- .text._ZN4core3ptr226drop_in_place$LT$$u5b$alloc..boxed..Box$LT$dyn$u20$core..ops..function..FnMut$LT$$LP$$RF$mut$u20$ipnet..parser..Parser$C$$RP$$GT$$u2b$Output$u20$$u3d$$u20$core..option..Option$LT$ipnet..ipnet..IpNet$GT$$GT$$u3b$$u20$2$u5d$$GT$17h*
- .text._ZN5ipnet6parser6Parser13read_ipv4_net17h*
- .text._ZN5ipnet6parser6Parser13read_ipv6_net17h*
- .text._ZN5ipnet6parser6Parser14read_ipv4_addr17h*
- .text._ZN5ipnet6parser6Parser19read_ipv6_addr_impl11read_groups17h*
- .text._ZN5ipnet6parser76_$LT$impl$u20$core..str..traits..FromStr$u20$for$u20$ipnet..ipnet..IpNet$GT$8from_str17h*
-)
-*/libitoa-*.rlib:*(
- .text._ZN38_$LT$u64$u20$as$u20$itoa..Unsigned$GT$3fmt17h*
-)
 */libmanager-*.rlib:*(
- .text._RNvMNtNtNtCs*_3std4sync4mpmc5wakerNtB2_5Waker6notify
- .text._RNvMs0_NtNtNtCs*_3std4sync4mpmc5wakerNtB5_9SyncWaker6notify
- .text._RNvMs0_NtNtNtCs*_3std4sync4mpmc5wakerNtB5_9SyncWaker8register
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.11540015114683352270
- .text._RNvXsX_NtNtCs*_4core3fmt3numyNtB7_5Debug3fmt
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char.llvm.5974798274279612604
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.5974798274279612604
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.8391439760713723429
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.11540015114683352270
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.5974798274279612604
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.8391439760713723429
- .text._ZN100_$LT$openraft..display_ext..display_option..DisplayOption$LT$T$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN100_$LT$openraft..vote..leader_id..leader_id_adv..LeaderId$LT$NID$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN100_$LT$rmp_serde..encode..Compound$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..SerializeStructVariant$GT$15serialize_field17h*
- .text._ZN101_$LT$futures_util..stream..stream..map..Map$LT$St$C$F$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
+ .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.2696955079508829973
+ .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt.llvm.2696955079508829973
  .text._ZN101_$LT$hyper..proto..h2..server..H2Stream$LT$F$C$B$C$Ex$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN101_$LT$hyper_util..service..oneshot..Oneshot$LT$S$C$Req$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$11collect_seq17h*
- .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$13serialize_i6417h*
- .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$13serialize_u6417h*
- .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$14serialize_none17h*
- .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$15serialize_bytes17h*
- .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$24serialize_struct_variant17h*
  .text._ZN102_$LT$$RF$mut$u20$rmp_serde..encode..Serializer$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..Serializer$GT$25serialize_newtype_variant17h*
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN102_$LT$http..response..Response$LT$B$GT$$u20$as$u20$axum_core..response..into_response..IntoResponse$GT$13into_response17h*
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN103_$LT$core..iter..sources..repeat..Repeat$LT$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN103_$LT$tonic..service..recover_error..ResponseFuture$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN102_$LT$hyper..proto..h2..server..Server$LT$T$C$S$C$B$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN103_$LT$tower..util..either..EitherResponseFuture$LT$A$C$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN104_$LT$tokio_rustls..common..handshake..MidHandshake$LT$IS$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN104_$LT$hyper..server..conn..http2..Connection$LT$I$C$S$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN105_$LT$$RF$mut$u20$rmp_serde..decode..Deserializer$LT$R$C$C$GT$$u20$as$u20$serde_core..de..Deserializer$GT$16deserialize_enum17h*
- .text._ZN105_$LT$$RF$mut$u20$rmp_serde..decode..Deserializer$LT$R$C$C$GT$$u20$as$u20$serde_core..de..Deserializer$GT$18deserialize_option17h*
- .text._ZN105_$LT$$RF$mut$u20$rmp_serde..decode..Deserializer$LT$R$C$C$GT$$u20$as$u20$serde_core..de..Deserializer$GT$26deserialize_newtype_struct17h*
- .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN108_$LT$alloc..collections..btree..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN108_$LT$alloc..collections..btree..map..Keys$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN108_$LT$core..iter..adapters..filter..Filter$LT$I$C$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN108_$LT$rmp_serde..encode..MaybeUnknownLengthCompound$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..SerializeMap$GT$3end17h*
+ .text._ZN108_$LT$hyper_util..server..conn..auto..Connection$LT$I$C$S$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN108_$LT$rmp_serde..encode..MaybeUnknownLengthCompound$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..SerializeSeq$GT$3end17h*
  .text._ZN108_$LT$tokio_util..codec..framed_impl..FramedImpl$LT$T$C$U$C$R$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
- .text._ZN10serde_core2de13VariantAccess15newtype_variant17h*
- .text._ZN10serde_core2de5impls62_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$bool$GT$11deserialize17h*
- .text._ZN10serde_core2de5impls83_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$alloc..sync..Arc$LT$T$GT$$GT$11deserialize17h*
- .text._ZN10serde_core2de5impls84_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$alloc..boxed..Box$LT$T$GT$$GT$11deserialize17h*
- .text._ZN10serde_core2de5impls87_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..option..Option$LT$T$GT$$GT$11deserialize17h*
- .text._ZN10serde_core3ser10Serializer11collect_map17h*
- .text._ZN10serde_core3ser10Serializer11collect_str17h*
- .text._ZN10serde_core3ser5impls106_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$alloc..collections..btree..set..BTreeSet$LT$T$GT$$GT$9serialize17h*
- .text._ZN10serde_core3ser5impls83_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$core..net..ip_addr..IpAddr$GT$9serialize17h*
- .text._ZN10serde_core3ser5impls85_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$core..net..ip_addr..Ipv4Addr$GT$9serialize17h*
- .text._ZN10serde_core3ser5impls85_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$core..net..ip_addr..Ipv6Addr$GT$9serialize17h*
  .text._ZN10tokio_util4util8poll_buf13poll_read_buf17h*
- .text._ZN10tokio_util5codec7decoder7Decoder10decode_eof17h*
- .text._ZN110_$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN110_$LT$manager..dispatcher..service..DispatcherService$u20$as$u20$proto..wire..dispatcher_server..Dispatcher$GT$7session28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN110_$LT$openraft..display_ext..display_instant..DisplayInstant$LT$T$C$_$C$_$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN110_$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
  .text._ZN112_$LT$manager_core..state..ordered..iter..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN115_$LT$manager_store..raft..log_store..LogStore$LT$C$C$D$GT$$u20$as$u20$openraft..storage..RaftLogReader$LT$C$GT$$GT$19try_get_log_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN112_$LT$tonic..service..router..Routes$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call17h*
  .text._ZN116_$LT$alloc..collections..btree..set..Intersection$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN117_$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
- .text._ZN117_$LT$manager_store..raft..log_reader..LogReader$LT$C$C$D$GT$$u20$as$u20$openraft..storage..RaftLogReader$LT$C$GT$$GT$19try_get_log_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN117_$LT$manager_store..raft..log_reader..LogReader$LT$C$C$D$GT$$u20$as$u20$openraft..storage..RaftLogReader$LT$C$GT$$GT$23limited_get_log_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN118_$LT$axum..util..MapIntoResponse$LT$S$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call17h*
  .text._ZN118_$LT$openraft..core..raft_core..RaftCore$LT$C$C$N$C$LS$C$SM$GT$$u20$as$u20$openraft..runtime..RaftRuntime$LT$C$GT$$GT$11run_command28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
  .text._ZN120_$LT$futures_util..stream..try_stream..and_then..AndThen$LT$St$C$Fut$C$F$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
- .text._ZN120_$LT$manager_store..raft..log_store..LogStore$LT$C$C$D$GT$$u20$as$u20$openraft..storage..v2..RaftLogStorage$LT$C$GT$$GT$9save_vote28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN124_$LT$manager..gate..NetworkGate$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
  .text._ZN124_$LT$manager..gate..NetworkGate$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN125_$LT$alloc..collections..btree..map..ExtractIf$LT$K$C$V$C$R$C$F$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN125_$LT$openraft..raft..responder..impls..OneshotResponder$LT$C$GT$$u20$as$u20$openraft..raft..responder..Responder$LT$C$GT$$GT$13from_app_data17h*
- .text._ZN125_$LT$openraft..raft..responder..impls..OneshotResponder$LT$C$GT$$u20$as$u20$openraft..raft..responder..Responder$LT$C$GT$$GT$4send17h*
  .text._ZN126_$LT$openraft..progress..VecProgress$LT$ID$C$V$C$P$C$QS$GT$$u20$as$u20$openraft..progress..Progress$LT$ID$C$V$C$P$C$QS$GT$$GT$11update_with17h*
  .text._ZN127_$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call17h*
  .text._ZN127_$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN12futures_task10noop_waker10noop_clone17h*
  .text._ZN12futures_task10noop_waker4noop17h*
- .text._ZN12futures_util6future6future9FutureExt12now_or_never17h*
- .text._ZN12futures_util6stream17futures_unordered27FuturesUnordered$LT$Fut$GT$12release_task17h*
- .text._ZN12futures_util6stream17futures_unordered27FuturesUnordered$LT$Fut$GT$3new17h*
- .text._ZN12futures_util6stream17futures_unordered27FuturesUnordered$LT$Fut$GT$4push17h*
  .text._ZN12futures_util6stream17futures_unordered4task9waker_ref12drop_arc_raw17h*
- .text._ZN12futures_util6stream17futures_unordered4task9waker_ref12wake_arc_raw17h*
  .text._ZN12futures_util6stream17futures_unordered4task9waker_ref13clone_arc_raw17h*
  .text._ZN12futures_util6stream17futures_unordered4task9waker_ref19wake_by_ref_arc_raw17h*
- .text._ZN12manager_core5state6change1_92_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$manager_core..state..change..Change$GT$9serialize17h*
- .text._ZN12manager_core5state6change1_97_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$manager_core..state..change..Transaction$GT$9serialize17h*
- .text._ZN12manager_core5state7ordered4iter17Iter$LT$K$C$V$GT$4from17h*
- .text._ZN12manager_core9elections11is_majority17h*
- .text._ZN133_$LT$proto..wire..backups_server..BackupsServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN134_$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$14append_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN134_$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$14append_entries28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN12futures_util6stream6stream19for_each_concurrent37ForEachConcurrent$LT$St$C$Fut$C$F$GT$3new17h*
  .text._ZN134_$LT$openraft..quorum..joint..Joint$LT$ID$C$QS$C$$RF$$u5b$QS$u5d$$GT$$u20$as$u20$openraft..quorum..quorum_set..QuorumSet$LT$ID$GT$$GT$3ids17h*
  .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
  .text._ZN137_$LT$futures_util..stream..futures_unordered..task..Task$LT$Fut$GT$$u20$as$u20$futures_util..stream..futures_unordered..task..ArcWake$GT$11wake_by_ref17h*
- .text._ZN137_$LT$futures_util..stream..stream..for_each_concurrent..ForEachConcurrent$LT$St$C$Fut$C$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN139_$LT$proto..wire..dispatcher_server..DispatcherServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN13manager_store4raft10log_reader22LogReader$LT$C$C$D$GT$4read28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN13manager_store4raft6synced15Synced$LT$C$GT$5reach28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN13manager_store4raft9log_store21LogStore$LT$C$C$D$GT$13may_run_ahead17h*
- .text._ZN13manager_store4raft9log_store21LogStore$LT$C$C$D$GT$13put_committed17h*
- .text._ZN13manager_store4raft9log_store21LogStore$LT$C$C$D$GT$13store_entries28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN13manager_store4raft9log_store21LogStore$LT$C$C$D$GT$5write28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN141_$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$Fut$GT$$GT$9from_iter17h*
+ .text._ZN13manager_store4raft6synced15Synced$LT$C$GT$4last17h*
  .text._ZN149_$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$S$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$ReqBody$GT$$GT$$GT$4call17h*
- .text._ZN151_$LT$manager..raft..state_machine..StateMachine$LT$D$GT$$u20$as$u20$openraft..storage..v2..RaftStateMachine$LT$manager..raft..types..TypeConfig$GT$$GT$5apply28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN166_$LT$ipnet..ipnet_serde..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$ipnet..ipnet..IpNet$GT$..deserialize..EnumVisitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN168_$LT$openraft..raft..message..vote..VoteRequest$LT$NID$GT$$u20$as$u20$openraft..summary..MessageSummary$LT$openraft..raft..message..vote..VoteRequest$LT$NID$GT$$GT$$GT$7summary17h*
- .text._ZN174_$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..time..Duration$GT$..deserialize..DurationVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_map17h*
- .text._ZN176_$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..net..ip_addr..IpAddr$GT$..deserialize..EnumVisitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN177_$LT$proto..model..node.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..node..Node$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN177_$LT$proto..model..node.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..node..Role$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN179_$LT$proto..model..probe.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..probe..ProbeKind$GT$..deserialize..__Visitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN180_$LT$proto..model..log.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..log..LogDriver$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN182_$LT$proto..model..node.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..node..NodeState$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
  .text._ZN182_$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$alloc..vec..Vec$LT$T$GT$$GT$..deserialize..VecVisitor$LT$T$GT$$u20$as$u20$serde_core..de..Visitor$GT$9visit_seq17h*
- .text._ZN183_$LT$proto..model..task.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..task..TaskStatus$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN184_$LT$proto..model..probe.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..probe..ProbeKind$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN185_$LT$proto..model..node.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..node..Availability$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN185_$LT$proto..model..task.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..task..DesiredState$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN186_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..Service$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN187_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..TaskSpec$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN188_$LT$proto..model..node.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..node..NodeDescription$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN189_$LT$proto..model..task_state.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..task_state..TaskState$GT$..deserialize..__Visitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN190_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..ServiceMode$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN190_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..ServiceSpec$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN190_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..TaskNetwork$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN191_$LT$proto..model..container.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..container..ContainerSpec$GT$..deserialize..__Visitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_map17h*
- .text._ZN191_$LT$proto..model..network.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..network..EndpointMode$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN191_$LT$proto..model..priority.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..priority..Preemption$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN191_$LT$proto..model..rollout.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..rollout..RolloutOrder$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN192_$LT$manager_core..state..change.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$manager_core..state..change..Change$GT$..deserialize..__Visitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN192_$LT$proto..model..resources.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..resources..SwapLimit$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN192_$LT$proto..model..rollout.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..rollout..FailureAction$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN192_$LT$proto..model..rollout.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..rollout..RolloutConfig$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN194_$LT$manager_core..state..change.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$manager_core..state..change..ObjectId$GT$..deserialize..__Visitor$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN194_$LT$proto..model..task_state.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..task_state..TaskState$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN195_$LT$proto..model..service.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..service..RestartCondition$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN196_$LT$proto..model..container.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..container..ContainerSpec$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN197_$LT$manager_core..state..change.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$manager_core..state..change..Change$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN198_$LT$manager_core..state..change.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$manager_core..state..change..NewTask$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN198_$LT$proto..model..confinement.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..confinement..Confinement$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
  .text._ZN198_$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..result..Result$LT$T$C$E$GT$$GT$..deserialize..ResultVisitor$LT$T$C$E$GT$$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN199_$LT$manager_core..state..change.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$manager_core..state..change..ObjectId$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN206_$LT$openraft..entry..payload.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$openraft..entry..payload..EntryPayload$LT$C$GT$$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN210_$LT$openraft..entry..payload.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$openraft..entry..payload..EntryPayload$LT$C$GT$$GT$..deserialize..__Visitor$LT$C$GT$$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN214_$LT$proto..model..confinement..security.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..confinement..security..Seccomp$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN223_$LT$proto..model..confinement..namespaces.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..confinement..namespaces..IpcNamespace$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN238_$LT$$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..time..Duration$GT$..deserialize..Field$u20$as$u20$serde_core..de..Deserialize$GT$..deserialize..FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN239_$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..VoteSvc$LT$T$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..RaftMessage$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN241_$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..AppendSvc$LT$T$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..RaftMessage$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN245_$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..CanvassSvc$LT$T$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..CanvassRequest$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN247_$LT$openraft..raft..message..append_entries.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$openraft..raft..message..append_entries..AppendEntriesResponse$LT$NID$GT$$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN248_$LT$$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..net..ip_addr..IpAddr$GT$..deserialize..IpAddrKind$u20$as$u20$serde_core..de..Deserialize$GT$..deserialize..KindVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN249_$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..AppendEachSvc$LT$T$GT$$u20$as$u20$tonic..server..service..StreamingService$LT$proto..wire..RaftMessage$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN251_$LT$$LT$serde_core..de..impls..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$core..result..Result$LT$T$C$E$GT$$GT$..deserialize..Field$u20$as$u20$serde_core..de..Deserialize$GT$..deserialize..FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
  .text._ZN253_$LT$openraft..raft..message..append_entries.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$openraft..raft..message..append_entries..AppendEntriesResponse$LT$NID$GT$$GT$..deserialize..__Visitor$LT$NID$GT$$u20$as$u20$serde_core..de..Visitor$GT$10visit_enum17h*
- .text._ZN259_$LT$$LT$proto..wire..dispatcher_server..DispatcherServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..SessionSvc$LT$T$GT$$u20$as$u20$tonic..server..service..StreamingService$LT$proto..wire..AgentMessage$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN263_$LT$$LT$proto..wire..backups_server..BackupsServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..GetGenerationSvc$LT$T$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..GetGenerationRequest$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN2h25codec12framed_write16Encoder$LT$B$GT$11unset_frame17h*
  .text._ZN2h25codec12framed_write16Encoder$LT$B$GT$6buffer17h*
  .text._ZN2h25codec12framed_write24FramedWrite$LT$T$C$B$GT$5flush17h*
- .text._ZN2h25frame13window_update12WindowUpdate6encode17h*
  .text._ZN2h25frame4data13Data$LT$T$GT$12encode_chunk17h*
  .text._ZN2h25frame4head4Head6encode17h*
  .text._ZN2h25frame4ping4Ping6encode17h*
- .text._ZN2h25frame5reset5Reset6encode17h*
  .text._ZN2h25proto10connection22DynConnection$LT$B$GT$10recv_frame17h*
- .text._ZN2h25proto10connection22DynConnection$LT$B$GT$19handle_poll2_result17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize11clear_queue17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize11queue_frame17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize13reclaim_frame17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize14buffer_pending17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize19reclaim_frame_inner17h*
  .text._ZN2h25proto7streams10prioritize10Prioritize9pop_frame17h*
- .text._ZN2h25proto7streams10prioritize10Prioritize9send_data17h*
- .text._ZN2h25proto7streams4recv4Recv14buffer_pending17h*
  .text._ZN2h25proto7streams4send4Send10send_reset17h*
  .text._ZN2h25proto7streams4send4Send12send_headers17h*
  .text._ZN2h25proto7streams4send4Send13send_trailers17h*
- .text._ZN2h25proto7streams4send4Send21apply_remote_settings17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$3pop17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$4push17h*
  .text._ZN2h25proto7streams6buffer5Deque9pop_front17h*
@@ -3340,444 +1923,178 @@ SECTIONS { .text.hot : {
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$10poll_reset17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$10send_reset17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$12take_request17h*
- .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$13send_response17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$13send_trailers17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$16reserve_capacity17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$8capacity17h*
  .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$9send_data17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$10recv_reset17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$10send_reset17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$12handle_error17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$12recv_go_away17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$12recv_headers17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$18recv_window_update17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$8recv_eof17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$9recv_data17h*
- .text._ZN2h25proto7streams7streams19SendBuffer$LT$B$GT$8is_empty17h*
  .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$13next_incoming17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$13poll_complete17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$20apply_local_settings17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$21apply_remote_settings17h*
  .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$27clear_expired_reset_streams17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$33set_target_connection_window_size17h*
- .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$3new17h*
  .text._ZN2h25proto7streams7streams7Actions33reset_on_recv_stream_err_deferred17h*
- .text._ZN2h25proto8settings8Settings13recv_settings17h*
  .text._ZN2h25proto8settings8Settings9poll_send17h*
+ .text._ZN2h25proto9ping_pong8PingPong17send_pending_ping17h*
+ .text._ZN2h25proto9ping_pong8PingPong17send_pending_pong17h*
+ .text._ZN2h26server21SendResponse$LT$B$GT$13send_response17h*
  .text._ZN2h26server23Connection$LT$T$C$B$GT$11poll_closed17h*
- .text._ZN364_$LT$ipnet..ipnet_serde..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$ipnet..ipnet..IpNet$GT$..deserialize.._..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$ipnet..ipnet_serde..$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$ipnet..ipnet..IpNet$GT$..deserialize..IpNetKind$GT$..deserialize..__FieldVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
  .text._ZN36_$LT$T$u20$as$u20$core..any..Any$GT$7type_id17h*
- .text._ZN3pki8listener10Connection7keeping17h*
- .text._ZN3rmp6encode13write_map_len17h*
  .text._ZN3rmp6encode15write_array_len17h*
- .text._ZN3rmp6encode3bin13write_bin_len17h*
  .text._ZN3rmp6encode3str9write_str17h*
- .text._ZN3rmp6encode4uint8write_u817h*
- .text._ZN3rmp6encode4uint9write_u3217h*
+ .text._ZN3rmp6encode4uint10write_uint17h*
  .text._ZN3rmp6encode4uint9write_u6417h*
  .text._ZN3rmp6marker6Marker5to_u817h*
- .text._ZN3std4sync4mpmc15Sender$LT$T$GT$4send17h*
- .text._ZN3std4sync4mpmc17Receiver$LT$T$GT$4recv17h*
- .text._ZN3std4sync4mpmc4list16Channel$LT$T$GT$4recv28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN3std6thread5local17LocalKey$LT$T$GT$15initialize_with17h*
+ .text._ZN3std4sync6poison5mutex14Mutex$LT$T$GT$4lock17h*
  .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
  .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN48_$LT$T$u20$as$u20$http..extensions..AnyClone$GT$6as_any17h*
- .text._ZN48_$LT$T$u20$as$u20$http..extensions..AnyClone$GT$9clone_box17h*
- .text._ZN4axum7routing11path_router23PathRouter$LT$S$C$_$GT$15call_with_state17h*
- .text._ZN4axum7routing5route14Route$LT$E$GT$10call_owned17h*
+ .text._ZN4axum7routing15Router$LT$S$GT$15call_with_state17h*
+ .text._ZN4axum7routing5route14Route$LT$E$GT$19oneshot_inner_owned17h*
  .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
  .text._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
  .text._ZN4core3ptr101drop_in_place$LT$manager..dispatcher..registration..record_heartbeat..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr1037drop_in_place$LT$tower..util..map_future..MapFuture$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..dispatcher_server..DispatcherServer$LT$manager..dispatcher..service..DispatcherService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..dispatcher_server..DispatcherServer$LT$manager..dispatcher..service..DispatcherService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$tower..util..boxed_clone_sync..BoxCloneSyncService$LT$http..request..Request$LT$axum_core..body..Body$GT$$C$http..response..Response$LT$axum_core..body..Body$GT$$C$core..convert..Infallible$GT$..new$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..dispatcher_server..DispatcherServer$LT$manager..dispatcher..service..DispatcherService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..dispatcher_server..DispatcherServer$LT$manager..dispatcher..service..DispatcherService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr103drop_in_place$LT$manager..later_founding..LaterFounding..generation_at..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr106drop_in_place$LT$alloc..vec..Vec$LT$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$17h*
- .text._ZN4core3ptr107drop_in_place$LT$openraft..membership..membership..Membership$LT$u64$C$manager..raft..types..Member$GT$$GT$17h*
  .text._ZN4core3ptr107drop_in_place$LT$openraft..metrics..raft_metrics..RaftMetrics$LT$u64$C$manager..raft..types..Member$GT$$GT$17h*
- .text._ZN4core3ptr108drop_in_place$LT$rustls..conn..ConnectionCommon$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$17h*
  .text._ZN4core3ptr112drop_in_place$LT$tokio..time..timeout..Timeout$LT$manager..raft..line..open..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
- .text._ZN4core3ptr115drop_in_place$LT$core..option..Option$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr1162drop_in_place$LT$hyper_util..service..oneshot..Oneshot$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..stream..map..Map$LT$tokio_stream..wrappers..unix_listener..UnixListenerStream$C$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$proto..gathered..Gathered$LT$tokio..net..unix..stream..UnixStream$GT$$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$http..request..Request$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
- .text._ZN4core3ptr116drop_in_place$LT$openraft..raft..Raft$LT$manager..raft..types..TypeConfig$GT$..vote..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr1177drop_in_place$LT$hyper_util..service..glue..TowerToHyperServiceFuture$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..stream..map..Map$LT$tokio_stream..wrappers..unix_listener..UnixListenerStream$C$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$proto..gathered..Gathered$LT$tokio..net..unix..stream..UnixStream$GT$$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$http..request..Request$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
  .text._ZN4core3ptr117drop_in_place$LT$core..option..Option$LT$tokio_util..sync..cancellation_token..WaitForCancellationFutureOwned$GT$$GT$17h*
  .text._ZN4core3ptr117drop_in_place$LT$tokio..time..timeout..Timeout$LT$manager..gate..Gate..answer_by..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr117drop_in_place$LT$tokio..time..timeout..Timeout$LT$manager..raft..line..Call..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr119drop_in_place$LT$h2..proto..streams..streams..StreamRef$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
  .text._ZN4core3ptr119drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$GT$$GT$17h*
- .text._ZN4core3ptr120drop_in_place$LT$proto..model..seldom..Seldom$LT$alloc..vec..Vec$LT$proto..model..connection..TaskConnection$GT$$GT$$GT$17h*
- .text._ZN4core3ptr121drop_in_place$LT$futures_util..abortable..Abortable$LT$pki..listener..House..receive..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr121drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$u64$C$manager..store..ProposeError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr122drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..NetworkKind$GT$$GT$$GT$17h*
  .text._ZN4core3ptr122drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..ServiceKind$GT$$GT$$GT$17h*
- .text._ZN4core3ptr122drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$proto..wire..RaftMessage$GT$..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr124drop_in_place$LT$tokio..time..timeout..Timeout$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr124drop_in_place$LT$tracing..instrument..Instrumented$LT$manager..leader..LeaderLoop..lead..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr125drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..knocking..knock_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr126drop_in_place$LT$openraft..raft..Raft$LT$manager..raft..types..TypeConfig$GT$..append_entries..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr1278drop_in_place$LT$hyper..proto..h2..server..H2Stream$LT$hyper_util..service..glue..TowerToHyperServiceFuture$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..stream..map..Map$LT$tokio_stream..wrappers..unix_listener..UnixListenerStream$C$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$proto..gathered..Gathered$LT$tokio..net..unix..stream..UnixStream$GT$$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$http..request..Request$LT$hyper..body..incoming..Incoming$GT$$GT$$C$tonic..body..Body$C$hyper_util..rt..tokio..TokioExecutor$GT$$GT$17h*
  .text._ZN4core3ptr127drop_in_place$LT$$LP$tokio..time..sleep..Sleep$C$manager..elections..signs..Signs..hung_up..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
- .text._ZN4core3ptr127drop_in_place$LT$openraft..raft..Raft$LT$manager..raft..types..TypeConfig$GT$..client_write_ff..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr128drop_in_place$LT$openraft..error..RPCError$LT$u64$C$manager..raft..types..Member$C$openraft..error..RaftError$LT$u64$GT$$GT$$GT$17h*
- .text._ZN4core3ptr128drop_in_place$LT$tokio..time..timeout..Timeout$LT$tokio_rustls..server..Accept$LT$tokio..net..tcp..stream..TcpStream$GT$$GT$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$$u5b$$LP$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$C$alloc..vec..Vec$LT$u8$GT$$RP$$u5d$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$$u5b$tokio..sync..oneshot..Sender$LT$core..result..Result$LT$u64$C$manager..store..ProposeError$GT$$GT$$u5d$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$core..option..Option$LT$tonic..transport..server..connection_timeout_future..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..autoscaling..decide_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..autoscaling..wake_services..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..image_watch..follow_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr130drop_in_place$LT$core..option..Option$LT$openraft..replication..request..Replicate$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$17h*
- .text._ZN4core3ptr131drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$manager..store..Proposal$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr131drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$proto..wire..RaftMessage$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr132drop_in_place$LT$manager_store..raft..synced..Synced$LT$manager..raft..types..TypeConfig$GT$..reach..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr132drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..backup..keeping..begin_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr133drop_in_place$LT$manager..elections..memory..$LT$impl$u20$manager..elections..voter..Voter$GT$..hear..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr133drop_in_place$LT$tracing..instrument..Instrumented$LT$manager..dispatcher..session..Session..run..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr134drop_in_place$LT$tokio..sync..rwlock..RwLock$LT$$LP$$RP$$GT$..read_owned..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr136drop_in_place$LT$h2..proto..streams..streams..Streams$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$C$h2..server..Peer$GT$$GT$17h*
- .text._ZN4core3ptr136drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$bool$C$manager_store..raft..error..RaftStoreError$GT$$GT$$GT$17h*
  .text._ZN4core3ptr136drop_in_place$LT$tower..util..oneshot..State$LT$tonic..service..router..Routes$C$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$17h*
- .text._ZN4core3ptr138drop_in_place$LT$h2..proto..connection..ConnectionInner$LT$h2..server..Peer$C$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core3ptr138drop_in_place$LT$tower..util..oneshot..Oneshot$LT$tonic..service..router..Routes$C$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$17h*
  .text._ZN4core3ptr1400drop_in_place$LT$tokio..runtime..task..core..Cell$LT$hyper..proto..h2..server..H2Stream$LT$hyper_util..service..glue..TowerToHyperServiceFuture$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..stream..map..Map$LT$tokio_stream..wrappers..unix_listener..UnixListenerStream$C$manager..local_calls..serve..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$proto..gathered..Gathered$LT$tokio..net..unix..stream..UnixStream$GT$$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$http..request..Request$LT$hyper..body..incoming..Incoming$GT$$GT$$C$tonic..body..Body$C$hyper_util..rt..tokio..TokioExecutor$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr141drop_in_place$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..vote..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr141drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..leader..LeaderLoop..leave_when_drained..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr143drop_in_place$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr144drop_in_place$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..canvass..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr144drop_in_place$LT$tokio..future..maybe_done..MaybeDone$LT$manager..leader..LeaderLoop..let_demoted_go_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr145drop_in_place$LT$core..cell..UnsafeCell$LT$core..option..Option$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr147drop_in_place$LT$tokio_rustls..common..handshake..MidHandshake$LT$tokio_rustls..server..TlsStream$LT$tokio..net..tcp..stream..TcpStream$GT$$GT$$GT$17h*
- .text._ZN4core3ptr148drop_in_place$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr150drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..body..Body$C$axum_core..error..Error..new$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr152drop_in_place$LT$manager..raft..service..RaftService..read$LT$openraft..raft..message..vote..VoteRequest$LT$u64$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr155drop_in_place$LT$tokio..sync..broadcast..Sender$LT$core..option..Option$LT$alloc..sync..Arc$LT$$u5b$manager_core..state..change..Event$u5d$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr156drop_in_place$LT$openraft..raft..Raft$LT$manager..raft..types..TypeConfig$GT$..client_write_ff..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr157drop_in_place$LT$tokio..sync..mpsc..unbounded..UnboundedReceiver$LT$openraft..replication..request..Replicate$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$17h*
- .text._ZN4core3ptr158drop_in_place$LT$core..option..Option$LT$$LP$tokio..sync..oneshot..Sender$LT$$LP$$RP$$GT$$C$tokio..runtime..task..join..JoinHandle$LT$$LP$$RP$$GT$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr158drop_in_place$LT$tokio..sync..broadcast..RecvGuard$LT$core..option..Option$LT$alloc..sync..Arc$LT$$u5b$manager_core..state..change..Event$u5d$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr158drop_in_place$LT$tokio..time..timeout..Timeout$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$u64$C$manager..store..ProposeError$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr152drop_in_place$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr160drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$axum_core..body..Body$C$tonic..status..Status..map_error$LT$axum_core..error..Error$GT$$GT$$GT$17h*
- .text._ZN4core3ptr160drop_in_place$LT$tokio..sync..broadcast..WaitersList$LT$core..option..Option$LT$alloc..sync..Arc$LT$$u5b$manager_core..state..change..Event$u5d$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr162drop_in_place$LT$$LT$manager..backup..service..BackupsService$u20$as$u20$proto..wire..backups_server..Backups$GT$..get_generation..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr1635drop_in_place$LT$tonic..transport..server..SvcFuture$LT$tonic..service..recover_error..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tower..load_shed..future..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tower..limit..concurrency..future..ResponseFuture$LT$tonic..transport..service..grpc_timeout..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$C$tonic..transport..service..grpc_timeout..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$C$tower..util..either..EitherResponseFuture$LT$tower..limit..concurrency..future..ResponseFuture$LT$tonic..transport..service..grpc_timeout..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$C$tonic..transport..service..grpc_timeout..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr164drop_in_place$LT$h2..codec..framed_write..Encoder$LT$h2..proto..streams..prioritize..Prioritized$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr166drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$hyper..body..incoming..Incoming$C$tonic..status..Status..map_error$LT$hyper..error..Error$GT$$GT$$GT$17h*
- .text._ZN4core3ptr1679drop_in_place$LT$hyper_util..server..conn..auto..ConnState$LT$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$C$hyper_util..service..glue..TowerToHyperService$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..try_stream..MapOk$LT$futures_util..stream..unfold..Unfold$LT$$LP$tokio..net..tcp..listener..TcpListener$C$pki..listener..House$C$pki..handshakes..Handshakes$C$futures_util..stream..futures_unordered..FuturesUnordered$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$RP$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..Connection$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$hyper_util..rt..tokio..TokioExecutor$GT$$GT$17h*
- .text._ZN4core3ptr168drop_in_place$LT$$LT$manager..dispatcher..service..DispatcherService$u20$as$u20$proto..wire..dispatcher_server..Dispatcher$GT$..session..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr170drop_in_place$LT$openraft..raft..Raft$LT$manager..raft..types..TypeConfig$GT$..client_write$LT$tokio..sync..oneshot..error..RecvError$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr171drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$openraft..raft..message..vote..VoteResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$$GT$$GT$17h*
- .text._ZN4core3ptr1729drop_in_place$LT$tonic..transport..server..serve_connection$LT$tonic..body..Body$C$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$C$hyper_util..service..glue..TowerToHyperService$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..try_stream..MapOk$LT$futures_util..stream..unfold..Unfold$LT$$LP$tokio..net..tcp..listener..TcpListener$C$pki..listener..House$C$pki..handshakes..Handshakes$C$futures_util..stream..futures_unordered..FuturesUnordered$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$RP$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..Connection$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$hyper_util..rt..tokio..TokioExecutor$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr172drop_in_place$LT$proto..wire..raft_client..RaftClient$LT$tonic..transport..channel..Channel$GT$..canvass$LT$proto..wire..CanvassRequest$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr172drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$openraft..raft_state..io_state..log_io_id..LogIOId$LT$u64$GT$$C$std..io..error..Error$GT$$GT$$GT$17h*
- .text._ZN4core3ptr177drop_in_place$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr177drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$core..result..Result$LT$proto..wire..ManagerMessage$C$tonic..status..Status$GT$$GT$..send..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr177drop_in_place$LT$tokio..sync..mpsc..chan..Chan$LT$core..result..Result$LT$proto..wire..ManagerMessage$C$tonic..status..Status$GT$$C$tokio..sync..mpsc..bounded..Semaphore$GT$$GT$17h*
+ .text._ZN4core3ptr174drop_in_place$LT$core..option..Option$LT$futures_util..stream..futures_ordered..OrderWrapper$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr179drop_in_place$LT$$LT$manager..gate..NetworkGate$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr1851drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tonic..transport..server..serve_connection$LT$tonic..body..Body$C$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$C$hyper_util..service..glue..TowerToHyperService$LT$tower..util..map_request..MapRequest$LT$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$C$tonic..transport..server..Server$LT$tower_layer..stack..Stack$LT$tower_layer..layer_fn..LayerFn$LT$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tower_layer..identity..Identity$GT$$GT$..serve_internal$LT$tonic..service..router..Routes$C$futures_util..stream..try_stream..MapOk$LT$futures_util..stream..unfold..Unfold$LT$$LP$tokio..net..tcp..listener..TcpListener$C$pki..listener..House$C$pki..handshakes..Handshakes$C$futures_util..stream..futures_unordered..FuturesUnordered$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$RP$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager..manager..serve..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$pki..listener..Connection$C$std..io..error..Error$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$hyper_util..rt..tokio..TokioExecutor$GT$..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr186drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$core..result..Result$LT$proto..wire..ManagerMessage$C$tonic..status..Status$GT$$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr190drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$openraft..raft..message..append_entries..AppendEntriesResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$$GT$$GT$17h*
- .text._ZN4core3ptr195drop_in_place$LT$tokio..task..join_set..JoinSet$LT$$LP$manager_core..image_watch..rounds..Request$C$core..result..Result$LT$manager_core..image_watch..Look$C$alloc..string..String$GT$$RP$$GT$$GT$17h*
  .text._ZN4core3ptr197drop_in_place$LT$core..cell..UnsafeCell$LT$core..option..Option$LT$manager..knocking..knock_always..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr197drop_in_place$LT$proto..wire..raft_client..RaftClient$LT$tonic..transport..channel..Channel$GT$..vote$LT$tonic..request..Request$LT$proto..wire..RaftMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr198drop_in_place$LT$tokio..runtime..task..core..Cell$LT$manager..raft..news..watch..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
  .text._ZN4core3ptr199drop_in_place$LT$$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$..append_entries..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr200drop_in_place$LT$manager..raft..service..RaftService..read$LT$openraft..raft..message..append_entries..AppendEntriesRequest$LT$manager..raft..types..TypeConfig$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr202drop_in_place$LT$tokio..runtime..task..core..Stage$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr203drop_in_place$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..backers..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr204drop_in_place$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$manager..knocking..knock_always..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr2060drop_in_place$LT$tower..util..map_future..MapFuture$LT$tonic..transport..server..service..io..ConnectInfo$LT$tonic..transport..server..Svc$LT$tonic..service..recover_error..RecoverError$LT$tower..util..either..Either$LT$tower..load_shed..LoadShed$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$GT$$GT$$C$tonic..transport..server..service..io..ServerIoConnectInfo$LT$pki..listener..Connection$GT$$GT$$C$tower..util..boxed_clone..BoxCloneService$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$..new$LT$tonic..transport..server..service..io..ConnectInfo$LT$tonic..transport..server..Svc$LT$tonic..service..recover_error..RecoverError$LT$tower..util..either..Either$LT$tower..load_shed..LoadShed$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$GT$$GT$$C$tonic..transport..server..service..io..ServerIoConnectInfo$LT$pki..listener..Connection$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr207drop_in_place$LT$$LP$futures_util..future..option..OptionFuture$LT$tokio..time..sleep..Sleep$GT$$C$tokio..sync..watch..Receiver$LT$manager_core..state..State$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
- .text._ZN4core3ptr210drop_in_place$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..is_answered_by..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr210drop_in_place$LT$tokio..runtime..task..core..Cell$LT$manager..elections..voter..Voter..meet..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr211drop_in_place$LT$tokio..runtime..task..core..Cell$LT$manager..leader..LeaderLoop..stay_awake..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr212drop_in_place$LT$tokio..runtime..task..core..Stage$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$tracing..instrument..Instrumented$LT$manager..leader..LeaderLoop..lead..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr214drop_in_place$LT$tokio..runtime..task..core..Cell$LT$manager..elections..voter..Voter..is_stuck..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr216drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..RaftMessage$C$proto..wire..RaftMessage$GT$$GT$..map_request_unary$LT$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr217drop_in_place$LT$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$..write..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr223drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..CanvassResponse$C$proto..wire..CanvassRequest$GT$$GT$..map_request_unary$LT$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr224drop_in_place$LT$tokio..time..timeout..Timeout$LT$tokio..sync..watch..Receiver$LT$openraft..metrics..raft_metrics..RaftServerMetrics$LT$u64$C$manager..raft..types..Member$GT$$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr224drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..BackupPiece$C$proto..wire..ExportBackupRequest$GT$$GT$..map_request_unary$LT$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr225drop_in_place$LT$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$..store_entries..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr227drop_in_place$LT$$LP$tokio..sync..watch..Receiver$LT$manager_core..state..State$GT$..changed..$u7b$$u7b$closure$u7d$$u7d$$C$manager..dispatcher..hub..Hub..changed..$u7b$$u7b$closure$u7d$$u7d$$C$tokio..time..sleep..Sleep$RP$$GT$17h*
  .text._ZN4core3ptr228drop_in_place$LT$$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$futures_core..stream..Stream$GT$..poll_next..Bomb$LT$manager..elections..voter..Voter..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr228drop_in_place$LT$$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$..append_entries..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr228drop_in_place$LT$tokio..time..timeout..Timeout$LT$proto..wire..backups_client..BackupsClient$LT$tonic..transport..channel..Channel$GT$..get_generation$LT$proto..wire..GetGenerationRequest$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr230drop_in_place$LT$openraft..raft..raft_inner..RaftInner$LT$manager..raft..types..TypeConfig$GT$..call_core$LT$openraft..raft..message..vote..VoteResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr232drop_in_place$LT$$LT$proto..wire..raft_server..RaftServer$LT$manager..raft..service..RaftService$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr233drop_in_place$LT$proto..wire..raft_client..RaftClient$LT$tonic..transport..channel..Channel$GT$..append_each$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..RaftMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr234drop_in_place$LT$core..option..Option$LT$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr236drop_in_place$LT$tokio..time..timeout..Timeout$LT$$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$..append_entries..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr236drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr240drop_in_place$LT$hyper..proto..h2..server..State$LT$hyper_util..common..rewind..Rewind$LT$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$GT$$C$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr243drop_in_place$LT$$LT$proto..wire..backups_server..BackupsServer$LT$manager..backup..service..BackupsService$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr244drop_in_place$LT$$LP$tokio..sync..notify..Notified$C$manager..dispatcher..session..Session..wait_until..$u7b$$u7b$closure$u7d$$u7d$$C$tonic..codec..decode..Streaming$LT$proto..wire..AgentMessage$GT$..message..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
- .text._ZN4core3ptr244drop_in_place$LT$manager..dispatcher..session..Session..attending$LT$core..option..Option$LT$tokio..sync..semaphore..SemaphorePermit$GT$$C$manager..dispatcher..turns..Turns..take..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr244drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..CanvassResponse$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..CanvassResponse$C$tonic..status..Status$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr248drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RebalanceResponse$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..RebalanceResponse$C$tonic..status..Status$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr249drop_in_place$LT$manager..dispatcher..session..Session..attending$LT$core..result..Result$LT$$LP$$RP$$C$tonic..status..Status$GT$$C$manager..dispatcher..registration..record_heartbeat..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr249drop_in_place$LT$openraft..raft..raft_inner..RaftInner$LT$manager..raft..types..TypeConfig$GT$..call_core$LT$openraft..raft..message..append_entries..AppendEntriesResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr251drop_in_place$LT$$LP$manager..dispatcher..session..Session..converse..$u7b$$u7b$closure$u7d$$u7d$$C$tokio_util..sync..cancellation_token..WaitForCancellationFuture$C$manager..leadership..Leadership..my_term_changed..$u7b$$u7b$closure$u7d$$u7d$$RP$$GT$17h*
- .text._ZN4core3ptr255drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tracing..instrument..Instrumented$LT$manager..dispatcher..session..Session..run..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr256drop_in_place$LT$$LT$proto..wire..dispatcher_server..DispatcherServer$LT$manager..dispatcher..service..DispatcherService$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr259drop_in_place$LT$openraft..raft..raft_inner..RaftInner$LT$manager..raft..types..TypeConfig$GT$..call_core$LT$openraft..raft..message..vote..VoteResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr260drop_in_place$LT$tokio..sync..oneshot..Inner$LT$core..result..Result$LT$openraft..raft..message..client_write..ClientWriteResponse$LT$manager..raft..types..TypeConfig$GT$$C$openraft..error..ClientWriteError$LT$u64$C$manager..raft..types..Member$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr261drop_in_place$LT$openraft..core..sm..worker..Worker$LT$manager..raft..types..TypeConfig$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..apply..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr270drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..ManagerMessage$GT$$C$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$core..result..Result$LT$proto..wire..ManagerMessage$C$tonic..status..Status$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr278drop_in_place$LT$openraft..raft..raft_inner..RaftInner$LT$manager..raft..types..TypeConfig$GT$..call_core$LT$openraft..raft..message..append_entries..AppendEntriesResponse$LT$u64$GT$$C$openraft..error..Infallible$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr283drop_in_place$LT$tokio..runtime..task..core..Cell$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr289drop_in_place$LT$core..option..Option$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..backers..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr290drop_in_place$LT$openraft..core..sm..worker..Worker$LT$manager..raft..types..TypeConfig$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..apply..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr293drop_in_place$LT$tokio..runtime..task..core..Cell$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$tracing..instrument..Instrumented$LT$manager..leader..LeaderLoop..lead..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
- .text._ZN4core3ptr299drop_in_place$LT$axum..util..MapIntoResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr307drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..unary$LT$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$C$tonic_prost..codec..ProstCodec$LT$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr308drop_in_place$LT$h2..server..Handshaking$LT$hyper..common..io..compat..Compat$LT$hyper_util..common..rewind..Rewind$LT$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$GT$$GT$$C$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
  .text._ZN4core3ptr309drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..RaftMessage$GT$$C$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$GT$17h*
- .text._ZN4core3ptr314drop_in_place$LT$tokio..time..timeout..Timeout$LT$tokio..sync..watch..Receiver$LT$openraft..metrics..raft_metrics..RaftMetrics$LT$u64$C$manager..raft..types..Member$GT$$GT$..wait_for$LT$manager..store..Store..settle..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr318drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..CanvassRequest$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..CanvassRequest$GT$$C$core..result..Result$LT$proto..wire..CanvassRequest$C$tonic..status..Status$GT$..Ok$GT$$GT$$GT$17h*
- .text._ZN4core3ptr319drop_in_place$LT$core..cell..UnsafeCell$LT$core..option..Option$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..backers..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr321drop_in_place$LT$tonic..transport..service..grpc_timeout..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$core..convert..Infallible$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr328drop_in_place$LT$$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..VoteSvc$LT$manager..raft..service..RaftService$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..RaftMessage$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr328drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..LogChunk$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$futures_core..stream..Stream$u2b$Item$u20$$u3d$$u20$core..result..Result$LT$proto..wire..LogChunk$C$tonic..status..Status$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr334drop_in_place$LT$$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..CanvassSvc$LT$manager..raft..service..RaftService$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..CanvassRequest$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr336drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..GetGenerationRequest$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..GetGenerationRequest$GT$$C$core..result..Result$LT$proto..wire..GetGenerationRequest$C$tonic..status..Status$GT$..Ok$GT$$GT$$GT$17h*
- .text._ZN4core3ptr337drop_in_place$LT$h2..proto..connection..Connection$LT$hyper..common..io..compat..Compat$LT$hyper_util..common..rewind..Rewind$LT$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$GT$$GT$$C$h2..server..Peer$C$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
  .text._ZN4core3ptr337drop_in_place$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..RaftMessage$GT$$C$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$GT$17h*
- .text._ZN4core3ptr338drop_in_place$LT$$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..AppendEachSvc$LT$manager..raft..service..RaftService$GT$$u20$as$u20$tonic..server..service..StreamingService$LT$proto..wire..RaftMessage$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr339drop_in_place$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..drain_events..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr345drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..client_streaming$LT$tokio_stream..once..Once$LT$proto..wire..RaftMessage$GT$$C$proto..wire..RaftMessage$C$proto..wire..RaftMessage$C$tonic_prost..codec..ProstCodec$LT$proto..wire..RaftMessage$C$proto..wire..RaftMessage$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr352drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
  .text._ZN4core3ptr352drop_in_place$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..drain_events_with_backoff..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr353drop_in_place$LT$$LT$$LT$proto..wire..backups_server..BackupsServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..StartBackupSvc$LT$manager..backup..service..BackupsService$GT$$u20$as$u20$tonic..server..service..UnaryService$LT$proto..wire..StartBackupRequest$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
- .text._ZN4core3ptr360drop_in_place$LT$$LT$$LT$proto..wire..dispatcher_server..DispatcherServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..SessionSvc$LT$manager..dispatcher..service..DispatcherService$GT$$u20$as$u20$tonic..server..service..StreamingService$LT$proto..wire..AgentMessage$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr360drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..CanvassResponse$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..CanvassResponse$C$tonic..status..Status$GT$$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr360drop_in_place$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..main..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr362drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..client_streaming$LT$tokio_stream..once..Once$LT$proto..wire..CanvassRequest$GT$$C$proto..wire..CanvassRequest$C$proto..wire..CanvassResponse$C$tonic_prost..codec..ProstCodec$LT$proto..wire..CanvassRequest$C$proto..wire..CanvassResponse$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr364drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RebalanceResponse$GT$$C$tokio_stream..once..Once$LT$core..result..Result$LT$proto..wire..RebalanceResponse$C$tonic..status..Status$GT$$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr368drop_in_place$LT$tracing_futures..Instrumented$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..main..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr372drop_in_place$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..send_log_entries..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr373drop_in_place$LT$manager..raft..appending..Appending..send$LT$manager..raft..network..Way..append..$u7b$$u7b$closure$u7d$$u7d$$C$$LT$manager..raft..network..Connection$u20$as$u20$openraft..network..network..RaftNetwork$LT$manager..raft..types..TypeConfig$GT$$GT$..append_entries..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr376drop_in_place$LT$$LT$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$u20$as$u20$openraft..storage..v2..RaftStateMachine$LT$manager..raft..types..TypeConfig$GT$$GT$..apply$LT$alloc..vec..Vec$LT$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr376drop_in_place$LT$openraft..replication..ReplicationCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..backoff_drain_events..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr379drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..streaming$LT$tokio_stream..once..Once$LT$proto..wire..GetGenerationRequest$GT$$C$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$C$tonic_prost..codec..ProstCodec$LT$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr37drop_in_place$LT$h2..error..Error$GT$17h*
- .text._ZN4core3ptr386drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..ManagerMessage$GT$$C$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$core..result..Result$LT$proto..wire..ManagerMessage$C$tonic..status..Status$GT$$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr386drop_in_place$LT$tonic..client..grpc..Grpc$LT$tonic..transport..channel..Channel$GT$..client_streaming$LT$tokio_stream..once..Once$LT$proto..wire..GetGenerationRequest$GT$$C$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$C$tonic_prost..codec..ProstCodec$LT$proto..wire..GetGenerationRequest$C$proto..wire..GenerationResponse$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr38drop_in_place$LT$proto..wire..Task$GT$17h*
- .text._ZN4core3ptr391drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..RaftMessage$C$proto..wire..RaftMessage$GT$$GT$..unary$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..VoteSvc$LT$manager..raft..service..RaftService$GT$$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr39drop_in_place$LT$rustls..quic..Quic$GT$17h*
  .text._ZN4core3ptr401drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..CanvassResponse$C$proto..wire..CanvassRequest$GT$$GT$..unary$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..CanvassSvc$LT$manager..raft..service..RaftService$GT$$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr401drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..RaftMessage$C$proto..wire..RaftMessage$GT$$GT$..streaming$LT$$LT$proto..wire..raft_server..RaftServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..AppendEachSvc$LT$manager..raft..service..RaftService$GT$$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr402drop_in_place$LT$$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$futures_core..stream..Stream$GT$..poll_next..Bomb$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..backers..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr408drop_in_place$LT$$LT$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$u20$as$u20$openraft..storage..v2..RaftLogStorage$LT$manager..raft..types..TypeConfig$GT$$GT$..append$LT$alloc..vec..Vec$LT$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr409drop_in_place$LT$$LT$futures_util..stream..futures_unordered..FuturesUnordered$LT$Fut$GT$$u20$as$u20$futures_core..stream..Stream$GT$..poll_next..Bomb$LT$manager..elections..voter..Voter..has_majority$LT$manager..elections..voter..Voter..is_answered_by..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr40drop_in_place$LT$hyper..error..Error$GT$17h*
  .text._ZN4core3ptr40drop_in_place$LT$tracing..span..Span$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$http..request..Parts$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$pki..listener..House$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$rustls..error..Error$GT$17h*
- .text._ZN4core3ptr424drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..BackupKeyResponse$C$proto..wire..GetBackupKeyRequest$GT$$GT$..unary$LT$$LT$proto..wire..backups_server..BackupsServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..GetBackupKeySvc$LT$manager..backup..service..BackupsService$GT$$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr425drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..RaftMessage$GT$$C$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr426drop_in_place$LT$tonic..server..grpc..Grpc$LT$tonic_prost..codec..ProstCodec$LT$proto..wire..ManagerMessage$C$proto..wire..AgentMessage$GT$$GT$..streaming$LT$$LT$proto..wire..dispatcher_server..DispatcherServer$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$B$GT$$GT$$GT$..call..SessionSvc$LT$manager..dispatcher..service..DispatcherService$GT$$C$tonic..body..Body$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$h2..share..RecvStream$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$manager..store..Store$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$tonic..status..Status$GT$17h*
  .text._ZN4core3ptr434drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..CanvassRequest$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..CanvassRequest$GT$$C$core..result..Result$LT$proto..wire..CanvassRequest$C$tonic..status..Status$GT$..Ok$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr437drop_in_place$LT$futures_util..unfold_state..UnfoldState$LT$$LP$tokio..net..tcp..listener..TcpListener$C$pki..listener..House$C$pki..handshakes..Handshakes$C$futures_util..stream..futures_unordered..FuturesUnordered$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$RP$$C$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr439drop_in_place$LT$tokio..sync..once_cell..OnceCell$LT$$LP$$RP$$GT$..get_or_init$LT$manager..elections..memory..$LT$impl$u20$manager..elections..voter..Voter$GT$..inquire..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$manager..elections..memory..$LT$impl$u20$manager..elections..voter..Voter$GT$..inquire..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr43drop_in_place$LT$manager..forward..Call$GT$17h*
- .text._ZN4core3ptr444drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..LogChunk$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$futures_core..stream..Stream$u2b$Item$u20$$u3d$$u20$core..result..Result$LT$proto..wire..LogChunk$C$tonic..status..Status$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr44drop_in_place$LT$axum_core..error..Error$GT$17h*
  .text._ZN4core3ptr44drop_in_place$LT$pki..listener..PeerInfo$GT$17h*
- .text._ZN4core3ptr452drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..GetGenerationRequest$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..once..Once$LT$proto..wire..GetGenerationRequest$GT$$C$core..result..Result$LT$proto..wire..GetGenerationRequest$C$tonic..status..Status$GT$..Ok$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
  .text._ZN4core3ptr453drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..codec..encode..EncodeBody$LT$tonic_prost..codec..ProstEncoder$LT$proto..wire..RaftMessage$GT$$C$tokio_stream..stream_ext..map..Map$LT$tokio_stream..wrappers..mpsc_bounded..ReceiverStream$LT$proto..wire..RaftMessage$GT$$C$core..result..Result$LT$proto..wire..RaftMessage$C$tonic..status..Status$GT$..Ok$GT$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
  .text._ZN4core3ptr456drop_in_place$LT$tokio_util..sync..mpsc..State$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr45drop_in_place$LT$proto..model..node..Node$GT$17h*
- .text._ZN4core3ptr45drop_in_place$LT$proto..wire..ManagerList$GT$17h*
  .text._ZN4core3ptr45drop_in_place$LT$proto..wire..UsageDemand$GT$17h*
  .text._ZN4core3ptr468drop_in_place$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..handle_api_msg..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$h2..hpack..header..Header$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$manager..raft..line..Call$GT$17h*
- .text._ZN4core3ptr46drop_in_place$LT$pki..listener..Connection$GT$17h*
  .text._ZN4core3ptr473drop_in_place$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..run_engine_commands..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr476drop_in_place$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..apply_to_state_machine..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr47drop_in_place$LT$h2..frame..headers..Pseudo$GT$17h*
  .text._ZN4core3ptr47drop_in_place$LT$manager..gate..NetworkGate$GT$17h*
  .text._ZN4core3ptr47drop_in_place$LT$manager_core..state..State$GT$17h*
- .text._ZN4core3ptr482drop_in_place$LT$tokio_util..codec..framed_read..FramedRead$LT$h2..codec..framed_write..FramedWrite$LT$hyper..common..io..compat..Compat$LT$hyper_util..common..rewind..Rewind$LT$hyper_util..rt..tokio..TokioIo$LT$tonic..transport..server..service..io..ServerIo$LT$pki..listener..Connection$GT$$GT$$GT$$GT$$C$h2..proto..streams..prioritize..Prioritized$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$$C$tokio_util..codec..length_delimited..LengthDelimitedCodec$GT$$GT$17h*
- .text._ZN4core3ptr48drop_in_place$LT$h2..hpack..encoder..Encoder$GT$17h*
  .text._ZN4core3ptr48drop_in_place$LT$manager..raft..network..Way$GT$17h*
- .text._ZN4core3ptr48drop_in_place$LT$proto..wire..ManagerMessage$GT$17h*
  .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$manager..store..ProposeError$GT$17h*
- .text._ZN4core3ptr49drop_in_place$LT$proto..model..node..NodeSpec$GT$17h*
  .text._ZN4core3ptr503drop_in_place$LT$tokio_util..sync..mpsc..PollSenderFuture$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..empty..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr507drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$http_body_util..combinators..map_err..MapErr$LT$tonic..service..recover_error..ResponseBody$LT$tonic..body..Body$GT$$C$$LT$tonic..status..Status$u20$as$u20$core..convert..Into$LT$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$GT$..into$GT$$C$tonic..status..Status..map_error$LT$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr50drop_in_place$LT$manager..dispatcher..hub..Hub$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$hyper..proto..h2..ping..Ponger$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$manager..dispatcher..hub..Seat$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$proto..model..service..Service$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$proto..model..task..TaskStatus$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$tonic..transport..error..Error$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$hyper..body..incoming..Incoming$GT$17h*
- .text._ZN4core3ptr52drop_in_place$LT$manager..elections..signs..Call$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$manager..leadership..Leadership$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$manager..raft..network..Network$GT$17h*
- .text._ZN4core3ptr52drop_in_place$LT$manager_core..assignments..Wish$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$manager..dispatcher..hub..Handle$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$manager..elections..voter..Voter$GT$17h*
- .text._ZN4core3ptr53drop_in_place$LT$manager_core..state..audit..Deed$GT$17h*
  .text._ZN4core3ptr54drop_in_place$LT$manager_core..state..audit..Audit$GT$17h*
- .text._ZN4core3ptr54drop_in_place$LT$rustls..common_state..CommonState$GT$17h*
  .text._ZN4core3ptr555drop_in_place$LT$$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$$u20$as$u20$openraft..runtime..RaftRuntime$LT$manager..raft..types..TypeConfig$GT$$GT$..run_command..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$anyerror..any_error_impl..AnyError$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$manager..dispatcher..session..Sent$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$manager..raft..network..Connection$GT$17h*
  .text._ZN4core3ptr55drop_in_place$LT$manager..raft..state_machine..Feed$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$proto..wire..manager_message..Kind$GT$17h*
  .text._ZN4core3ptr55drop_in_place$LT$tonic..transport..channel..Channel$GT$17h*
- .text._ZN4core3ptr560drop_in_place$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..append_to_log$LT$alloc..vec..Vec$LT$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr56drop_in_place$LT$manager_core..reconcile..Reconciler$GT$17h*
- .text._ZN4core3ptr56drop_in_place$LT$manager_core..state..change..Change$GT$17h*
  .text._ZN4core3ptr56drop_in_place$LT$proto..model..node..NodeDescription$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$h2..codec..framed_read..FrameDecoder$GT$17h*
  .text._ZN4core3ptr57drop_in_place$LT$tonic..codec..decode..StreamingInner$GT$17h*
- .text._ZN4core3ptr589drop_in_place$LT$openraft..core..raft_core..RaftCore$LT$manager..raft..types..TypeConfig$C$manager..raft..network..Network$C$manager_store..raft..log_store..LogStore$LT$manager..raft..types..TypeConfig$C$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$C$manager..raft..state_machine..StateMachine$LT$manager_store..sealed..Sealed$LT$manager_store..disk..sled_disk..SledDisk$GT$$GT$$GT$..append_to_log$LT$alloc..vec..Vec$LT$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr58drop_in_place$LT$manager..dispatcher..session..Session$GT$17h*
  .text._ZN4core3ptr58drop_in_place$LT$manager_core..state..touched..Touched$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$manager_core..assignments..Assignments$GT$17h*
- .text._ZN4core3ptr60drop_in_place$LT$manager_core..network_news..NetworkNews$GT$17h*
- .text._ZN4core3ptr61drop_in_place$LT$manager_core..state..change..Transaction$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$manager_core..scheduler..waiting..Waiting$GT$17h*
+ .text._ZN4core3ptr60drop_in_place$LT$manager..dispatcher..registration..Told$GT$17h*
  .text._ZN4core3ptr62drop_in_place$LT$tonic..transport..channel..ResponseFuture$GT$17h*
- .text._ZN4core3ptr635drop_in_place$LT$openraft..raft..raft_inner..RaftInner$LT$manager..raft..types..TypeConfig$GT$..recv_msg$LT$core..result..Result$LT$openraft..raft..message..client_write..ClientWriteResponse$LT$manager..raft..types..TypeConfig$GT$$C$openraft..error..ClientWriteError$LT$u64$C$manager..raft..types..Member$GT$$GT$$C$tokio..sync..oneshot..error..RecvError$C$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$openraft..raft..message..client_write..ClientWriteResponse$LT$manager..raft..types..TypeConfig$GT$$C$openraft..error..ClientWriteError$LT$u64$C$manager..raft..types..Member$GT$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$proto..model..confinement..security..Security$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$core..option..Option$LT$proto..wire..Probe$GT$$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$tokio..runtime..io..registration..Registration$GT$17h*
+ .text._ZN4core3ptr646drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$http_body_util..combinators..map_err..MapErr$LT$http_body_util..combinators..map_frame..MapFrame$LT$tonic..body..Body$C$tonic..codec..decode..Streaming$LT$proto..wire..JoinRequest$GT$..new$LT$tonic..body..Body$C$tonic_prost..codec..ProstDecoder$LT$proto..wire..JoinRequest$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tonic..codec..decode..Streaming$LT$proto..wire..JoinRequest$GT$..new$LT$tonic..body..Body$C$tonic_prost..codec..ProstDecoder$LT$proto..wire..JoinRequest$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
  .text._ZN4core3ptr67drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$tokio..task..join_set..JoinSet$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr68drop_in_place$LT$core..option..Option$LT$hyper..error..Error$GT$$GT$17h*
- .text._ZN4core3ptr68drop_in_place$LT$manager..dispatcher..service..DispatcherService$GT$17h*
- .text._ZN4core3ptr708drop_in_place$LT$futures_util..stream..try_stream..and_then..AndThen$LT$futures_util..stream..stream..take_until..TakeUntil$LT$tonic..codec..decode..Streaming$LT$proto..wire..RaftMessage$GT$$C$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$C$$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$..append_each..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$proto..wire..TaskSpec$GT$$GT$17h*
  .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$http..response..Response$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$rustls..server..server_conn..ServerConnectionData$GT$17h*
  .text._ZN4core3ptr71drop_in_place$LT$alloc..boxed..Box$LT$manager..raft..line..Call$GT$$GT$17h*
- .text._ZN4core3ptr71drop_in_place$LT$core..option..Option$LT$proto..wire..Autoscale$GT$$GT$17h*
- .text._ZN4core3ptr71drop_in_place$LT$core..option..Option$LT$proto..wire..DnsConfig$GT$$GT$17h*
- .text._ZN4core3ptr71drop_in_place$LT$manager..store..write..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr72drop_in_place$LT$alloc..vec..Vec$LT$proto..model..sysctl..Sysctl$GT$$GT$17h*
- .text._ZN4core3ptr72drop_in_place$LT$core..option..Option$LT$proto..wire..TaskStatus$GT$$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$core..option..Option$LT$proto..wire..Confinement$GT$$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$core..option..Option$LT$proto..wire..ServiceSpec$GT$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$core..option..Option$LT$proto..wire..ContainerSpec$GT$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$core..option..Option$LT$proto..wire..DiskCondition$GT$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$manager..forward..pass_on..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr75drop_in_place$LT$manager..raft..line..open..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr76drop_in_place$LT$manager..raft..news..watch..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr77drop_in_place$LT$core..option..Option$LT$proto..wire..NodeDescription$GT$$GT$17h*
  .text._ZN4core3ptr77drop_in_place$LT$manager..gate..Gate..answer..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$manager..store..Store..settle..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$manager..store..has_lost_lead..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr80drop_in_place$LT$alloc..vec..Vec$LT$proto..model..network..NetworkUpdate$GT$$GT$17h*
- .text._ZN4core3ptr80drop_in_place$LT$core..option..Option$LT$h2..codec..framed_read..Partial$GT$$GT$17h*
  .text._ZN4core3ptr80drop_in_place$LT$hyper..proto..h2..PipeToSendStream$LT$tonic..body..Body$GT$$GT$17h*
  .text._ZN4core3ptr80drop_in_place$LT$manager..gate..Gate..answer_by..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr82drop_in_place$LT$alloc..vec..Vec$LT$proto..model..payload..PayloadDelivery$GT$$GT$17h*
- .text._ZN4core3ptr82drop_in_place$LT$manager..gate..Gate..find_leader..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr80drop_in_place$LT$manager..raft..line..Call..ask..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr82drop_in_place$LT$manager..raft..following..follow..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr836drop_in_place$LT$$LP$tokio..future..maybe_done..MaybeDone$LT$manager..leader..LeaderLoop..decide_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..leader..LeaderLoop..let_demoted_go_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..leader..LeaderLoop..leave_when_drained..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..backup..keeping..begin_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..autoscaling..decide_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..image_watch..follow_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..future..maybe_done..MaybeDone$LT$manager..knocking..knock_always..$u7b$$u7b$closure$u7d$$u7d$$GT$$RP$$GT$17h*
- .text._ZN4core3ptr83drop_in_place$LT$manager..leader..LeaderLoop..lead..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr83drop_in_place$LT$manager..raft..line..Line..append..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr84drop_in_place$LT$core..option..Option$LT$proto..model..node..NodeDescription$GT$$GT$17h*
- .text._ZN4core3ptr84drop_in_place$LT$core..option..Option$LT$proto..model..service..PreviousSpec$GT$$GT$17h*
  .text._ZN4core3ptr84drop_in_place$LT$manager..gate..NetworkGate..answer..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr84drop_in_place$LT$manager..raft..following..catch_up..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr85drop_in_place$LT$manager..raft..network..Way..append..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr85drop_in_place$LT$manager..store..Store..propose_part..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr86drop_in_place$LT$manager..image_watch..due_or_changed..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr86drop_in_place$LT$manager..leader..LeaderLoop..cut_off..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr86drop_in_place$LT$manager..leader..LeaderLoop..propose..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr86drop_in_place$LT$manager..store..Store..propose_parts..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr873drop_in_place$LT$tonic..transport..server..service..io..ConnectInfo$LT$tonic..transport..server..Svc$LT$tonic..service..recover_error..RecoverError$LT$tower..util..either..Either$LT$tower..load_shed..LoadShed$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$C$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$manager..gate..NetworkGate$GT$$GT$$GT$$GT$$GT$$C$tonic..transport..server..service..io..ServerIoConnectInfo$LT$pki..listener..Connection$GT$$GT$$GT$17h*
  .text._ZN4core3ptr87drop_in_place$LT$axum..routing..route..RouteFuture$LT$core..convert..Infallible$GT$$GT$17h*
- .text._ZN4core3ptr87drop_in_place$LT$manager..leadership..Leadership..news..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$manager..elections..voter..Voter..meet..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr89drop_in_place$LT$manager..dispatcher..turns..Turns..take..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr89drop_in_place$LT$manager..leader..LeaderLoop..stay_awake..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr91drop_in_place$LT$manager..dispatcher..registration..record..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr91drop_in_place$LT$manager..elections..voter..Voter..backers..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr92drop_in_place$LT$alloc..vec..Vec$LT$alloc..sync..Arc$LT$proto..model..task..Task$GT$$GT$$GT$17h*
- .text._ZN4core3ptr92drop_in_place$LT$alloc..vec..Vec$LT$proto..model..confinement..device..DeviceMapping$GT$$GT$17h*
- .text._ZN4core3ptr92drop_in_place$LT$alloc..vec..into_iter..IntoIter$LT$manager_core..under_way..Reached$GT$$GT$17h*
+ .text._ZN4core3ptr87drop_in_place$LT$core..option..Option$LT$hyper..proto..h2..server..ConnectParts$GT$$GT$17h*
  .text._ZN4core3ptr92drop_in_place$LT$manager..elections..voter..Voter..is_stuck..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr93drop_in_place$LT$$u5b$openraft..entry..Entry$LT$manager..raft..types..TypeConfig$GT$$u5d$$GT$17h*
  .text._ZN4core3ptr93drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$tokio..time..sleep..Sleep$GT$$GT$$GT$17h*
  .text._ZN4core3ptr93drop_in_place$LT$manager..dispatcher..session..Session..hear..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr93drop_in_place$LT$tokio..sync..broadcast..Sender$LT$manager..raft..state_machine..Step$GT$$GT$17h*
  .text._ZN4core3ptr941drop_in_place$LT$tower..util..map_future..MapFuture$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..raft_server..RaftServer$LT$manager..raft..service..RaftService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..raft_server..RaftServer$LT$manager..raft..service..RaftService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$tower..util..boxed_clone_sync..BoxCloneSyncService$LT$http..request..Request$LT$axum_core..body..Body$GT$$C$http..response..Response$LT$axum_core..body..Body$GT$$C$core..convert..Infallible$GT$..new$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..raft_server..RaftServer$LT$manager..raft..service..RaftService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..raft_server..RaftServer$LT$manager..raft..service..RaftService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr94drop_in_place$LT$manager..elections..voter..Voter..ask_leader..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
  .text._ZN4core3ptr94drop_in_place$LT$manager..leadership..Leadership..others_vote..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr94drop_in_place$LT$tokio_rustls..server..TlsStream$LT$tokio..net..tcp..stream..TcpStream$GT$$GT$17h*
- .text._ZN4core3ptr953drop_in_place$LT$tower..util..map_future..MapFuture$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..locks_server..LocksServer$LT$manager..lock..service..LocksService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..locks_server..LocksServer$LT$manager..lock..service..LocksService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$tower..util..boxed_clone_sync..BoxCloneSyncService$LT$http..request..Request$LT$axum_core..body..Body$GT$$C$http..response..Response$LT$axum_core..body..Body$GT$$C$core..convert..Infallible$GT$..new$LT$axum..util..MapIntoResponse$LT$tower..util..map_request..MapRequest$LT$proto..wire..locks_server..LocksServer$LT$manager..lock..service..LocksService$GT$$C$tonic..service..router..Routes..add_service$LT$proto..wire..locks_server..LocksServer$LT$manager..lock..service..LocksService$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr95drop_in_place$LT$manager..elections..voter..Voter..is_answered..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr95drop_in_place$LT$openraft..engine..command..Command$LT$manager..raft..types..TypeConfig$GT$$GT$17h*
  .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$alloc..collections..btree..set..BTreeSet$LT$proto..model..task..SlotKey$GT$$GT$17h*
- .text._ZN4core3ptr96drop_in_place$LT$tokio..sync..broadcast..RecvGuard$LT$manager..raft..state_machine..Step$GT$$GT$17h*
  .text._ZN4core3ptr97drop_in_place$LT$h2..frame..Frame$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core3ptr97drop_in_place$LT$manager..dispatcher..session..Session..converse..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr98drop_in_place$LT$manager..dispatcher..session..Session..tell_once..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr98drop_in_place$LT$manager..leadership..Leadership..my_term_changed..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr98drop_in_place$LT$manager..leadership..Leadership..wait_for_leader..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr99drop_in_place$LT$openraft..entry..payload..EntryPayload$LT$manager..raft..types..TypeConfig$GT$$GT$17h*
  .text._ZN4core4hash11BuildHasher8hash_one17h*
- .text._ZN4core4iter6traits8iterator8Iterator12try_for_each4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN4core4iter6traits8iterator8Iterator3nth17h*
- .text._ZN4core4iter6traits8iterator8Iterator9partition17h*
- .text._ZN4core4iter8adapters11try_process17h*
- .text._ZN4core5error5Error7type_id17h*
  .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
- .text._ZN4http10extensions10Extensions3get17h*
  .text._ZN4http10extensions10Extensions6insert17h*
  .text._ZN4http10extensions10Extensions6remove17h*
  .text._ZN4http6header3map15hash_elem_using17h*
  .text._ZN4http6header3map18HeaderMap$LT$T$GT$10try_entry217h*
  .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
  .text._ZN4http6header3map18HeaderMap$LT$T$GT$15try_reserve_one17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$6remove17h*
  .text._ZN4http6header3map20VacantEntry$LT$T$GT$10try_insert17h*
- .text._ZN4http6header4name7HdrName11from_static17h*
- .text._ZN4http7request16Request$LT$T$GT$3map17h*
  .text._ZN4slab13Slab$LT$T$GT$9insert_at17h*
- .text._ZN53_$LT$S$u20$as$u20$futures_core..stream..TryStream$GT$13try_poll_next17h*
  .text._ZN53_$LT$http..uri..Uri$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN58_$LT$manager..gate..Gate$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN59_$LT$$RF$mut$u20$A$u20$as$u20$serde_core..de..SeqAccess$GT$12next_element17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$27bulk_build_from_sorted_iter17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$3get17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6insert17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6remove17h*
  .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
  .text._ZN5alloc11collections5btree3map5entry22Entry$LT$K$C$V$C$A$GT$10or_default17h*
- .text._ZN5alloc11collections5btree3map5entry28VacantEntry$LT$K$C$V$C$A$GT$12insert_entry17h*
  .text._ZN5alloc11collections5btree3set21BTreeSet$LT$T$C$A$GT$12intersection17h*
- .text._ZN5alloc11collections5btree6remove259_$LT$impl$u20$alloc..collections..btree..node..Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..KV$GT$$GT$14remove_leaf_kv17h*
- .text._ZN5alloc3str17join_generic_copy17h*
- .text._ZN5alloc3str21_$LT$impl$u20$str$GT$7replace17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$11from_box_in17h*
+ .text._ZN5alloc3vec16in_place_collect18from_iter_in_place17h*
  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
  .text._ZN5bytes5bytes11static_drop17h*
  .text._ZN5bytes5bytes12static_clone17h*
- .text._ZN5hyper5error5Error13new_user_body17h*
- .text._ZN5hyper5error5Error14new_body_write17h*
- .text._ZN5hyper6server4conn5http216Builder$LT$E$GT$16serve_connection17h*
- .text._ZN5ipnet11ipnet_serde76_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$ipnet..ipnet..IpNet$GT$9serialize17h*
- .text._ZN5ipnet11ipnet_serde78_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$ipnet..ipnet..Ipv4Net$GT$9serialize17h*
- .text._ZN5ipnet11ipnet_serde78_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$ipnet..ipnet..Ipv6Net$GT$9serialize17h*
- .text._ZN5ipnet11ipnet_serde79_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$ipnet..ipnet..Ipv6Net$GT$11deserialize17h*
- .text._ZN5prost8encoding6string14merge_repeated17h*
+ .text._ZN5prost7message7Message6decode17h*
+ .text._ZN5prost7message7Message6encode17h*
  .text._ZN5prost8encoding6string5merge17h*
  .text._ZN5prost8encoding6varint13decode_varint17h*
  .text._ZN5prost8encoding6varint13encode_varint17h*
@@ -3785,58 +2102,26 @@ SECTIONS { .text.hot : {
  .text._ZN5prost8encoding7message20encoded_len_repeated17h*
  .text._ZN5prost8encoding7message5merge17h*
  .text._ZN5prost8encoding7message6encode17h*
- .text._ZN5prost8encoding8hash_map11encoded_len17h*
- .text._ZN5prost8encoding8hash_map6encode17h*
  .text._ZN5prost8encoding93_$LT$impl$u20$prost..encoding..sealed..BytesAdapter$u20$for$u20$alloc..vec..Vec$LT$u8$GT$$GT$12replace_with17h*
  .text._ZN5proto3nap3nap28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5proto4wire11raft_client19RaftClient$LT$T$GT$7canvass28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5proto4wire12service_spec4Mode6encode17h*
- .text._ZN5proto4wire13agent_message4Kind5merge17h*
- .text._ZN5proto4wire15manager_message4Kind6encode17h*
- .text._ZN5proto5model4disk1_90_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$proto..model..disk..DiskCondition$GT$9serialize17h*
- .text._ZN5proto5model4name1_82_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..name..Name$GT$11deserialize17h*
- .text._ZN5proto5model4node1_81_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$proto..model..node..Node$GT$9serialize17h*
- .text._ZN5proto5model4node1_87_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$proto..model..node..NodeStatus$GT$9serialize17h*
- .text._ZN5proto5model4node1_90_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$proto..model..node..ManagerStatus$GT$9serialize17h*
- .text._ZN5proto5model4node1_92_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$proto..model..node..NodeDescription$GT$9serialize17h*
- .text._ZN5proto5model4time1_87_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..time..Timestamp$GT$11deserialize17h*
- .text._ZN5proto5model6remark1_86_$LT$impl$u20$serde_core..de..Deserialize$u20$for$u20$proto..model..remark..Remark$GT$11deserialize17h*
- .text._ZN5proto8gathered5aside17h*
- .text._ZN5proto9log_lines8together17h*
- .text._ZN5tokio4sync4mpsc4chan7channel17h*
  .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$3pop17h*
  .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$10find_block17h*
- .text._ZN5tokio4sync4mpsc7bounded17Receiver$LT$T$GT$8try_recv17h*
+ .text._ZN5tokio4sync4mpsc7bounded7channel17h*
  .text._ZN5tokio4sync4mpsc9unbounded24UnboundedSender$LT$T$GT$4send17h*
  .text._ZN5tokio4sync4mpsc9unbounded26UnboundedReceiver$LT$T$GT$4recv28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4sync5mutex14Mutex$LT$T$GT$4lock28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4sync5watch12changed_impl28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4sync5watch15Sender$LT$T$GT$12send_replace17h*
- .text._ZN5tokio4sync5watch15Sender$LT$T$GT$16send_if_modified17h*
  .text._ZN5tokio4sync5watch15Sender$LT$T$GT$4send17h*
+ .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$17borrow_and_update17h*
  .text._ZN5tokio4sync5watch17Receiver$LT$T$GT$7changed28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4sync7oneshot15Sender$LT$T$GT$4send17h*
- .text._ZN5tokio4sync9broadcast15Sender$LT$T$GT$4send17h*
- .text._ZN5tokio4sync9broadcast15Shared$LT$T$GT$9notify_rx17h*
- .text._ZN5tokio4sync9broadcast17Receiver$LT$T$GT$8recv_ref17h*
- .text._ZN5tokio4sync9semaphore9Semaphore7acquire28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio4task5spawn5spawn17h*
- .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$14poll_join_next17h*
- .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$8shutdown28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$9abort_all17h*
- .text._ZN5tokio4time7timeout7timeout17h*
- .text._ZN5tokio4util4wake12drop_arc_raw17h*
- .text._ZN5tokio4util4wake19wake_by_ref_arc_raw17h*
- .text._ZN5tokio7runtime2io6driver6Handle17deregister_source17h*
- .text._ZN5tokio7runtime4task3raw15try_read_output17h*
- .text._ZN5tokio7runtime4task3raw21drop_join_handle_slow17h*
+ .text._ZN5tokio4task8join_set16JoinSet$LT$T$GT$9join_next28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
  .text._ZN5tokio7runtime4task3raw7dealloc17h*
  .text._ZN5tokio7runtime4task3raw8schedule17h*
  .text._ZN5tokio7runtime4task4core17Cell$LT$T$C$S$GT$3new17h*
  .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$9set_stage17h*
  .text._ZN5tokio7runtime4task4list19OwnedTasks$LT$S$GT$10bind_inner17h*
- .text._ZN5tokio7runtime4task7harness11cancel_task17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$8complete17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6handle6Handle13bind_new_task17h*
  .text._ZN5tonic4body4Body3new17h*
@@ -3845,178 +2130,79 @@ SECTIONS { .text.hot : {
  .text._ZN5tonic5codec6decode18Streaming$LT$T$GT$8trailers28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tonic5codec6encode11encode_item17h*
  .text._ZN5tonic5codec6encode23EncodeBody$LT$T$C$U$GT$28new_client_with_cancellation17h*
- .text._ZN5tonic5codec6encode25EncodedBytes$LT$T$C$U$GT$3new17h*
  .text._ZN5tonic6client4grpc13Grpc$LT$T$GT$15create_response17h*
  .text._ZN5tonic6client4grpc13Grpc$LT$T$GT$5unary28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN5tonic6server4grpc13Grpc$LT$T$GT$12map_response17h*
- .text._ZN5tonic6server4grpc13Grpc$LT$T$GT$17map_request_unary28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tonic6server4grpc13Grpc$LT$T$GT$21map_request_streaming17h*
- .text._ZN5tonic6status6Status3new17h*
- .text._ZN5tonic6status6Status9into_http17h*
- .text._ZN5tonic7request16Request$LT$T$GT$10into_inner17h*
  .text._ZN5tonic7request16Request$LT$T$GT$11set_timeout17h*
+ .text._ZN5tonic7request16Request$LT$T$GT$3map17h*
  .text._ZN5tonic8metadata3key21MetadataKey$LT$VE$GT$11from_static17h*
+ .text._ZN5tonic8response17Response$LT$T$GT$9into_http17h*
  .text._ZN5tonic9transport6server16serve_connection28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tonic9transport6server16serve_connection28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tower4util11boxed_clone32BoxCloneService$LT$T$C$U$C$E$GT$3new17h*
- .text._ZN60_$LT$tonic..status..Status$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN61_$LT$proto..wire..Task$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN61_$LT$proto..wire..Task$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
- .text._ZN62_$LT$axum_core..error..Error$u20$as$u20$core..error..Error$GT$6source17h*
  .text._ZN63_$LT$proto..model..node..Node$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN65_$LT$manager_core..state..State$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN65_$LT$proto..model..node..Node$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN65_$LT$proto..wire..TaskSpec$u20$as$u20$prost..message..Message$GT$10encode_raw17h*
- .text._ZN65_$LT$proto..wire..TaskSpec$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
  .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$manager..store..ProposeError$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$proto..wire..TaskStatus$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
- .text._ZN68_$LT$alloc..sync..Arc$LT$T$GT$$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN68_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN68_$LT$proto..wire..Assignments$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
- .text._ZN68_$LT$proto..wire..ServiceSpec$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
  .text._ZN69_$LT$$RF$str$u20$as$u20$http..header..map..as_header_name..Sealed$GT$4find17h*
  .text._ZN69_$LT$T$u20$as$u20$tower..util..boxed_clone..CloneService$LT$R$GT$$GT$9clone_box17h*
- .text._ZN69_$LT$tonic..transport..error..Error$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN6rustls4conn26ConnectionCore$LT$Data$GT$19process_new_packets17h*
  .text._ZN70_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN70_$LT$proto..wire..ContainerSpec$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
- .text._ZN70_$LT$proto..wire..RolloutConfig$u20$as$u20$prost..message..Message$GT$11encoded_len17h*
  .text._ZN71_$LT$core..hash..sip..Hasher$LT$S$GT$$u20$as$u20$core..hash..Hasher$GT$5write17h*
- .text._ZN71_$LT$manager..elections..voter..Voter$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN71_$LT$proto..model..node..NodeStatus$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN72_$LT$core..pin..Pin$LT$P$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN72_$LT$manager..dispatcher..session..End$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN72_$LT$pki..material..Credentials$u20$as$u20$manager..raft..dial..Dial$GT$7channel17h*
- .text._ZN73_$LT$manager..elections..signs..Call$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN73_$LT$tonic..client..grpc..Grpc$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN74_$LT$T$u20$as$u20$tower..util..boxed_clone_sync..CloneService$LT$R$GT$$GT$9clone_box17h*
  .text._ZN74_$LT$proto..model..disk..DiskCondition$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN74_$LT$proto..model..node..NodeDescription$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN75_$LT$manager..raft..written..Reading$u20$as$u20$serde_core..de..Visitor$GT$11visit_bytes17h*
- .text._ZN76_$LT$openraft..vote..vote..Vote$LT$NID$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN76_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
  .text._ZN76_$LT$proto..model..node..NodeDescription$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN77_$LT$bytes..buf..take..Take$LT$T$GT$$u20$as$u20$bytes..buf..buf_impl..Buf$GT$7advance17h*
- .text._ZN77_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$serde_core..de..Deserialize$GT$11deserialize17h*
- .text._ZN79_$LT$alloc..vec..drain..Drain$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN79_$LT$hashbrown..raw..RawTable$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN79_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Read$GT$9poll_read17h*
- .text._ZN79_$LT$tokio..sync..broadcast..Recv$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN79_$LT$tracing_core..field..DisplayValue$LT$T$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN7manager10dispatcher10containers10Containers14forget_session17h*
- .text._ZN7manager10dispatcher10containers10Containers6serves17h*
- .text._ZN7manager10dispatcher12registration10registered17h*
- .text._ZN7manager10dispatcher12registration10understood17h*
  .text._ZN7manager10dispatcher12registration4Told5check17h*
  .text._ZN7manager10dispatcher12registration4Told5noted17h*
- .text._ZN7manager10dispatcher12registration7checked17h*
- .text._ZN7manager10dispatcher12registration9explained17h*
- .text._ZN7manager10dispatcher17network_questions16NetworkQuestions14forget_session17h*
- .text._ZN7manager10dispatcher3hub3Hub10wake_nodes17h*
- .text._ZN7manager10dispatcher3hub3Hub11carried_out17h*
- .text._ZN7manager10dispatcher3hub3Hub12has_sessions17h*
- .text._ZN7manager10dispatcher3hub3Hub14forget_removed17h*
- .text._ZN7manager10dispatcher3hub3Hub4held17h*
- .text._ZN7manager10dispatcher3hub3Hub4open17h*
- .text._ZN7manager10dispatcher3hub3Hub4wake17h*
  .text._ZN7manager10dispatcher3hub3Hub5awake17h*
- .text._ZN7manager10dispatcher3hub3Hub5clear17h*
- .text._ZN7manager10dispatcher3hub3Hub5close17h*
  .text._ZN7manager10dispatcher3hub3Hub5heard17h*
- .text._ZN7manager10dispatcher3hub3Hub6follow28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager10dispatcher3hub3Hub6newest17h*
  .text._ZN7manager10dispatcher3hub3Hub8contacts17h*
- .text._ZN7manager10dispatcher4logs9LogBroker14forget_session17h*
- .text._ZN7manager10dispatcher5loads5Loads5clear17h*
  .text._ZN7manager10dispatcher7session7Session16loads_to_ask_for17h*
- .text._ZN7manager10dispatcher7session7Session16take_carried_out17h*
- .text._ZN7manager10dispatcher7session7Session3say28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager10dispatcher7session7Session4news17h*
  .text._ZN7manager10dispatcher7session7Session6listen28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager10dispatcher7session9told_task17h*
- .text._ZN7manager10leadership10Leadership10channel_to17h*
  .text._ZN7manager10leadership10Leadership13manager_addrs17h*
  .text._ZN7manager10leadership10Leadership15my_term_changed28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager10leadership10Leadership16reaches_majority17h*
- .text._ZN7manager10leadership10Leadership7my_term17h*
  .text._ZN7manager10leadership10Leadership9leader_id17h*
- .text._ZN7manager10leadership10Leadership9leader_of17h*
- .text._ZN7manager10leadership10Leadership9no_leader17h*
- .text._ZN7manager10membership10Membership7members17h*
  .text._ZN7manager11rebalancing11Rebalancing5after17h*
  .text._ZN7manager14later_founding13LaterFounding5watch28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager14later_founding13LaterFounding6silent17h*
- .text._ZN7manager4gate4Gate16check_membership17h*
  .text._ZN7manager4gate4Gate5knows17h*
  .text._ZN7manager4gate4Gate6answer28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager4gate4Gate9answer_by28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager4lock5vault5Vault4keep17h*
- .text._ZN7manager4lock7keeping11keep_always28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager4lock7keeping4keep17h*
  .text._ZN7manager4raft12address_book11AddressBook4find17h*
  .text._ZN7manager4raft12address_book11AddressBook5found17h*
- .text._ZN7manager4raft12address_book11AddressBook9read_from17h*
- .text._ZN7manager4raft13state_machine11apply_batch17h*
- .text._ZN7manager4raft13state_machine4Feed7publish17h*
  .text._ZN7manager4raft13state_machine4Feed8snapshot17h*
- .text._ZN7manager4raft4news4News4told17h*
- .text._ZN7manager4raft4news4News7put_off17h*
- .text._ZN7manager4raft4news5watch28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager4raft4news8send_due17h*
- .text._ZN7manager4raft5types1_84_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$manager..raft..types..Entry$GT$9serialize17h*
- .text._ZN7manager4raft5types1_85_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$manager..raft..types..Member$GT$9serialize17h*
- .text._ZN7manager4raft7network3Way4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager4raft7network3Way6append28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager4raft7network3Way9committed28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager4raft7network7Network6client17h*
- .text._ZN7manager4raft7network7Network7on_disk17h*
  .text._ZN7manager4raft7service11RaftService12take_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager4raft7service11RaftService4note17h*
  .text._ZN7manager4raft7service11RaftService5check17h*
  .text._ZN7manager4raft7service11RaftService7node_of17h*
- .text._ZN7manager4raft7written7Written3new17h*
  .text._ZN7manager4raft8contacts8Contacts6within17h*
  .text._ZN7manager4raft8contacts8Contacts8answered17h*
  .text._ZN7manager4raft8promises8Promises2of17h*
  .text._ZN7manager4raft8promises8Promises4note17h*
  .text._ZN7manager4raft8promises8Promises4told17h*
  .text._ZN7manager5clock5Clock13wall_ahead_ms17h*
- .text._ZN7manager5store15write_proposals28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager5store5Store12propose_part28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager5store5Store13propose_parts28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager5store5Store6settle28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager5store5Store7propose17h*
- .text._ZN7manager5store7refusal17h*
+ .text._ZN7manager5clock5Clock3now17h*
  .text._ZN7manager6access6caller6Caller7of_peer17h*
  .text._ZN7manager6access7rule_of17h*
- .text._ZN7manager6backup7keeping12write_always28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager6leader10LeaderLoop10stay_awake28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN7manager6leader10LeaderLoop13decide_always28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager6leader10LeaderLoop3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN7manager6leader10LeaderLoop4lead28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager6limits6Limits5count17h*
- .text._ZN7manager7forward11name_caller17h*
  .text._ZN7manager7forward13passed_on_for17h*
- .text._ZN7manager7forward4Call12into_request17h*
- .text._ZN7manager7forward5shown17h*
- .text._ZN7manager7forward6marked17h*
- .text._ZN7manager7forward9add_shown17h*
- .text._ZN7manager7forward9of_answer17h*
- .text._ZN7manager7manager16follow_addresses28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager7manager5serve28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager7manager7Manager10has_failed17h*
  .text._ZN7manager7manager7Manager10takes_part17h*
- .text._ZN7manager7members7leavers17h*
  .text._ZN7manager9elections3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9elections5signs5Signs5heard17h*
- .text._ZN7manager9elections5signs5Signs7silence17h*
- .text._ZN7manager9elections5signs5Signs9called_by17h*
- .text._ZN7manager9elections5signs5Signs9of_leader17h*
- .text._ZN7manager9elections5voter5Voter11is_answered28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager9elections5voter5Voter14is_answered_by28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9elections5voter5Voter3ask28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9elections5voter5Voter4last17h*
- .text._ZN7manager9elections5voter5Voter4meet17h*
- .text._ZN7manager9elections5voter5Voter4meet28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9elections5voter5Voter6answer17h*
  .text._ZN7manager9elections5voter5Voter6groups17h*
  .text._ZN7manager9elections5voter5Voter6leader17h*
@@ -4025,264 +2211,144 @@ SECTIONS { .text.hot : {
  .text._ZN7manager9elections5voter5Voter8question17h*
  .text._ZN7manager9elections6memory50_$LT$impl$u20$manager..elections..voter..Voter$GT$4hear28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9elections6memory50_$LT$impl$u20$manager..elections..voter..Voter$GT$6recall28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager9elections6memory50_$LT$impl$u20$manager..elections..voter..Voter$GT$7inquire28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7manager9event_log8EventLog4note17h*
- .text._ZN7manager9event_log8EventLog6follow28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN7manager9snapshots3run28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN7tracing4span4Span8in_scope17h*
- .text._ZN80_$LT$serde_core..de..impls..StringVisitor$u20$as$u20$serde_core..de..Visitor$GT$9visit_str17h*
- .text._ZN80_$LT$tokio_rustls..common..SyncReadAdapter$LT$T$GT$$u20$as$u20$std..io..Read$GT$4read17h*
- .text._ZN81_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN81_$LT$tokio..task..coop..Coop$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN81_$LT$tokio..task..join_set..JoinSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN81_$LT$tonic..codec..encode..EncodeBody$LT$T$C$U$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
  .text._ZN82_$LT$tokio..sync..mpsc..chan..Rx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN82_$LT$tokio..sync..mpsc..chan..Rx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop28_$u7b$$u7b$closure$u7d$$u7d$18Guard$LT$T$C$S$GT$5drain17h*
  .text._ZN82_$LT$tokio..sync..mpsc..chan..Tx$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN82_$LT$tokio_rustls..common..SyncWriteAdapter$LT$T$GT$$u20$as$u20$std..io..Write$GT$14write_vectored17h*
  .text._ZN82_$LT$tokio_util..sync..mpsc..PollSender$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN83_$LT$hashbrown..map..HashMap$LT$K$C$V$C$S$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN83_$LT$hyper_util..common..rewind..Rewind$LT$T$GT$$u20$as$u20$hyper..rt..io..Read$GT$9poll_read17h*
  .text._ZN83_$LT$openraft..error..RPCError$LT$NID$C$N$C$E$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN83_$LT$tonic_prost..codec..ProstDecoder$LT$U$GT$$u20$as$u20$tonic..codec..Decoder$GT$15buffer_settings17h*
  .text._ZN83_$LT$tonic_prost..codec..ProstDecoder$LT$U$GT$$u20$as$u20$tonic..codec..Decoder$GT$6decode17h*
- .text._ZN84_$LT$manager_store..sealed..Sealed$LT$D$GT$$u20$as$u20$manager_store..disk..Disk$GT$5batch17h*
- .text._ZN85_$LT$proto..model..seldom..Seldom$LT$T$GT$$u20$as$u20$serde_core..de..Deserialize$GT$11deserialize17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$11append_each28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN86_$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$4vote28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN86_$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$6append28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN83_$LT$tonic_prost..codec..ProstEncoder$LT$T$GT$$u20$as$u20$tonic..codec..Encoder$GT$6encode17h*
+ .text._ZN84_$LT$tokio..sync..mpsc..chan..Chan$LT$T$C$S$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN86_$LT$manager..raft..service..RaftService$u20$as$u20$proto..wire..raft_server..Raft$GT$7canvass28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN86_$LT$openraft..entry..payload..EntryPayload$LT$C$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN86_$LT$tokio..sync..broadcast..Recv$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN87_$LT$core..future..poll_fn..PollFn$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN87_$LT$tokio..time..timeout..Timeout$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN87_$LT$tracing_core..field..DebugValue$LT$T$GT$$u20$as$u20$tracing_core..field..Value$GT$6record17h*
  .text._ZN87_$LT$tracing_futures..Instrumented$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN88_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN89_$LT$chrono..format..formatting..DelayedFormat$LT$I$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN89_$LT$rmp_serde..encode..Tuple$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..SerializeTuple$GT$3end17h*
+ .text._ZN88_$LT$tonic..transport..server..Fuse$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN89_$LT$tonic..codec..decode..Streaming$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN89_$LT$tracing_core..field..DisplayValue$LT$T$GT$$u20$as$u20$tracing_core..field..Value$GT$6record17h*
- .text._ZN8openraft10membership10membership1_116_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..membership..membership..Membership$LT$NID$C$N$GT$$GT$9serialize17h*
  .text._ZN8openraft10raft_state28RaftState$LT$NID$C$N$C$I$GT$16update_committed17h*
  .text._ZN8openraft10raft_state28RaftState$LT$NID$C$N$C$I$GT$17calc_server_state17h*
- .text._ZN8openraft10raft_state28RaftState$LT$NID$C$N$C$I$GT$17forward_to_leader17h*
- .text._ZN8openraft10raft_state28RaftState$LT$NID$C$N$C$I$GT$23first_conflicting_index17h*
- .text._ZN8openraft10raft_state8io_state18IOState$LT$NID$GT$14update_applied17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$12drain_events28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$13process_event17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$13send_progress17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$16send_log_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$16send_log_entries28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$16try_drain_events28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$20backoff_drain_events28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$19send_progress_error17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$21finish_success_append17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$25drain_events_with_backoff28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft11replication33ReplicationCore$LT$C$C$N$C$LS$GT$4main28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core2sm6handle15Handle$LT$C$GT$4send17h*
- .text._ZN8openraft4core2sm6worker20Worker$LT$C$C$SM$GT$11worker_loop28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core2sm6worker20Worker$LT$C$C$SM$GT$5apply28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core2sm6worker20Worker$LT$C$C$SM$GT$8do_spawn28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$11write_entry17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$12runtime_loop28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$13append_to_log28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$13flush_metrics17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$13handle_notify17h*
- .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$13handle_notify28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14current_leader17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14handle_api_msg28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14handle_api_msg28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14handle_api_msg28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14report_metrics17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$14send_heartbeat17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$15does_vote_match17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$19run_engine_commands28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$19run_engine_commands28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$22apply_to_state_machine28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$27handle_replication_progress17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$29handle_append_entries_request17h*
  .text._ZN8openraft4core9raft_core31RaftCore$LT$C$C$N$C$LS$C$SM$GT$7do_main28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4raft10raft_inner18RaftInner$LT$C$GT$8send_msg28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4raft10raft_inner18RaftInner$LT$C$GT$9call_core28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4raft13Raft$LT$C$GT$12client_write28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4raft13Raft$LT$C$GT$12client_write28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4raft13Raft$LT$C$GT$14append_entries28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4raft13Raft$LT$C$GT$14append_entries28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4raft13Raft$LT$C$GT$15client_write_ff28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN8openraft4raft13Raft$LT$C$GT$16external_request17h*
- .text._ZN8openraft4raft13Raft$LT$C$GT$4vote28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN8openraft4raft7message14append_entries1_127_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..raft..message..append_entries..AppendEntriesRequest$LT$C$GT$$GT$9serialize17h*
  .text._ZN8openraft4raft7message14append_entries1_130_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..raft..message..append_entries..AppendEntriesResponse$LT$NID$GT$$GT$9serialize17h*
  .text._ZN8openraft4vote4vote1_94_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..vote..vote..Vote$LT$NID$GT$$GT$9serialize17h*
  .text._ZN8openraft4vote9leader_id13leader_id_adv1_118_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..vote..leader_id..leader_id_adv..LeaderId$LT$NID$GT$$GT$9serialize17h*
- .text._ZN8openraft5entry1_88_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..entry..Entry$LT$C$GT$$GT$9serialize17h*
- .text._ZN8openraft5error9decompose15DecomposeResult20decompose_infallible17h*
  .text._ZN8openraft6engine11engine_impl15Engine$LT$C$GT$14leader_handler17h*
  .text._ZN8openraft6engine11engine_impl15Engine$LT$C$GT$28get_leader_handler_or_reject17h*
- .text._ZN8openraft6engine11log_id_list20LogIdList$LT$NID$GT$6append17h*
- .text._ZN8openraft6engine11log_id_list20LogIdList$LT$NID$GT$6extend17h*
  .text._ZN8openraft6engine13engine_output21EngineOutput$LT$C$GT$12push_command17h*
  .text._ZN8openraft6engine7command16Respond$LT$C$GT$4send17h*
  .text._ZN8openraft6engine7handler12vote_handler20VoteHandler$LT$C$GT$11update_vote17h*
  .text._ZN8openraft6engine7handler12vote_handler20VoteHandler$LT$C$GT$28update_internal_server_state17h*
- .text._ZN8openraft6engine7handler14leader_handler22LeaderHandler$LT$C$GT$21leader_append_entries17h*
- .text._ZN8openraft6engine7handler17following_handler25FollowingHandler$LT$C$GT$13truncate_logs17h*
  .text._ZN8openraft6engine7handler17following_handler25FollowingHandler$LT$C$GT$17do_append_entries17h*
  .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$13try_purge_log17h*
  .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$14send_to_target17h*
- .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$15update_matching17h*
- .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$15update_progress17h*
  .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$20initiate_replication17h*
- .text._ZN8openraft6engine7handler19replication_handler27ReplicationHandler$LT$C$GT$21update_local_progress17h*
  .text._ZN8openraft6engine7handler20server_state_handler27ServerStateHandler$LT$C$GT$30update_server_state_if_changed17h*
  .text._ZN8openraft6log_id1_91_$LT$impl$u20$serde_core..ser..Serialize$u20$for$u20$openraft..log_id..LogId$LT$NID$GT$$GT$9serialize17h*
- .text._ZN8openraft7storage8callback19LogFlushed$LT$C$GT$16log_io_completed17h*
- .text._ZN8openraft8progress5entry24ProgressEntry$LT$NID$GT$15update_matching17h*
  .text._ZN8openraft8progress5entry24ProgressEntry$LT$NID$GT$9next_send17h*
  .text._ZN91_$LT$axum..util..MapIntoResponseFuture$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN91_$LT$h2..proto..streams..streams..Streams$LT$B$C$P$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN91_$LT$tracing..instrument..Instrumented$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN92_$LT$ExtendT$u20$as$u20$core..iter..traits..collect..default_extend..SpecExtend$LT$I$GT$$GT$6extend17h*
+ .text._ZN92_$LT$h2..codec..framed_read..FramedRead$LT$T$GT$$u20$as$u20$futures_core..stream..Stream$GT$9poll_next17h*
  .text._ZN92_$LT$hyper..proto..h2..PipeToSendStream$LT$S$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
  .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$9size_hint17h*
- .text._ZN93_$LT$rmp_serde..encode..Compound$LT$W$C$C$GT$$u20$as$u20$serde_core..ser..SerializeStruct$GT$15serialize_field17h*
  .text._ZN93_$LT$tonic..transport..server..SvcFuture$LT$F$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN93_$LT$tower..util..oneshot..Oneshot$LT$S$C$Req$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN94_$LT$alloc..collections..vec_deque..VecDeque$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN94_$LT$futures_util..abortable..Abortable$LT$Fut$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN94_$LT$std..sync..poison..rwlock..RwLockWriteGuard$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN94_$LT$tokio..util..idle_notified_set..ListEntry$LT$T$GT$$u20$as$u20$tokio..util..wake..Wake$GT$11wake_by_ref17h*
- .text._ZN94_$LT$tower_layer..stack..Stack$LT$Inner$C$Outer$GT$$u20$as$u20$tower_layer..Layer$LT$S$GT$$GT$5layer17h*
  .text._ZN95_$LT$hyper..common..io..compat..Compat$LT$T$GT$$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
  .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone13clone_subtree17h*
- .text._ZN96_$LT$core..option..Option$LT$$RF$T$GT$$u20$as$u20$openraft..summary..MessageSummary$LT$T$GT$$GT$7summary17h*
- .text._ZN96_$LT$tokio..future..maybe_done..MaybeDone$LT$Fut$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN96_$LT$tokio..runtime..task..join..JoinHandle$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN97_$LT$http_body_util..combinators..map_frame..MapFrame$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$10poll_frame17h*
- .text._ZN97_$LT$manager..backup..service..BackupsService$u20$as$u20$proto..wire..backups_server..Backups$GT$14get_generation28_$u7b$$u7b$closure$u7d$$u7d$17h*
  .text._ZN98_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
  .text._ZN98_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN98_$LT$openraft..vote..leader_id..leader_id_adv..LeaderId$LT$NID$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN98_$LT$tokio..util..idle_notified_set..IdleNotifiedSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN98_$LT$h2..proto..streams..prioritize..Prioritized$LT$B$GT$$u20$as$u20$bytes..buf..buf_impl..Buf$GT$7advance17h*
  .text._ZN98_$LT$tower..util..either..Either$LT$A$C$B$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
  .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN99_$LT$rustls..conn..ConnectionCommon$LT$T$GT$$u20$as$u20$rustls..conn..connection..PlaintextSink$GT$5flush17h*
  .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$10poll_ready17h*
  .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$4call17h*
  .text._ZN9hashbrown3map28HashMap$LT$K$C$V$C$S$C$A$GT$6insert17h*
  .text._ZN9rmp_serde6decode25Deserializer$LT$R$C$C$GT$9any_inner17h*
  .text._ZN9rmp_serde6decode7any_num17h*
- .text.unlikely._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
  .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libmanager_core-*.rlib:*(
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str.llvm.13943163022704993007
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN102_$LT$core..iter..adapters..map..Map$LT$I$C$F$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN104_$LT$core..iter..adapters..cloned..Cloned$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
- .text._ZN104_$LT$core..iter..adapters..cloned..Cloned$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN104_$LT$core..iter..adapters..cloned..Cloned$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$9size_hint17h*
- .text._ZN104_$LT$core..iter..adapters..copied..Copied$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN104_$LT$core..iter..adapters..copied..Copied$LT$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold17h*
  .text._ZN106_$LT$core..iter..adapters..chain..Chain$LT$A$C$B$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
  .text._ZN108_$LT$alloc..collections..btree..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN108_$LT$alloc..collections..btree..map..Keys$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN108_$LT$core..iter..adapters..filter..Filter$LT$I$C$P$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN111_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter_nested..SpecFromIterNested$LT$T$C$I$GT$$GT$9from_iter17h*
- .text._ZN112_$LT$manager_core..state..ordered..iter..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN116_$LT$core..iter..adapters..flatten..FlattenCompat$LT$I$C$U$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4fold7flatten28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN120_$LT$alloc..collections..btree..set..BTreeSet$LT$T$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$T$GT$$GT$9from_iter17h*
  .text._ZN125_$LT$alloc..collections..btree..map..ExtractIf$LT$K$C$V$C$R$C$F$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN12manager_core10refounding6absent17h*
- .text._ZN12manager_core11assignments4Told13tell_networks17h*
- .text._ZN12manager_core11assignments4Wish2of17h*
- .text._ZN12manager_core11assignments4Wish4upon17h*
- .text._ZN12manager_core11image_watch6rounds6Rounds4next17h*
- .text._ZN12manager_core11image_watch6rounds6Rounds8next_due17h*
  .text._ZN12manager_core11replacement6decide17h*
- .text._ZN12manager_core12network_news11NetworkNews11carried_out17h*
- .text._ZN12manager_core12network_news11NetworkNews4held17h*
- .text._ZN12manager_core12network_news11NetworkNews6follow17h*
- .text._ZN12manager_core12orchestrator10replicated6decide17h*
+ .text._ZN12manager_core12orchestrator3job6decide17h*
  .text._ZN12manager_core12orchestrator6global6decide17h*
  .text._ZN12manager_core12orchestrator6global7accepts17h*
+ .text._ZN12manager_core12orchestrator7restart6decide17h*
+ .text._ZN12manager_core12orchestrator8handover6decide17h*
  .text._ZN12manager_core13root_rotation6decide17h*
+ .text._ZN12manager_core4cron6decide17h*
  .text._ZN12manager_core5fence17check_certificate17h*
  .text._ZN12manager_core5fence5check17h*
- .text._ZN12manager_core5state14service_update58_$LT$impl$u20$manager_core..state..change..Transaction$GT$8in_brief17h*
- .text._ZN12manager_core5state5apply44_$LT$impl$u20$manager_core..state..State$GT$10index_node17h*
- .text._ZN12manager_core5state5apply44_$LT$impl$u20$manager_core..state..State$GT$12apply_change17h*
- .text._ZN12manager_core5state5apply44_$LT$impl$u20$manager_core..state..State$GT$5apply17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$10version_of17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$14tasks_unplaced17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$17network_for_ports17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$19services_autoscaled17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$4node17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$4task17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$5nodes17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$8attached17h*
  .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$8managers17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$8networks17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$8tasks_in17h*
- .text._ZN12manager_core5state5query44_$LT$impl$u20$manager_core..state..State$GT$8tasks_on17h*
- .text._ZN12manager_core5state6served44_$LT$impl$u20$manager_core..state..State$GT$10count_anew17h*
- .text._ZN12manager_core5state6served44_$LT$impl$u20$manager_core..state..State$GT$10count_slot17h*
- .text._ZN12manager_core5state6served44_$LT$impl$u20$manager_core..state..State$GT$11served_from17h*
  .text._ZN12manager_core5state7ordered11differences24Differences$LT$K$C$V$GT$2of17h*
- .text._ZN12manager_core5state7ordered12Set$LT$K$GT$4iter17h*
- .text._ZN12manager_core5state7ordered16Map$LT$K$C$V$GT$10insert_mut17h*
- .text._ZN12manager_core5state7ordered16Map$LT$K$C$V$GT$10remove_mut17h*
- .text._ZN12manager_core5state7ordered16Map$LT$K$C$V$GT$5range17h*
  .text._ZN12manager_core5state7ordered4iter17Iter$LT$K$C$V$GT$4from17h*
+ .text._ZN12manager_core5state7ordered4iter71_$LT$impl$u20$manager_core..state..ordered..part..Part$LT$K$C$V$GT$$GT$4leaf17h*
  .text._ZN12manager_core5state7ordered4part17Part$LT$K$C$V$GT$3get17h*
- .text._ZN12manager_core5state7ordered4part17Part$LT$K$C$V$GT$6insert17h*
- .text._ZN12manager_core5state7ordered4part17Part$LT$K$C$V$GT$6remove17h*
- .text._ZN12manager_core5state7touched15Latest$LT$K$GT$5touch17h*
- .text._ZN12manager_core5state7touched44_$LT$impl$u20$manager_core..state..State$GT$19nodes_changed_since17h*
- .text._ZN12manager_core5state7touched44_$LT$impl$u20$manager_core..state..State$GT$22networks_changed_since17h*
- .text._ZN12manager_core5state7touched44_$LT$impl$u20$manager_core..state..State$GT$22services_changed_since17h*
- .text._ZN12manager_core6drains6Drains10look_again17h*
- .text._ZN12manager_core6drains6Drains11carried_out17h*
- .text._ZN12manager_core6drains6Drains6follow17h*
- .text._ZN12manager_core6drains6Drains8deadline17h*
- .text._ZN12manager_core6events4note17h*
- .text._ZN12manager_core6events5nodes13leader_change17h*
- .text._ZN12manager_core6events5nodes13leader_change28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN12manager_core6events5nodes9taints_of17h*
- .text._ZN12manager_core6events7between17h*
  .text._ZN12manager_core6reaper6decide17h*
  .text._ZN12manager_core6stacks6decide17h*
  .text._ZN12manager_core6stacks7waiting17h*
- .text._ZN12manager_core6taints4news17h*
- .text._ZN12manager_core6taints6decide17h*
  .text._ZN12manager_core6taints6expels17h*
  .text._ZN12manager_core7backups6due_at17h*
- .text._ZN12manager_core7updater4slot11is_outdated17h*
  .text._ZN12manager_core7updater6decide17h*
- .text._ZN12manager_core8audience4News3add17h*
- .text._ZN12manager_core8audience8Audience2of17h*
  .text._ZN12manager_core8decision8Decision4wake17h*
- .text._ZN12manager_core8decision8Decision7propose17h*
  .text._ZN12manager_core8enforcer6decide17h*
  .text._ZN12manager_core8features6decide17h*
  .text._ZN12manager_core8liveness4Calm5lasts17h*
  .text._ZN12manager_core8liveness6decide17h*
- .text._ZN12manager_core8networks12addresses_of17h*
- .text._ZN12manager_core8networks5hides17h*
- .text._ZN12manager_core8networks6tables6Tables4next17h*
- .text._ZN12manager_core8networks6tables6Tables8draining17h*
- .text._ZN12manager_core8networks9hidden_by17h*
  .text._ZN12manager_core8payloads6decide17h*
- .text._ZN12manager_core8requests14registry_login9login_for17h*
- .text._ZN12manager_core9allocator4vips6decide17h*
- .text._ZN12manager_core9allocator6decide17h*
  .text._ZN12manager_core9allocator6leases12join_ingress17h*
+ .text._ZN12manager_core9allocator6leases6decide17h*
  .text._ZN12manager_core9elections4next17h*
+ .text._ZN12manager_core9placement14lacking_plugin17h*
  .text._ZN12manager_core9placement5suits17h*
  .text._ZN12manager_core9placement8may_keep17h*
  .text._ZN12manager_core9reconcile10Reconciler14needs_contacts17h*
@@ -4292,616 +2358,346 @@ SECTIONS { .text.hot : {
  .text._ZN12manager_core9reconcile5focus5Focus10since_seen17h*
  .text._ZN12manager_core9reconcile5focus5Focus7look_at17h*
  .text._ZN12manager_core9reconcile5scope5Scope5slots17h*
- .text._ZN12manager_core9reconcile5scope9Concerned3add17h*
  .text._ZN12manager_core9reconcile5scope9Concerned7between17h*
  .text._ZN12manager_core9reconcile5scope9Concerned7look_up17h*
- .text._ZN12manager_core9reconcile5scope9Concerned8add_slot17h*
+ .text._ZN12manager_core9reconcile7backlog7Backlog2of17h*
  .text._ZN12manager_core9scheduler12decide_again17h*
  .text._ZN12manager_core9scheduler6groups2of17h*
  .text._ZN12manager_core9scheduler6groups5tasks17h*
- .text._ZN12manager_core9under_way8UnderWay11carried_out17h*
- .text._ZN12manager_core9under_way8UnderWay15nothing_to_tell17h*
- .text._ZN12manager_core9under_way8UnderWay4told17h*
- .text._ZN12manager_core9under_way8UnderWay5reach17h*
- .text._ZN135_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..convert..From$LT$$u5b$$LP$K$C$V$RP$$u3b$$u20$N$u5d$$GT$$GT$4from17h*
  .text._ZN136_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..collect..FromIterator$LT$$LP$K$C$V$RP$$GT$$GT$9from_iter17h*
  .text._ZN137_$LT$alloc..collections..btree..dedup_sorted_iter..DedupSortedIter$LT$K$C$V$C$I$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
  .text._ZN150_$LT$manager_core..state..ordered..differences..Differences$LT$K$C$alloc..sync..Arc$LT$V$GT$$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
  .text._ZN4core3ptr119drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$GT$$GT$17h*
  .text._ZN4core3ptr122drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..NetworkKind$GT$$GT$$GT$17h*
  .text._ZN4core3ptr122drop_in_place$LT$manager_core..state..touched..Latest$LT$proto..model..id..Id$LT$proto..model..id..ServiceKind$GT$$GT$$GT$17h*
- .text._ZN4core3ptr170drop_in_place$LT$alloc..collections..btree..map..BTreeMap$LT$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$C$manager_core..orchestrator..slots..SlotTasks$GT$$GT$17h*
- .text._ZN4core3ptr174drop_in_place$LT$core..iter..adapters..flatten..Flatten$LT$core..array..iter..IntoIter$LT$core..option..Option$LT$manager_core..events..ClusterEvent$GT$$C$2_usize$GT$$GT$$GT$17h*
- .text._ZN4core3ptr180drop_in_place$LT$alloc..vec..Vec$LT$$LP$proto..model..id..Id$LT$proto..model..id..NetworkKind$GT$$C$alloc..sync..Arc$LT$manager_core..networks..tables..table..Table$GT$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr2008drop_in_place$LT$core..iter..adapters..filter_map..FilterMap$LT$core..iter..adapters..chain..Chain$LT$core..iter..adapters..map..Map$LT$core..iter..adapters..flatten..FlatMap$LT$core..option..IntoIter$LT$$RF$manager_core..state..ordered..Set$LT$$LP$u32$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$GT$$GT$$C$core..iter..adapters..map..Map$LT$manager_core..state..ordered..iter..Iter$LT$$LP$u32$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$C$$LP$$RP$$GT$$C$manager_core..state..ordered..Map$LT$$LP$u32$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$C$$LP$$RP$$GT$..keys..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager_core..state..ordered..Set$LT$$LP$u32$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$GT$..iter$GT$$C$manager_core..state..query..$LT$impl$u20$manager_core..state..State$GT$..task_ids_of..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$core..iter..adapters..map..Map$LT$core..iter..adapters..flatten..FlatMap$LT$core..option..IntoIter$LT$$RF$manager_core..state..ordered..Set$LT$$LP$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$GT$$GT$$C$core..iter..adapters..map..Map$LT$manager_core..state..ordered..iter..Iter$LT$$LP$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$C$$LP$$RP$$GT$$C$manager_core..state..ordered..Map$LT$$LP$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$C$$LP$$RP$$GT$..keys..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$manager_core..state..ordered..Set$LT$$LP$proto..model..id..Id$LT$proto..model..id..NodeKind$GT$$C$proto..model..id..Id$LT$proto..model..id..TaskKind$GT$$RP$$GT$..iter$GT$$C$manager_core..state..query..$LT$impl$u20$manager_core..state..State$GT$..task_ids_of..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$C$manager_core..state..query..$LT$impl$u20$manager_core..state..State$GT$..tasks_of..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
  .text._ZN4core3ptr45drop_in_place$LT$proto..model..node..Node$GT$17h*
  .text._ZN4core3ptr47drop_in_place$LT$manager_core..state..State$GT$17h*
  .text._ZN4core3ptr54drop_in_place$LT$manager_core..state..audit..Audit$GT$17h*
  .text._ZN4core3ptr57drop_in_place$LT$manager_core..reconcile..scope..Part$GT$17h*
- .text._ZN4core3ptr58drop_in_place$LT$manager_core..state..touched..Touched$GT$17h*
- .text._ZN4core3ptr59drop_in_place$LT$manager_core..networks..tables..Tables$GT$17h*
  .text._ZN4core3ptr84drop_in_place$LT$core..option..Option$LT$proto..model..node..NodeDescription$GT$$GT$17h*
- .text._ZN4core3ptr92drop_in_place$LT$alloc..vec..Vec$LT$alloc..sync..Arc$LT$proto..model..task..Task$GT$$GT$$GT$17h*
- .text._ZN4core4iter8adapters5chain17and_then_or_clear17h*
- .text._ZN4core4iter8adapters7flatten26FlattenCompat$LT$I$C$U$GT$13iter_try_fold17h*
- .text._ZN4core5slice4sort6shared9smallsort11insert_tail17h*
  .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
- .text._ZN4core6option15Option$LT$T$GT$3zip17h*
- .text._ZN5alloc11collections5btree3fix178_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$29fix_right_border_of_plentiful17h*
  .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6append17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6insert17h*
  .text._ZN5alloc11collections5btree3map25IntoIter$LT$K$C$V$C$A$GT$10dying_next17h*
- .text._ZN5alloc11collections5btree3map5entry22Entry$LT$K$C$V$C$A$GT$10or_default17h*
  .text._ZN5alloc11collections5btree3map5entry28VacantEntry$LT$K$C$V$C$A$GT$12insert_entry17h*
- .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$16insert_recursing17h*
  .text._ZN5alloc11collections5btree6append178_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Owned$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$9bulk_push17h*
  .text._ZN5alloc11collections5btree6search142_$LT$impl$u20$alloc..collections..btree..node..NodeRef$LT$BorrowType$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$GT$11search_tree17h*
- .text._ZN5alloc3str17join_generic_copy17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$8make_mut17h*
  .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN63_$LT$proto..model..node..Node$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN65_$LT$manager_core..state..State$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN68_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN75_$LT$manager_core..rebalancer..Search$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN77_$LT$manager_core..networks..tables..Tables$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN96_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone13clone_subtree17h*
- .text._ZN98_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
+ .text._ZN98_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$I$GT$$GT$9from_iter17h*
  .text._ZN99_$LT$alloc..collections..btree..map..BTreeMap$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text._ZN99_$LT$alloc..collections..btree..map..IntoIter$LT$K$C$V$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text.unlikely._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
-)
-*/libmanager_store-*.rlib:*(
- .text._ZN103_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold17h*
- .text._ZN13manager_store4disk2op5check17h*
- .text._ZN13manager_store4disk6layout4Stem3new17h*
- .text._ZN13manager_store4disk6recent6Recent3add17h*
- .text._ZN13manager_store4disk7journal7Journal4next17h*
- .text._ZN13manager_store4disk7journal7Journal6append17h*
- .text._ZN13manager_store4disk7journal7payload17h*
- .text._ZN13manager_store6sealed4seal17h*
- .text._ZN13manager_store6sealed5place17h*
- .text._ZN16chacha20poly13056cipher15Cipher$LT$C$GT$25encrypt_in_place_detached17h*
- .text._ZN34_$LT$Alg$u20$as$u20$aead..Aead$GT$7encrypt17h*
- .text._ZN3std2os4unix2fs7FileExt12write_all_at17h*
- .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$16insert_recursing17h*
- .text._ZN5alloc3vec16in_place_collect18from_iter_in_place17h*
- .text._ZN5alloc3vec9into_iter21IntoIter$LT$T$C$A$GT$32forget_allocation_drop_remaining17h*
- .text._ZN61_$LT$$u5b$V$u5d$$u20$as$u20$alloc..slice..Concat$LT$T$GT$$GT$6concat17h*
- .text._ZN6cipher6stream12StreamCipher15apply_keystream17h*
- .text._ZN84_$LT$chacha20..xchacha..XChaChaCore$LT$R$GT$$u20$as$u20$crypto_common..KeyIvInit$GT$3new17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN86_$LT$manager_store..disk..sled_disk..SledDisk$u20$as$u20$manager_store..disk..Disk$GT$5batch17h*
- .text._ZN87_$LT$chacha20..ChaChaCore$LT$R$GT$$u20$as$u20$cipher..stream_core..StreamCipherCore$GT$20process_with_backend17h*
- .text._ZN8chacha208backends4avx25inner17h*
- .text._ZN9crc32fast11specialized9pclmulqdq5State6detect17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libmatchit-*.rlib:*(
  .text._ZN7matchit6params6Params4iter17h*
  .text._ZN7matchit6params6Params4push17h*
  .text._ZN86_$LT$matchit..params..ParamsIter$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
 )
-*/libmio-*.rlib:*(
- .text._ZN3mio3net3tcp6stream9TcpStream8shutdown17h*
- .text._ZN3mio3net3tcp8listener11TcpListener6accept17h*
-)
 */libopenraft-*.rlib:*(
  .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN67_$LT$openraft..error..Unreachable$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN68_$LT$openraft..error..NetworkError$u20$as$u20$core..fmt..Display$GT$3fmt17h*
  .text._ZN76_$LT$openraft..network..rpc_type..RPCTypes$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN94_$LT$openraft..network..backoff..Backoff$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
-)
-*/libparking_lot-*.rlib:*(
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
+ .text._ZN83_$LT$openraft..replication..request_id..RequestId$u20$as$u20$core..fmt..Display$GT$3fmt17h*
 )
 */libpercent_encoding-*.rlib:*(
- .text._ZN16percent_encoding118_$LT$impl$u20$core..convert..From$LT$percent_encoding..PercentEncode$GT$$u20$for$u20$alloc..borrow..Cow$LT$str$GT$$GT$4from17h*
  .text._ZN16percent_encoding13PercentDecode11decode_utf817h*
  .text._ZN16percent_encoding13PercentDecode6if_any17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16extend_desugared17h*
- .text._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$15try_allocate_in17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
 )
 */libpki-*.rlib:*(
  .text._ZN101_$LT$tokio_rustls..server..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_buf_read..AsyncBufRead$GT$13poll_fill_buf17h*
- .text._ZN102_$LT$tokio..io..util..buf_writer..BufWriter$LT$W$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
- .text._ZN116_$LT$core..iter..adapters..flatten..FlattenCompat$LT$I$C$U$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$8try_fold7flatten28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN2h25proto10connection22DynConnection$LT$B$GT$14handle_go_away17h*
- .text._ZN2h25proto10connection22DynConnection$LT$B$GT$19handle_poll2_result17h*
+ .text._ZN102_$LT$hyper..proto..h2..client..ClientTask$LT$B$C$E$C$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN102_$LT$hyper..proto..h2..client..ResponseFutMap$LT$B$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN103_$LT$tower..util..either..EitherResponseFuture$LT$A$C$B$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN132_$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$M$C$Target$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$10poll_ready17h*
+ .text._ZN132_$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$M$C$Target$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
+ .text._ZN144_$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$C$GT$$u20$as$u20$tower_service..Service$LT$http..uri..Uri$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN149_$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$S$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$ReqBody$GT$$GT$$GT$4call17h*
+ .text._ZN154_$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$T$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$ReqBody$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN15futures_channel7oneshot7channel17h*
+ .text._ZN2h25proto7streams10prioritize10Prioritize11clear_queue17h*
+ .text._ZN2h25proto7streams4send4Send12send_headers17h*
+ .text._ZN2h25proto7streams5store14Queue$LT$N$GT$10push_front17h*
  .text._ZN2h25proto7streams5store14Queue$LT$N$GT$4push17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$10recv_reset17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$10send_reset17h*
- .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$17last_processed_id17h*
- .text._ZN3pki10handshakes10Handshakes3end17h*
- .text._ZN3pki10handshakes10Handshakes5begin17h*
- .text._ZN3pki5crowd4site17h*
- .text._ZN3pki8identity12NodeIdentity6of_der17h*
- .text._ZN3pki8identity8Identity6of_der17h*
+ .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$13poll_capacity17h*
+ .text._ZN2h25proto7streams7streams18StreamRef$LT$B$GT$15is_pending_open17h*
+ .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$12recv_headers17h*
+ .text._ZN2h25proto7streams7streams19DynStreams$LT$B$GT$9recv_data17h*
+ .text._ZN2h25proto7streams7streams20Streams$LT$B$C$P$GT$12send_request17h*
+ .text._ZN2h25proto7streams7streams35Streams$LT$B$C$h2..client..Peer$GT$17poll_pending_open17h*
+ .text._ZN2h25proto7streams7streams7Actions33reset_on_recv_stream_err_deferred17h*
+ .text._ZN2h26client20SendRequest$LT$B$GT$10poll_ready17h*
+ .text._ZN2h26client20SendRequest$LT$B$GT$12send_request17h*
  .text._ZN3pki8listener5Known3set17h*
- .text._ZN3pki8material11Credentials6server17h*
  .text._ZN3pki9transport10check_addr17h*
- .text._ZN3pki9transport7channel17h*
- .text._ZN3std2io5Write17is_write_vectored17h*
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
- .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN4core3ptr193drop_in_place$LT$core..cell..UnsafeCell$LT$core..option..Option$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr194drop_in_place$LT$futures_util..stream..futures_unordered..task..Task$LT$pki..listener..incoming_for..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr37drop_in_place$LT$h2..error..Error$GT$17h*
+ .text._ZN3pki9transport3uri17h*
+ .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN4core3ptr102drop_in_place$LT$h2..share..SendStream$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr109drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$tokio..runtime..io..registration_set..Synced$GT$$GT$17h*
+ .text._ZN4core3ptr127drop_in_place$LT$std..sync..poison..mutex..MutexGuard$LT$core..option..Option$LT$tower..buffer..error..ServiceError$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr134drop_in_place$LT$core..result..Result$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$C$hyper..error..Error$GT$$GT$17h*
+ .text._ZN4core3ptr138drop_in_place$LT$hyper..client..dispatch..SendWhen$LT$tonic..body..Body$C$tonic..transport..channel..service..executor..SharedExec$GT$$GT$17h*
+ .text._ZN4core3ptr175drop_in_place$LT$hyper..client..dispatch..Callback$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr175drop_in_place$LT$hyper..client..dispatch..Envelope$LT$http..request..Request$LT$tonic..body..Body$GT$$C$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr1809drop_in_place$LT$tonic..transport..service..grpc_timeout..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tower..limit..concurrency..future..ResponseFuture$LT$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$C$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr1865drop_in_place$LT$$LT$tonic..transport..channel..service..add_origin..AddOrigin$LT$tonic..transport..channel..service..user_agent..UserAgent$LT$tonic..transport..service..grpc_timeout..GrpcTimeout$LT$tower..util..either..Either$LT$tower..limit..concurrency..service..ConcurrencyLimit$LT$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$C$tower..util..either..Either$LT$tower..limit..rate..service..RateLimit$LT$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$C$tonic..transport..channel..service..reconnect..Reconnect$LT$tonic..transport..channel..service..connection..MakeSendRequestService$LT$tonic..transport..channel..service..connector..Connector$LT$tower..util..service_fn..ServiceFn$LT$pki..transport..dial..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$$C$http..uri..Uri$GT$$GT$$GT$$GT$$GT$$GT$$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr195drop_in_place$LT$hyper..proto..h2..client..H2ClientFuture$LT$tonic..body..Body$C$tonic..transport..channel..service..io..BoxedIo$C$tonic..transport..channel..service..executor..SharedExec$GT$$GT$17h*
+ .text._ZN4core3ptr330drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$h2..share..RecvStream$GT$17h*
- .text._ZN4core3ptr47drop_in_place$LT$h2..frame..headers..Pseudo$GT$17h*
- .text._ZN4core3ptr48drop_in_place$LT$tonic..status..ConnectError$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$rustls..msgs..message..Message$GT$17h*
+ .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
  .text._ZN4core3ptr52drop_in_place$LT$hyper..body..incoming..Incoming$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$core..result..Result$LT$$LP$$RP$$C$hyper..error..Error$GT$$GT$17h*
+ .text._ZN4core3ptr69drop_in_place$LT$futures_channel..oneshot..Sender$LT$$LP$$RP$$GT$$GT$17h*
+ .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$tokio..runtime..Timer$GT$$GT$17h*
+ .text._ZN4core3ptr71drop_in_place$LT$futures_channel..oneshot..Receiver$LT$$LP$$RP$$GT$$GT$17h*
+ .text._ZN4core3ptr79drop_in_place$LT$hyper..proto..h2..client..PipeMap$LT$tonic..body..Body$GT$$GT$17h*
+ .text._ZN4core3ptr80drop_in_place$LT$hyper..proto..h2..PipeToSendStream$LT$tonic..body..Body$GT$$GT$17h*
+ .text._ZN4core3ptr829drop_in_place$LT$tower..util..either..EitherResponseFuture$LT$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$C$tonic..transport..channel..service..reconnect..ResponseFuture$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr83drop_in_place$LT$futures_channel..mpsc..Sender$LT$core..convert..Infallible$GT$$GT$17h*
  .text._ZN4core3ptr84drop_in_place$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$17h*
+ .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
  .text._ZN4core3ptr97drop_in_place$LT$h2..frame..Frame$LT$hyper..proto..h2..SendBuf$LT$bytes..bytes..Bytes$GT$$GT$$GT$17h*
- .text._ZN4core5error5Error6source17h*
- .text._ZN4core5error5Error7type_id17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$8try_grow17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6remove17h*
- .text._ZN5alloc11collections5btree4node210Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..Edge$GT$16insert_recursing17h*
- .text._ZN5alloc11collections5btree6remove259_$LT$impl$u20$alloc..collections..btree..node..Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..Leaf$GT$$C$alloc..collections..btree..node..marker..KV$GT$$GT$14remove_leaf_kv17h*
- .text._ZN5alloc11collections5btree6remove269_$LT$impl$u20$alloc..collections..btree..node..Handle$LT$alloc..collections..btree..node..NodeRef$LT$alloc..collections..btree..node..marker..Mut$C$K$C$V$C$alloc..collections..btree..node..marker..LeafOrInternal$GT$$C$alloc..collections..btree..node..marker..KV$GT$$GT$18remove_kv_tracking17h*
- .text._ZN5hyper5error5Error14new_body_write17h*
- .text._ZN64_$LT$tonic..status..ConnectError$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN66_$LT$tonic..status..ConnectError$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN66_$LT$tonic..status..TimeoutExpired$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN68_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN74_$LT$bytes..bytes_mut..BytesMut$u20$as$u20$bytes..buf..buf_mut..BufMut$GT$3put17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$17offer_client_auth17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$18root_hint_subjects17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$18verify_client_cert17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$21client_auth_mandatory17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$22verify_tls13_signature17h*
- .text._ZN75_$LT$pki..late..LateNodes$u20$as$u20$rustls..verify..ClientCertVerifier$GT$24supported_verify_schemes17h*
- .text._ZN76_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
+ .text._ZN4http10extensions10Extensions6remove17h*
+ .text._ZN4http6header3map15hash_elem_using17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
+ .text._ZN5alloc4task9raw_waker11clone_waker17h*
+ .text._ZN5alloc4task9raw_waker4wake17h*
+ .text._ZN5bytes5bytes11static_drop17h*
+ .text._ZN5bytes5bytes12static_clone17h*
+ .text._ZN5hyper5proto2h26client27ClientTask$LT$B$C$E$C$T$GT$9poll_pipe17h*
+ .text._ZN5hyper6client8dispatch21Callback$LT$T$C$U$GT$4send17h*
+ .text._ZN5hyper6client8dispatch21Receiver$LT$T$C$U$GT$9poll_recv17h*
+ .text._ZN5tokio4sync4mpsc4chan15Rx$LT$T$C$S$GT$4recv17h*
+ .text._ZN5tokio4sync4mpsc4list11Rx$LT$T$GT$3pop17h*
+ .text._ZN5tokio4sync7oneshot15Sender$LT$T$GT$4send17h*
+ .text._ZN72_$LT$core..pin..Pin$LT$P$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN78_$LT$pki..listener..Connection$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
- .text._ZN80_$LT$hyper_util..rt..tokio..TokioIo$LT$T$GT$$u20$as$u20$hyper..rt..io..Write$GT$13poll_shutdown17h*
  .text._ZN80_$LT$pki..listener..Connection$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_flush17h*
  .text._ZN80_$LT$pki..listener..Connection$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
- .text._ZN80_$LT$pki..listener..Connection$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
+ .text._ZN88_$LT$hyper..client..dispatch..Callback$LT$T$C$U$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN89_$LT$futures_channel..mpsc..BoundedSenderInner$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
  .text._ZN94_$LT$tokio_rustls..server..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_read..AsyncRead$GT$9poll_read17h*
- .text._ZN96_$LT$tokio_rustls..client..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
+ .text._ZN95_$LT$hyper..client..dispatch..SendWhen$LT$B$C$E$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
  .text._ZN96_$LT$tokio_rustls..server..TlsStream$LT$IO$GT$$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$10poll_write17h*
- .text._ZN98_$LT$h2..proto..streams..prioritize..Prioritized$LT$B$GT$$u20$as$u20$bytes..buf..buf_impl..Buf$GT$7advance17h*
+ .text._ZN97_$LT$tower..buffer..worker..Worker$LT$T$C$Request$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN98_$LT$tower..util..either..Either$LT$A$C$B$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$10poll_ready17h*
+ .text._ZN98_$LT$tower..util..either..Either$LT$A$C$B$GT$$u20$as$u20$tower_service..Service$LT$Request$GT$$GT$4call17h*
+ .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$10poll_ready17h*
+ .text._ZN99_$LT$tower..util..map_future..MapFuture$LT$S$C$F$GT$$u20$as$u20$tower_service..Service$LT$R$GT$$GT$4call17h*
+ .text._ZN9hashbrown3raw21RawTable$LT$T$C$A$GT$5clear17h*
  .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
 )
-*/libpoly1305-*.rlib:*(
- .text._RNvNtNtNtCs*_4core9core_arch3x863avx16__mm256_set_epi32
- .text._RNvNtNtNtCs*_4core9core_arch3x863avx16__mm256_set_epi32.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x863avx17__mm256_set_epi64x
- .text._RNvNtNtNtCs*_4core9core_arch3x863avx17__mm256_set_epi64x.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x863avx22__mm256_castsi256_si128.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_add_epi32.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_add_epi64
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_add_epi64.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_and_si256
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_and_si256.llvm.4151300023531912728
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx216__mm256_mul_epu32
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx217__mm256_srlv_epi64
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx223__mm256_broadcastd_epi32
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx227__mm256_permutevar8x32_epi32
- .text._RNvNtNtNtCs*_4core9core_arch3x864avx227__mm256_permutevar8x32_epi32.llvm.4151300023531912728
- .text._ZN139_$LT$poly1305..backend..avx2..helpers..AdditionKey$u20$as$u20$core..ops..arith..Add$LT$poly1305..backend..avx2..helpers..Aligned130$GT$$GT$3add15propagate_carry17h*
- .text._ZN4core9core_arch3x864avx217_mm256_slli_epi3217h*
- .text._ZN4core9core_arch3x864avx217_mm256_slli_epi6417h*
- .text._ZN4core9core_arch3x864avx217_mm256_srli_epi3217h*
- .text._ZN4core9core_arch3x864avx217_mm256_srli_epi6417h*
- .text._ZN4core9core_arch3x864avx218_mm256_blend_epi3217h*
- .text._ZN4core9core_arch3x864avx224_mm256_permute4x64_epi6417h*
- .text._ZN4core9core_arch3x864avx225_mm256_permute2x128_si25617h*
- .text._ZN61_$LT$poly1305..Poly1305$u20$as$u20$crypto_common..KeyInit$GT$3new17h*
- .text._ZN68_$LT$poly1305..Poly1305$u20$as$u20$universal_hash..UniversalHash$GT$8finalize17h*
- .text._ZN77_$LT$poly1305..backend..avx2..State$u20$as$u20$universal_hash..UhfBackend$GT$10proc_block17h*
- .text._ZN77_$LT$poly1305..backend..avx2..State$u20$as$u20$universal_hash..UhfBackend$GT$15proc_par_blocks17h*
- .text._ZN8poly13057backend4avx25State13compute_block17h*
- .text._ZN8poly13057backend4avx25State3new17h*
- .text._ZN8poly13057backend4avx25State8finalize17h*
- .text._ZN8poly13057backend4avx27helpers12prepare_keys17h*
- .text._ZN97_$LT$poly1305..backend..avx2..helpers..PrecomputedMultiplier$u20$as$u20$core..ops..arith..Mul$GT$3mul17h*
-)
-*/libproptest-*.rlib:*(
- .text._ZN3std2io5error5Error3new17h*
- .text._ZN4core3ptr42drop_in_place$LT$alloc..string..String$GT$17h*
- .text._ZN4core5error5Error5cause17h*
-)
 */libproto-*.rlib:*(
- .text._ZN137_$LT$alloc..vec..Vec$LT$T$GT$$u20$as$u20$alloc..vec..spec_from_iter..SpecFromIter$LT$T$C$alloc..vec..into_iter..IntoIter$LT$T$GT$$GT$$GT$9from_iter17h*
- .text._ZN3std3sys12thread_local6native5eager7destroy17h*
- .text._ZN4core3ops8function5FnMut8call_mut17h*
- .text._ZN4core3ptr45drop_in_place$LT$proto..wire..ServiceSpec$GT$17h*
- .text._ZN4core3ptr65drop_in_place$LT$proto..model..confinement..security..Seccomp$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$core..option..Option$LT$proto..wire..TaskSpec$GT$$GT$17h*
- .text._ZN4core3ptr71drop_in_place$LT$core..option..Option$LT$proto..wire..Autoscale$GT$$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$core..option..Option$LT$proto..wire..ContainerSpec$GT$$GT$17h*
- .text._ZN4core5slice4sort6shared9smallsort11insert_tail17h*
- .text._ZN4core5slice4sort6shared9smallsort25insertion_sort_shift_left17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$27bulk_build_from_sorted_iter17h*
- .text._ZN5proto5model13device_choice19device_choice_texts17h*
- .text._ZN5proto5model13root_rotation48_$LT$impl$u20$proto..model..cluster..Cluster$GT$13trusted_roots17h*
+ .text._ZN108_$LT$alloc..collections..btree..map..Iter$LT$K$C$V$GT$$u20$as$u20$core..iter..traits..iterator..Iterator$GT$4next17h*
+ .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
+ .text._ZN5proto3nap10next_pulse17h*
  .text._ZN5proto5model9autoscale48_$LT$impl$u20$proto..model..service..Service$GT$8replicas17h*
- .text._ZN5proto5model9container13ContainerSpec12payloads_mut17h*
- .text._ZN5proto7convert11carried_out121_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..CarriedOut$GT$$u20$for$u20$proto..model..carried_out..CarriedOut$GT$8try_from17h*
- .text._ZN5proto7convert15image_reference11registry_of17h*
- .text._ZN5proto7convert15placement_rules7to_wire17h*
  .text._ZN5proto7convert16generic_resource209_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..GenericResources$GT$$u20$for$u20$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$proto..model..generic_resource..GenericResource$GT$$GT$8try_from17h*
+ .text._ZN5proto7convert16generic_resource9from_wire17h*
  .text._ZN5proto7convert16self_description10check_disk17h*
  .text._ZN5proto7convert16self_description17check_description17h*
- .text._ZN5proto7convert4node124_$LT$impl$u20$core..convert..TryFrom$LT$proto..wire..NodeDescription$GT$$u20$for$u20$proto..model..node..NodeDescription$GT$8try_from17h*
- .text._ZN5proto7convert4task103_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..task..Task$GT$$u20$for$u20$proto..wire..Task$GT$4from17h*
- .text._ZN5proto7convert4task115_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..task..TaskStatus$GT$$u20$for$u20$proto..wire..TaskStatus$GT$4from17h*
- .text._ZN5proto7convert4task13task_in_brief17h*
- .text._ZN5proto7convert7service120_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..service..ServiceSpec$GT$$u20$for$u20$proto..wire..ServiceSpec$GT$4from17h*
- .text._ZN5proto7convert9container126_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..container..ContainerSpec$GT$$u20$for$u20$proto..wire..ContainerSpec$GT$4from17h*
- .text._ZN5proto7convert9task_spec114_$LT$impl$u20$core..convert..From$LT$$RF$proto..model..service..TaskSpec$GT$$u20$for$u20$proto..wire..TaskSpec$GT$4from17h*
- .text._ZN63_$LT$A$u20$as$u20$core..slice..cmp..SlicePartialEq$LT$B$GT$$GT$17equal_same_length17h*
- .text._ZN63_$LT$proto..model..node..Role$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN64_$LT$proto..log_lines..Held$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$proto..model..probe..Probe$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN68_$LT$proto..model..id..Id$LT$K$GT$$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN68_$LT$proto..model..node..NodeState$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN71_$LT$proto..model..node..Role$u20$as$u20$core..str..traits..FromStr$GT$8from_str17h*
- .text._ZN71_$LT$proto..wire..NodeDescription$u20$as$u20$core..default..Default$GT$7default17h*
+ .text._ZN61_$LT$proto..log_lines..LogLines$u20$as$u20$std..io..Write$GT$5write17h*
+ .text._ZN63_$LT$proto..gathered..Reminder$u20$as$u20$alloc..task..Wake$GT$4wake17h*
  .text._ZN72_$LT$proto..wire..GenericResources$u20$as$u20$core..default..Default$GT$7default17h*
- .text._ZN79_$LT$proto..model..confinement..Confinement$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN86_$LT$proto..model..confinement..security..Security$u20$as$u20$core..cmp..PartialEq$GT$2eq17h*
- .text._ZN97_$LT$proto..model..remark..Remark$u20$as$u20$core..convert..From$LT$alloc..string..String$GT$$GT$4from17h*
 )
-*/libregex_automata-*.rlib:*(
+*/libreqwest-*.rlib:*(
+ .text._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
  .text._ZN9hashbrown3raw13RawTableInner17new_uninitialized17h*
 )
-*/librtnetlink-*.rlib:*(
- .text._ZN4core5slice5index5range17h*
-)
 */librustls-*.rlib:*(
- .text._ZN100_$LT$rustls..crypto..ring..sign..Ed25519SigningKey$u20$as$u20$rustls..crypto..signer..SigningKey$GT$9algorithm17h*
- .text._ZN100_$LT$rustls..msgs..handshake..CertificateRequestExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN100_$LT$rustls..msgs..handshake..NewSessionTicketPayloadTls13$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN100_$LT$rustls..msgs..handshake..OcspCertificateStatusRequest$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN108_$LT$rustls..crypto..signer..SingleCertAndKey$u20$as$u20$rustls..server..server_conn..ResolvesServerCert$GT$7resolve17h*
- .text._ZN108_$LT$rustls..server..handy..NeverProducesTickets$u20$as$u20$rustls..server..server_conn..ProducesTickets$GT$7enabled17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$17offer_client_auth17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$18root_hint_subjects17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$18verify_client_cert17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$21client_auth_mandatory17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$22verify_tls13_signature17h*
- .text._ZN108_$LT$rustls..webpki..client_verifier..WebPkiClientVerifier$u20$as$u20$rustls..verify..ClientCertVerifier$GT$24supported_verify_schemes17h*
- .text._ZN122_$LT$rustls..client..handy..cache..ClientSessionMemoryCache$u20$as$u20$rustls..client..client_conn..ClientSessionStore$GT$13tls12_session17h*
- .text._ZN124_$LT$rustls..server..handy..cache..ServerSessionMemoryCache$u20$as$u20$rustls..server..server_conn..StoresServerSessions$GT$3put17h*
- .text._ZN124_$LT$rustls..server..handy..cache..ServerSessionMemoryCache$u20$as$u20$rustls..server..server_conn..StoresServerSessions$GT$4take17h*
  .text._ZN141_$LT$rustls..server..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$10into_owned17h*
  .text._ZN141_$LT$rustls..server..tls13..ExpectTraffic$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$6handle17h*
- .text._ZN142_$LT$rustls..server..hs..ExpectClientHello$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$6handle17h*
- .text._ZN142_$LT$rustls..server..tls13..ExpectFinished$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$10into_owned17h*
- .text._ZN142_$LT$rustls..server..tls13..ExpectFinished$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$6handle17h*
- .text._ZN145_$LT$rustls..server..tls13..ExpectCertificate$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$10into_owned17h*
- .text._ZN145_$LT$rustls..server..tls13..ExpectCertificate$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$6handle17h*
- .text._ZN151_$LT$rustls..server..tls13..ExpectCertificateVerify$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$10into_owned17h*
- .text._ZN151_$LT$rustls..server..tls13..ExpectCertificateVerify$u20$as$u20$rustls..common_state..State$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$6handle17h*
- .text._ZN49_$LT$u8$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN4core3ops8function5impls79_$LT$impl$u20$core..ops..function..FnMut$LT$A$GT$$u20$for$u20$$RF$mut$u20$F$GT$8call_mut17h*
- .text._ZN4core3ptr57drop_in_place$LT$rustls..server..tls13..ExpectTraffic$GT$17h*
- .text._ZN4core3ptr58drop_in_place$LT$rustls..server..tls13..ExpectFinished$GT$17h*
- .text._ZN4core3ptr61drop_in_place$LT$rustls..server..tls13..ExpectCertificate$GT$17h*
- .text._ZN4core3ptr62drop_in_place$LT$rustls..msgs..persist..ServerSessionValue$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$rustls..msgs..persist..Tls13ClientSessionValue$GT$17h*
- .text._ZN4core3ptr68drop_in_place$LT$rustls..tls13..key_schedule..KeyScheduleTraffic$GT$17h*
- .text._ZN4core3ptr75drop_in_place$LT$rustls..tls13..key_schedule..KeyScheduleBeforeFinished$GT$17h*
- .text._ZN4core6option15Option$LT$T$GT$6filter17h*
- .text._ZN50_$LT$u32$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN50_$LT$u64$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN5alloc11collections5btree3map25BTreeMap$LT$K$C$V$C$A$GT$6insert17h*
- .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$9wrap_copy17h*
- .text._ZN68_$LT$core..option..Option$LT$T$GT$$u20$as$u20$core..clone..Clone$GT$10clone_from17h*
- .text._ZN6rustls12common_state11CommonState13process_alert17h*
- .text._ZN6rustls12common_state11CommonState17send_close_notify17h*
- .text._ZN6rustls12common_state11CommonState23take_received_plaintext17h*
- .text._ZN6rustls12common_state24HandshakeFlight$LT$_$GT$3add17h*
- .text._ZN6rustls4conn26ConnectionCore$LT$Data$GT$3new17h*
- .text._ZN6rustls4msgs5codec5Codec10read_bytes17h*
- .text._ZN6rustls4msgs7persist18ServerSessionValue3new17h*
- .text._ZN6rustls4msgs8deframer7buffers17DeframerVecBuffer6filled17h*
- .text._ZN6rustls4msgs9handshake16ClientExtensions10into_owned17h*
- .text._ZN6rustls4msgs9handshake18ClientHelloPayload38has_keyshare_extension_with_duplicates17h*
- .text._ZN6rustls4msgs9handshake18ServerHelloPayload14payload_encode17h*
- .text._ZN6rustls5tls1312key_schedule16KeyScheduleEarly27client_early_traffic_secret17h*
- .text._ZN6rustls5tls1312key_schedule20KeyScheduleHandshake23set_handshake_decrypter17h*
- .text._ZN6rustls6crypto16SupportedKxGroup18start_and_complete17h*
- .text._ZN6rustls6server11server_conn103_$LT$impl$u20$rustls..conn..ConnectionCore$LT$rustls..server..server_conn..ServerConnectionData$GT$$GT$10for_server17h*
- .text._ZN6rustls6server11server_conn10connection16ServerConnection3new17h*
- .text._ZN6rustls6server11server_conn12ServerConfig4fips17h*
- .text._ZN6rustls6server11server_conn14EarlyDataState6reject17h*
- .text._ZN6rustls6server2hs17ExpectClientHello18with_certified_key17h*
- .text._ZN6rustls6server2hs19ExtensionProcessing14process_common17h*
- .text._ZN6rustls6server2hs19ExtensionProcessing3new17h*
- .text._ZN6rustls6server2hs20process_client_hello17h*
- .text._ZN6rustls6server5tls1312client_hello17emit_server_hello17h*
- .text._ZN6rustls6server5tls1312client_hello19emit_finished_tls1317h*
- .text._ZN6rustls6server5tls1312client_hello22emit_certificate_tls1317h*
- .text._ZN6rustls6server5tls1312client_hello25emit_encrypted_extensions17h*
- .text._ZN6rustls6server5tls1312client_hello26emit_certificate_req_tls1317h*
- .text._ZN6rustls6server5tls1312client_hello27CompleteClientHelloHandling12check_binder17h*
- .text._ZN6rustls6server5tls1312client_hello27CompleteClientHelloHandling19handle_client_hello17h*
- .text._ZN6rustls6server5tls1312client_hello27CompleteClientHelloHandling31attempt_tls13_ticket_decryption17h*
- .text._ZN6rustls6server5tls1312client_hello29emit_certificate_verify_tls1317h*
- .text._ZN78_$LT$rustls..enums..AlertDescription$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN85_$LT$rustls..crypto..ring..hash..Context$u20$as$u20$rustls..crypto..hash..Context$GT$4fork17h*
- .text._ZN87_$LT$rustls..msgs..alert..AlertMessagePayload$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN88_$LT$rustls..msgs..handshake..ClientExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN88_$LT$rustls..msgs..handshake..ServerExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN88_$LT$rustls..msgs..persist..ServerSessionValue$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN88_$LT$rustls..msgs..persist..ServerSessionValue$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN89_$LT$rustls..msgs..handshake..PresharedKeyOffer$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN89_$LT$rustls..msgs..handshake..ServerNamePayload$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN90_$LT$rustls..msgs..handshake..ClientHelloPayload$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN90_$LT$rustls..msgs..handshake..SingleProtocolName$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
- .text._ZN92_$LT$rustls..msgs..handshake..PresharedKeyIdentity$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN96_$LT$rustls..msgs..handshake..CertificateStatusRequest$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN97_$LT$rustls..msgs..handshake..SupportedProtocolVersions$u20$as$u20$rustls..msgs..codec..Codec$GT$4read17h*
- .text._ZN98_$LT$rustls..msgs..handshake..NewSessionTicketExtensions$u20$as$u20$rustls..msgs..codec..Codec$GT$6encode17h*
-)
-*/librustls_pki_types-*.rlib:*(
- .text._ZN105_$LT$rustls_pki_types..server_name..DnsName$u20$as$u20$core..convert..TryFrom$LT$$RF$$u5b$u8$u5d$$GT$$GT$8try_from17h*
- .text._ZN108_$LT$rustls_pki_types..server_name..ServerName$u20$as$u20$core..convert..TryFrom$LT$$RF$$u5b$u8$u5d$$GT$$GT$8try_from17h*
- .text._ZN16rustls_pki_types11server_name7DnsName18to_lowercase_owned17h*
- .text._ZN99_$LT$rustls_pki_types..server_name..ServerName$u20$as$u20$core..convert..TryFrom$LT$$RF$str$GT$$GT$8try_from17h*
-)
-*/libsharded_slab-*.rlib:*(
  .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$4grow17h*
- .text._ZN71_$LT$sharded_slab..tid..REGISTRY$u20$as$u20$core..ops..deref..Deref$GT$5deref17h*
- .text._ZN73_$LT$sharded_slab..tid..Registration$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$14grow_amortized17h*
-)
-*/libsled-*.rlib:*(
- .text._ZN15crossbeam_epoch8deferred8Deferred3new4call17h*
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
+ .text._ZN6rustls12common_state11CommonState23take_received_plaintext17h*
 )
 */libstd-*.rlib:*(
- .text._RNCNvNtNtNtCs*_3std3sys3env4unix6getenv0B9_
- .text._RNvMNtNtCs*_3std3net3tcpNtB2_9TcpStream8shutdown
- .text._RNvMs0_NtNtNtCs*_3std3sys6thread4unixNtB5_6Thread4join
- .text._RNvMs10_NtNtNtCs*_5alloc11collections5btree4nodeINtB6_16BalancingContextjNtNtNtNtNtNtCs*_3std3sys3pal4unix14stack_overflow11thread_info10ThreadInfoE15bulk_steal_leftB1v_
- .text._RNvMs2_NtCs*_3std2fsNtB5_4File9sync_data
- .text._RNvMs_NtNtCs*_3std6thread6threadNtB4_6Thread4park
- .text._RNvMso_NtCs*_3std2fsNtB5_8Metadata8modified
- .text._RNvNtCs*_3std3env4__var
- .text._RNvNtNtCs*_3std3sys2fs16symlink_metadata
+ .text._RNvMNtCs*_3std4timeNtB2_7Instant11checked_add
  .text._RNvNtNtCs*_3std6thread7current7current
  .text._RNvNtNtNtCs*_3std3sys6random5linux19hashmap_random_keys
  .text._RNvNtNtNtCs*_3std3sys6random5linux9getrandom
- .text._RNvNtNtNtNtCs*_3std3sys3pal4unix5futex10futex_wake
- .text._RNvNvNtCs*_3std2fs4read5inner
- .text._RNvXNtNtCs*_3std2io5errorNtB2_5ErrorNtNtCs*_4core3fmt5Debug3fmt
- .text._RNvXNtNtNtCs*_3std2os4unix2fsNtNtB8_2fs4FileNtB2_7FileExt8write_at
- .text._RNvXs1g_NtCs*_4core3fmtRINtNtCs*_5alloc5boxed3BoxDNtNtB8_5error5ErrorNtNtB8_6marker4SyncNtB1r_4SendEL_ENtB6_5Debug3fmtCs*_3std
- .text._RNvXs6_NtNtCs*_3std2io5errorNtNtB5_14repr_bitpacked4ReprNtNtCs*_4core3fmt5Debug3fmt
- .text._RNvXs7_NtNtCs*_3std2io5errorNtB5_5ErrorNtNtCs*_4core3fmt7Display3fmt
+ .text._RNvXs0_NtNtCs*_3std2io5stdioNtB5_9StderrRawNtB7_5Write9write_all
+ .text._RNvXs6_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3AddNtNtBS_4time8DurationE3add
  .text._RNvXs8_NtCs*_3std4timeNtB5_10SystemTimeINtNtNtCs*_4core3ops5arith3SubNtNtBS_4time8DurationE3sub
- .text._RNvXs8_NtNtCs*_3std2io5errorNtB5_5ErrorNtNtCs*_4core5error5Error6source
- .text._RNvXse_NtNtCs*_3std2io5errorNtB5_9ErrorKindNtNtCs*_4core3fmt5Debug3fmt
+ .text._RNvXso_NtNtCs*_3std2io5stdioNtB5_6StderrNtB7_5Write9write_all
+ .text._RNvXsp_NtNtCs*_3std2io5stdioRNtB5_6StderrNtB7_5Write9write_all
  .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync6rwlock5futexNtB2_6RwLock14read_contended
  .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync6rwlock5futexNtB2_6RwLock15write_contended
- .text.unlikely._RNvMNtNtNtNtCs*_3std3sys4sync6rwlock5futexNtB2_6RwLock22wake_writer_or_readers
+ .text.unlikely._RNvMs3_NtCs*_5alloc7raw_vecINtB5_6RawVecINtNtB7_3vec3VechEE8grow_oneCs*_3std
 )
 */libthread_local-*.rlib:*(
- .text._ZN3std3sys12thread_local6native5eager7destroy17h*
- .text._ZN78_$LT$thread_local..thread_id..ThreadGuard$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
  .text.unlikely._ZN12thread_local9thread_id8get_slow17h*
- .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$14grow_amortized17h*
 )
 */libtikv_jemalloc_sys-*.rlib:*(
- .text._rjem_je_emap_release_edata
- .text._rjem_je_emap_try_acquire_edata_neighbor_expand
- .text._rjem_je_large_ralloc
- .text._rjem_je_large_ralloc_no_move
- .text._rjem_je_pa_expand
- .text._rjem_je_pac_expand
- .text.large_ralloc_no_move_expand
+ .text._rjem_je_base_alloc_edata
+ .text._rjem_je_large_malloc
+ .text._rjem_je_malloc_mutex_lock_slow
+ .text.base_alloc_impl
 )
 */libtokio-*.rlib:*(
- .text._RNvMs5_NtNtCs*_3std2io5errorNtB5_5Error4kind.llvm.5369778887885758961
- .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.5369778887885758961
- .text._ZN102_$LT$tokio..runtime..blocking..task..BlockingTask$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._RNvXs2_NtNtCs*_3std4hash6randomNtB5_13DefaultHasherNtNtCs*_4core4hash6Hasher5write.llvm.1934167027035749345
  .text._ZN112_$LT$tokio..runtime..scheduler..multi_thread..worker..block_in_place..Reset$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN3std3sys12thread_local6native4lazy7destroy17h*
- .text._ZN3std3sys9backtrace28__rust_begin_short_backtrace17h*
- .text._ZN3std6thread5local17LocalKey$LT$T$GT$4with17h*
- .text._ZN3std6thread9lifecycle15spawn_unchecked17h*
- .text._ZN3std6thread9lifecycle18JoinInner$LT$T$GT$4join17h*
- .text._ZN4core3ops8function6FnOnce40call_once$u7b$$u7b$vtable.shim$u7d$$u7d$17h*
- .text._ZN4core3ops8function6FnOnce9call_once17h*
  .text._ZN4core3ptr206drop_in_place$LT$tokio..runtime..task..core..Stage$LT$tokio..runtime..blocking..task..BlockingTask$LT$tokio..runtime..scheduler..multi_thread..worker..Launch..launch..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
  .text._ZN4core3ptr260drop_in_place$LT$tokio..runtime..task..core..Cell$LT$tokio..runtime..blocking..task..BlockingTask$LT$tokio..runtime..scheduler..multi_thread..worker..Launch..launch..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tokio..runtime..blocking..schedule..BlockingSchedule$GT$$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$std..io..error..Error$GT$17h*
  .text._ZN4core3ptr55drop_in_place$LT$tokio..runtime..scheduler..Context$GT$17h*
  .text._ZN4core3ptr72drop_in_place$LT$tokio..runtime..context..runtime..EnterRuntimeGuard$GT$17h*
- .text._ZN4core3ptr73drop_in_place$LT$tokio..runtime..blocking..schedule..BlockingSchedule$GT$17h*
- .text._ZN4core4hash11BuildHasher8hash_one17h*
- .text._ZN5tokio3net3tcp6stream9TcpStream12new_accepted17h*
- .text._ZN5tokio4sync6notify13notify_locked17h*
- .text._ZN5tokio4time7instant7Instant14duration_since17h*
+ .text._ZN5tokio4loom3std4rand4seed17h*
+ .text._ZN5tokio4sync15batch_semaphore9Semaphore3new17h*
+ .text._ZN5tokio4sync15batch_semaphore9Semaphore5close17h*
+ .text._ZN5tokio4sync5watch10big_notify9BigNotify14notify_waiters17h*
+ .text._ZN5tokio4sync9semaphore9Semaphore5close17h*
+ .text._ZN5tokio4time5sleep5Sleep11new_timeout17h*
+ .text._ZN5tokio4time7instant7Instant11checked_add17h*
+ .text._ZN5tokio4time7instant7Instant7elapsed17h*
+ .text._ZN5tokio4time7timeout10poll_delay17h*
+ .text._ZN5tokio4time8interval20internal_interval_at17h*
  .text._ZN5tokio4time8interval8interval17h*
+ .text._ZN5tokio4util12sharded_list20ShardedList$LT$L$GT$6remove17h*
  .text._ZN5tokio4util4rand2rt16RngSeedGenerator9next_seed17h*
- .text._ZN5tokio4util9wake_list8WakeList8wake_all17h*
+ .text._ZN5tokio7runtime10task_hooks9TaskHooks5spawn17h*
  .text._ZN5tokio7runtime4task3raw21drop_join_handle_slow17h*
  .text._ZN5tokio7runtime4task3raw4poll17h*
  .text._ZN5tokio7runtime4task3raw7dealloc17h*
- .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$4poll17h*
- .text._ZN5tokio7runtime4task4core17Core$LT$T$C$S$GT$9set_stage17h*
- .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$21drop_join_handle_slow17h*
- .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$4poll17h*
  .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$8complete17h*
- .text._ZN5tokio7runtime4task7harness52_$LT$impl$u20$tokio..runtime..task..raw..RawTask$GT$12remote_abort17h*
- .text._ZN5tokio7runtime7builder7Builder3new28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio7runtime7context7current50_$LT$impl$u20$tokio..runtime..context..Context$GT$11set_current17h*
+ .text._ZN5tokio7runtime7context5defer17h*
  .text._ZN5tokio7runtime7metrics6worker13WorkerMetrics13set_thread_id17h*
  .text._ZN5tokio7runtime8blocking4pool14spawn_blocking17h*
- .text._ZN5tokio7runtime8blocking4pool21ThreadManagementState16worker_timed_out17h*
- .text._ZN5tokio7runtime8blocking4pool7Spawner10spawn_task28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5tokio7runtime9scheduler12multi_thread5queue14Local$LT$T$GT$21push_back_or_overflow17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6handle140_$LT$impl$u20$tokio..runtime..task..Schedule$u20$for$u20$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$7release17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6worker18maybe_move_runtime17h*
  .text._ZN5tokio7runtime9scheduler12multi_thread6worker3run17h*
- .text._ZN71_$LT$tokio..time..instant..Instant$u20$as$u20$core..ops..arith..Sub$GT$3sub17h*
- .text._ZN74_$LT$tokio..util..wake_list..WakeList$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN81_$LT$std..thread..lifecycle..Packet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN81_$LT$tokio..sync..semaphore..SemaphorePermit$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN85_$LT$tokio..runtime..io..scheduled_io..Readiness$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN89_$LT$tokio..net..tcp..stream..TcpStream$u20$as$u20$tokio..io..async_write..AsyncWrite$GT$13poll_shutdown17h*
- .text._ZN92_$LT$tokio..runtime..io..scheduled_io..Readiness$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN92_$LT$tokio..sync..mpsc..bounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$7is_idle17h*
- .text._ZN92_$LT$tokio..sync..mpsc..bounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$9is_closed17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6worker73_$LT$impl$u20$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$34schedule_option_task_without_yield17h*
+ .text._ZN5tokio7runtime9scheduler5defer5Defer5defer17h*
+ .text._ZN80_$LT$tokio..sync..notify..NotifyWaitersList$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN91_$LT$tokio..runtime..context..current..SetCurrentGuard$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
+ .text._ZN94_$LT$tokio..sync..mpsc..unbounded..Semaphore$u20$as$u20$tokio..sync..mpsc..chan..Semaphore$GT$10add_permit17h*
  .text._ZN98_$LT$tokio..runtime..context..runtime_mt..exit_runtime..Reset$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
-)
-*/libtokio_util-*.rlib:*(
- .text._ZN10tokio_util4sync18cancellation_token9tree_node24decrease_handle_refcount28_$u7b$$u7b$closure$u7d$$u7d$17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN86_$LT$alloc..vec..into_iter..IntoIter$LT$T$C$A$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
-)
-*/libtonic-*.rlib:*(
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write9write_str
- .text._ZN102_$LT$tonic..metadata..encoding..Ascii$u20$as$u20$tonic..metadata..encoding..value_encoding..Sealed$GT$11from_static17h*
- .text._ZN171_$LT$http..header..map..HeaderMap$LT$T$GT$$u20$as$u20$core..iter..traits..collect..Extend$LT$$LP$core..option..Option$LT$http..header..name..HeaderName$GT$$C$T$RP$$GT$$GT$6extend17h*
- .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN4core3ptr100drop_in_place$LT$core..option..Option$LT$http..request..Request$LT$axum_core..body..Body$GT$$GT$$GT$17h*
- .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
- .text._ZN4core3ptr134drop_in_place$LT$core..result..Result$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$C$hyper..error..Error$GT$$GT$17h*
- .text._ZN4core3ptr160drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$axum_core..body..Body$C$tonic..status..Status..map_error$LT$axum_core..error..Error$GT$$GT$$GT$17h*
- .text._ZN4core3ptr166drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$hyper..body..incoming..Incoming$C$tonic..status..Status..map_error$LT$hyper..error..Error$GT$$GT$$GT$17h*
- .text._ZN4core3ptr303drop_in_place$LT$tower..util..oneshot..State$LT$tower..util..boxed_clone_sync..BoxCloneSyncService$LT$http..request..Request$LT$axum_core..body..Body$GT$$C$http..response..Response$LT$axum_core..body..Body$GT$$C$core..convert..Infallible$GT$$C$http..request..Request$LT$axum_core..body..Body$GT$$GT$$GT$17h*
- .text._ZN4core3ptr40drop_in_place$LT$hyper..error..Error$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$h2..share..RecvStream$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$tonic..status..Status$GT$17h*
- .text._ZN4core3ptr47drop_in_place$LT$tonic..status..StatusInner$GT$17h*
- .text._ZN4core3ptr52drop_in_place$LT$hyper..body..incoming..Incoming$GT$17h*
- .text._ZN4core3ptr84drop_in_place$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$http..header..map..IntoIter$LT$http..header..value..HeaderValue$GT$$GT$17h*
- .text._ZN4core5error5Error7type_id17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_reserve17h*
- .text._ZN4http6header3map18HeaderMap$LT$T$GT$12remove_found17h*
- .text._ZN58_$LT$hyper..error..Error$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN58_$LT$tonic..status..Code$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$11from_box_in17h*
- .text._ZN5bytes5bytes12static_clone17h*
- .text._ZN5tonic5codec11compression19CompressionEncoding27from_accept_encoding_header17h*
- .text._ZN5tonic5codec6decode14StreamingInner8response17h*
- .text._ZN5tonic5codec6encode11EncodeState8trailers17h*
- .text._ZN5tonic6status11StatusInner11into_status17h*
- .text._ZN5tonic6status6Status10add_header17h*
- .text._ZN5tonic6status6Status10from_error17h*
- .text._ZN5tonic6status6Status13to_header_map17h*
- .text._ZN5tonic6status6Status14try_from_error17h*
- .text._ZN5tonic6status6Status3new17h*
- .text._ZN5tonic7request24duration_to_grpc_timeout17h*
- .text._ZN5tonic8metadata3map11MetadataMap5merge17h*
- .text._ZN60_$LT$tonic..status..Status$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN66_$LT$tonic..status..ConnectError$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN66_$LT$tonic..transport..error..Kind$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN67_$LT$alloc..boxed..Box$LT$T$C$A$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN67_$LT$tonic..transport..error..Error$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
- .text._ZN68_$LT$tonic..status..TimeoutExpired$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN69_$LT$alloc..boxed..Box$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
- .text._ZN69_$LT$tonic..transport..error..Error$u20$as$u20$core..fmt..Display$GT$3fmt17h*
- .text._ZN85_$LT$tonic..service..router..RoutesFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text._ZN88_$LT$tonic..transport..channel..service..io..BoxedIo$u20$as$u20$hyper..rt..io..Write$GT$13poll_shutdown17h*
- .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$9size_hint17h*
- .text._ZN93_$LT$tonic..metadata..encoding..Ascii$u20$as$u20$tonic..metadata..encoding..ValueEncoding$GT$12is_valid_key17h*
- .text._ZN93_$LT$tower..util..oneshot..Oneshot$LT$S$C$Req$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
- .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$7reserve21do_reserve_and_handle17h*
-)
-*/libtracing_core-*.rlib:*(
- .text._ZN12tracing_core8callsite11dispatchers11Dispatchers9rebuilder17h*
- .text._ZN12tracing_core8callsite11dispatchers9Rebuilder8for_each17h*
- .text._ZN50_$LT$u64$u20$as$u20$tracing_core..field..Value$GT$6record17h*
- .text._ZN68_$LT$alloc..string..String$u20$as$u20$tracing_core..field..Value$GT$6record17h*
- .text.unlikely._ZN12tracing_core8callsite15DefaultCallsite8register17h*
-)
-*/libtracing_subscriber-*.rlib:*(
- .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$17register_callsite17h*
- .text._ZN18tracing_subscriber6filter3env9EnvFilter17register_callsite17h*
- .text._ZN18tracing_subscriber6filter9directive74DirectiveSet$LT$tracing_subscriber..filter..directive..StaticDirective$GT$7enabled17h*
- .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16into_boxed_slice17h*
- .text._ZN94_$LT$tracing_subscriber..fmt..format..DefaultVisitor$u20$as$u20$tracing_core..field..Visit$GT$10record_str17h*
- .text.unlikely._ZN12sharded_slab3tid12Registration8register17h*
- .text.unlikely._ZN12thread_local20ThreadLocal$LT$T$GT$6insert17h*
- .text.unlikely._ZN3std3sys12thread_local6native4lazy20Storage$LT$T$C$D$GT$16get_or_init_slow17h*
  .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
  .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
 )
-*/libworker-*.rlib:*(
- .text._RNvXsZ_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt5Write10write_char.llvm.1597620161734994593
- .text._RNvXsq_NtCs*_5alloc6stringNtB5_6StringNtNtCs*_4core3fmt7Display3fmt
- .text._ZN4core3ptr118drop_in_place$LT$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$17h*
- .text._ZN4core3ptr119drop_in_place$LT$tokio..runtime..task..core..Stage$LT$worker..session..usage..tell..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr120drop_in_place$LT$tonic..codec..decode..Streaming$LT$tonic_health..generated..grpc_health_v1..HealthCheckResponse$GT$$GT$17h*
- .text._ZN4core3ptr129drop_in_place$LT$tokio..runtime..task..core..Stage$LT$worker..session..new_connections..tell..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$17h*
- .text._ZN4core3ptr130drop_in_place$LT$tokio..util..idle_notified_set..IdleNotifiedSet$LT$tokio..runtime..task..join..JoinHandle$LT$$LP$$RP$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr154drop_in_place$LT$tokio..sync..watch..Receiver$LT$core..option..Option$LT$alloc..collections..btree..set..BTreeSet$LT$alloc..string..String$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr176drop_in_place$LT$tokio..sync..watch..Receiver$LT$alloc..collections..btree..map..BTreeMap$LT$alloc..string..String$C$proto..model..generic_resource..GenericResource$GT$$GT$$GT$17h*
- .text._ZN4core3ptr209drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..own..OwnContainers..tasks..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr224drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..plugins..running..RunningPlugins..settle..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr225drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$worker..session..usage..tell..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr235drop_in_place$LT$alloc..boxed..Box$LT$tokio..runtime..task..core..Cell$LT$worker..session..new_connections..tell..$u7b$$u7b$closure$u7d$$u7d$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$$GT$17h*
- .text._ZN4core3ptr38drop_in_place$LT$tonic..body..Body$GT$17h*
- .text._ZN4core3ptr41drop_in_place$LT$worker..board..Board$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$http..response..Parts$GT$17h*
+*/libtonic-*.rlib:*(
+ .text._ZN10tokio_util4sync4mpsc19make_acquire_future28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN132_$LT$tonic..transport..channel..Channel$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
+ .text._ZN132_$LT$tonic..transport..channel..Channel$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
+ .text._ZN156_$LT$tonic..transport..channel..service..connection..Connection$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
+ .text._ZN156_$LT$tonic..transport..channel..service..connection..Connection$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
+ .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$10poll_ready17h*
+ .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call17h*
+ .text._ZN157_$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$4call28_$u7b$$u7b$closure$u7d$$u7d$17h*
+ .text._ZN171_$LT$http..header..map..HeaderMap$LT$T$GT$$u20$as$u20$core..iter..traits..collect..Extend$LT$$LP$core..option..Option$LT$http..header..name..HeaderName$GT$$C$T$RP$$GT$$GT$6extend17h*
+ .text._ZN4core3ptr100drop_in_place$LT$core..option..Option$LT$http..request..Request$LT$axum_core..body..Body$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr113drop_in_place$LT$alloc..vec..Vec$LT$http..header..map..ExtraValue$LT$http..header..value..HeaderValue$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr128drop_in_place$LT$hyper..client..conn..http2..SendRequest$LT$tonic..body..Body$GT$..send_request..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr160drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$axum_core..body..Body$C$tonic..status..Status..map_error$LT$axum_core..error..Error$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr166drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$hyper..body..incoming..Incoming$C$tonic..status..Status..map_error$LT$hyper..error..Error$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr202drop_in_place$LT$tokio..runtime..task..core..Stage$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr211drop_in_place$LT$tokio..loom..std..unsafe_cell..UnsafeCell$LT$core..option..Option$LT$core..result..Result$LT$http..response..Response$LT$hyper..body..incoming..Incoming$GT$$C$hyper..error..Error$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr212drop_in_place$LT$$LT$tonic..transport..channel..service..connection..SendRequest$u20$as$u20$tower_service..Service$LT$http..request..Request$LT$tonic..body..Body$GT$$GT$$GT$..call..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr283drop_in_place$LT$tokio..runtime..task..core..Cell$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$$LP$$RP$$u2b$core..marker..Send$GT$$GT$$C$alloc..sync..Arc$LT$tokio..runtime..scheduler..multi_thread..handle..Handle$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr303drop_in_place$LT$tower..util..oneshot..State$LT$tower..util..boxed_clone_sync..BoxCloneSyncService$LT$http..request..Request$LT$axum_core..body..Body$GT$$C$http..response..Response$LT$axum_core..body..Body$GT$$C$core..convert..Infallible$GT$$C$http..request..Request$LT$axum_core..body..Body$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr35drop_in_place$LT$http..uri..Uri$GT$17h*
+ .text._ZN4core3ptr42drop_in_place$LT$h2..share..RecvStream$GT$17h*
  .text._ZN4core3ptr42drop_in_place$LT$tonic..status..Status$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$worker..logs..Demands$GT$17h*
- .text._ZN4core3ptr42drop_in_place$LT$worker..session..Line$GT$17h*
- .text._ZN4core3ptr45drop_in_place$LT$proto..wire..UsageDemand$GT$17h*
- .text._ZN4core3ptr45drop_in_place$LT$proto..wire..UsageReport$GT$17h*
- .text._ZN4core3ptr51drop_in_place$LT$tonic..transport..error..Error$GT$17h*
- .text._ZN4core3ptr55drop_in_place$LT$tonic..transport..channel..Channel$GT$17h*
- .text._ZN4core3ptr56drop_in_place$LT$worker..session..exchange..Exchange$GT$17h*
- .text._ZN4core3ptr57drop_in_place$LT$tonic..codec..decode..StreamingInner$GT$17h*
- .text._ZN4core3ptr658drop_in_place$LT$http_body_util..combinators..map_err..MapErr$LT$http_body_util..combinators..map_err..MapErr$LT$http_body_util..combinators..map_frame..MapFrame$LT$tonic..body..Body$C$tonic..codec..decode..Streaming$LT$proto..wire..ContainerInput$GT$..new$LT$tonic..body..Body$C$tonic_prost..codec..ProstDecoder$LT$proto..wire..ContainerInput$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tonic..codec..decode..Streaming$LT$proto..wire..ContainerInput$GT$..new$LT$tonic..body..Body$C$tonic_prost..codec..ProstDecoder$LT$proto..wire..ContainerInput$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$$C$tonic..status..Status..map_error$LT$tonic..status..Status$GT$$GT$$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$alloc..vec..Vec$LT$proto..wire..TaskUsage$GT$$GT$17h*
- .text._ZN4core3ptr66drop_in_place$LT$worker_core..acknowledgement..Acknowledgement$GT$17h*
- .text._ZN4core3ptr67drop_in_place$LT$tokio..task..join_set..JoinSet$LT$$LP$$RP$$GT$$GT$17h*
- .text._ZN4core3ptr70drop_in_place$LT$http..response..Response$LT$tonic..body..Body$GT$$GT$17h*
- .text._ZN4core3ptr76drop_in_place$LT$tokio_util..sync..cancellation_token..CancellationToken$GT$17h*
- .text._ZN4core3ptr78drop_in_place$LT$worker..session..usage..tell..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr79drop_in_place$LT$tokio..sync..watch..Sender$LT$proto..wire..UsageDemand$GT$$GT$17h*
- .text._ZN4core3ptr81drop_in_place$LT$tokio..sync..watch..Receiver$LT$proto..wire..UsageDemand$GT$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$worker..session..Incoming$GT$$GT$17h*
- .text._ZN4core3ptr88drop_in_place$LT$worker..session..new_connections..tell..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr90drop_in_place$LT$tokio..sync..watch..Receiver$LT$proto..model..disk..DiskCondition$GT$$GT$17h*
- .text._ZN4core3ptr90drop_in_place$LT$worker..session..exchange..Exchange..run..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
- .text._ZN4core3ptr93drop_in_place$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$tokio..time..sleep..Sleep$GT$$GT$$GT$17h*
- .text._ZN4core3ptr95drop_in_place$LT$tokio..sync..watch..Receiver$LT$worker_core..acknowledgement..Progress$GT$$GT$17h*
- .text._ZN4core5error5Error7type_id17h*
- .text._ZN5alloc11collections9vec_deque21VecDeque$LT$T$C$A$GT$12slice_ranges17h*
- .text._ZN5alloc5boxed7convert156_$LT$impl$u20$core..convert..From$LT$E$GT$$u20$for$u20$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$4from17h*
- .text._ZN60_$LT$tonic..status..Status$u20$as$u20$core..error..Error$GT$6source17h*
- .text._ZN69_$LT$tonic..transport..error..Error$u20$as$u20$core..error..Error$GT$6source17h*
+ .text._ZN4core3ptr433drop_in_place$LT$tokio..sync..oneshot..Receiver$LT$core..result..Result$LT$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$C$tower..buffer..error..ServiceError$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr456drop_in_place$LT$tokio_util..sync..mpsc..State$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr466drop_in_place$LT$tokio..sync..mpsc..bounded..OwnedPermit$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$$GT$17h*
+ .text._ZN4core3ptr47drop_in_place$LT$tonic..status..StatusInner$GT$17h*
+ .text._ZN4core3ptr499drop_in_place$LT$tokio_util..sync..mpsc..make_acquire_future$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr49drop_in_place$LT$http..header..map..HeaderMap$GT$17h*
+ .text._ZN4core3ptr505drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..reserve_inner..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr505drop_in_place$LT$tokio..sync..mpsc..bounded..Sender$LT$tower..buffer..message..Message$LT$http..request..Request$LT$tonic..body..Body$GT$$C$core..pin..Pin$LT$alloc..boxed..Box$LT$dyn$u20$core..future..future..Future$u2b$Output$u20$$u3d$$u20$core..result..Result$LT$http..response..Response$LT$tonic..body..Body$GT$$C$alloc..boxed..Box$LT$dyn$u20$core..error..Error$u2b$core..marker..Sync$u2b$core..marker..Send$GT$$GT$$u2b$core..marker..Send$GT$$GT$$GT$$GT$..reserve_owned..$u7b$$u7b$closure$u7d$$u7d$$GT$17h*
+ .text._ZN4core3ptr52drop_in_place$LT$hyper..body..incoming..Incoming$GT$17h*
+ .text._ZN4core3ptr72drop_in_place$LT$$u5b$http..header..name..HeaderName$u3b$$u20$5$u5d$$GT$17h*
+ .text._ZN4core3ptr88drop_in_place$LT$http..header..map..IntoIter$LT$http..header..value..HeaderValue$GT$$GT$17h*
+ .text._ZN4core3ptr96drop_in_place$LT$$u5b$http..header..map..Bucket$LT$http..header..value..HeaderValue$GT$$u5d$$GT$17h*
+ .text._ZN4http6header3map15hash_elem_using17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_insert217h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$11try_reserve17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$12remove_found17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$15try_reserve_one17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$17try_with_capacity17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$3get17h*
+ .text._ZN4http6header3map18HeaderMap$LT$T$GT$6remove17h*
+ .text._ZN4http6header4name7HdrName10from_bytes17h*
+ .text._ZN53_$LT$http..uri..Uri$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN53_$LT$tonic..body..Body$u20$as$u20$http_body..Body$GT$9size_hint17h*
+ .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
+ .text._ZN5bytes5bytes11static_drop17h*
+ .text._ZN5hyper6client8dispatch28UnboundedSender$LT$T$C$U$GT$4send17h*
+ .text._ZN5tokio4sync4mpsc4list11Tx$LT$T$GT$10find_block17h*
+ .text._ZN5tokio7runtime4task3raw7dealloc17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$8complete17h*
+ .text._ZN5tokio7runtime4task8new_task17h*
+ .text._ZN5tokio7runtime9scheduler12multi_thread6handle6Handle13bind_new_task17h*
+ .text._ZN5tonic4body4Body3new17h*
+ .text._ZN5tonic5codec11compression19CompressionEncoding20from_encoding_header17h*
+ .text._ZN5tonic5codec11compression19CompressionEncoding27from_accept_encoding_header17h*
+ .text._ZN5tonic5codec6decode14StreamingInner8response17h*
+ .text._ZN5tonic5codec6encode11EncodeState8trailers17h*
+ .text._ZN5tonic6client4grpc10GrpcConfig15prepare_request17h*
+ .text._ZN5tonic6status6Status10add_header17h*
+ .text._ZN5tonic6status6Status13to_header_map17h*
+ .text._ZN5tonic6status6Status15from_header_map17h*
+ .text._ZN5tonic6status6Status3new17h*
+ .text._ZN5tonic7request16Request$LT$T$GT$9into_http17h*
+ .text._ZN5tonic7request24duration_to_grpc_timeout17h*
+ .text._ZN5tonic8metadata3map11MetadataMap22into_sanitized_headers17h*
+ .text._ZN5tonic8metadata3map11MetadataMap3new17h*
+ .text._ZN5tonic8metadata3map11MetadataMap5merge17h*
+ .text._ZN5tonic9transport7service12grpc_timeout22try_parse_grpc_timeout17h*
+ .text._ZN67_$LT$alloc..vec..Vec$LT$T$C$A$GT$$u20$as$u20$core..clone..Clone$GT$5clone17h*
+ .text._ZN85_$LT$tonic..service..router..RoutesFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN87_$LT$hyper_util..rt..tokio..TokioExecutor$u20$as$u20$hyper..rt..Executor$LT$Fut$GT$$GT$7execute17h*
+ .text._ZN88_$LT$tokio..sync..oneshot..Receiver$LT$T$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN90_$LT$tonic..transport..channel..ResponseFuture$u20$as$u20$core..future..future..Future$GT$4poll17h*
+ .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$13is_end_stream17h*
+ .text._ZN93_$LT$http_body_util..combinators..map_err..MapErr$LT$B$C$F$GT$$u20$as$u20$http_body..Body$GT$9size_hint17h*
+ .text._ZN93_$LT$tonic..metadata..encoding..Ascii$u20$as$u20$tonic..metadata..encoding..ValueEncoding$GT$12is_valid_key17h*
+ .text._ZN93_$LT$tower..util..oneshot..Oneshot$LT$S$C$Req$GT$$u20$as$u20$core..future..future..Future$GT$4poll17h*
+)
+*/libtracing-*.rlib:*(
+ .text._ZN12tracing_core10dispatcher11get_default17h*
+ .text._ZN7tracing15__macro_support12__is_enabled17h*
+ .text._ZN7tracing4span4Span7current17h*
+)
+*/libtracing_core-*.rlib:*(
+ .text._ZN12tracing_core10dispatcher11get_default17h*
+ .text._ZN12tracing_core5event5Event8dispatch17h*
+ .text._ZN12tracing_core5field8ValueSet6record17h*
+ .text._ZN12tracing_core8callsite11dispatchers11Dispatchers9rebuilder17h*
+ .text._ZN12tracing_core8callsite11dispatchers9Rebuilder8for_each17h*
+ .text._ZN67_$LT$core..fmt..Arguments$u20$as$u20$tracing_core..field..Value$GT$6record17h*
+ .text.unlikely._ZN12tracing_core8callsite15DefaultCallsite8register17h*
+)
+*/libtracing_subscriber-*.rlib:*(
+ .text._ZN103_$LT$tracing_subscriber..fmt..time..SystemTime$u20$as$u20$tracing_subscriber..fmt..time..FormatTime$GT$11format_time17h*
+ .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$12current_span17h*
+ .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$13event_enabled17h*
+ .text._ZN104_$LT$tracing_subscriber..registry..sharded..Registry$u20$as$u20$tracing_core..subscriber..Subscriber$GT$17register_callsite17h*
+ .text._ZN118_$LT$tracing_subscriber..fmt..time..datetime..DateTime$u20$as$u20$core..convert..From$LT$std..time..SystemTime$GT$$GT$4from17h*
+ .text._ZN18tracing_subscriber3fmt6format6Writer9write_fmt17h*
+ .text._ZN18tracing_subscriber6filter3env9EnvFilter17register_callsite17h*
+ .text._ZN18tracing_subscriber6filter9directive74DirectiveSet$LT$tracing_subscriber..filter..directive..StaticDirective$GT$7enabled17h*
+ .text._ZN42_$LT$$RF$T$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
+ .text._ZN44_$LT$$RF$T$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN5alloc3vec16Vec$LT$T$C$A$GT$16into_boxed_slice17h*
+ .text._ZN80_$LT$tracing_subscriber..fmt..format..FmtLevel$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN86_$LT$tracing_core..event..Event$u20$as$u20$tracing_subscriber..field..RecordFields$GT$6record17h*
+ .text._ZN88_$LT$tracing_subscriber..fmt..time..datetime..DateTime$u20$as$u20$core..fmt..Display$GT$3fmt17h*
+ .text._ZN92_$LT$tracing_subscriber..fmt..format..escape..EscapingWriter$u20$as$u20$core..fmt..Write$GT$9write_str17h*
+ .text._ZN94_$LT$tracing_subscriber..fmt..format..DefaultVisitor$u20$as$u20$tracing_core..field..Visit$GT$12record_debug17h*
+ .text._ZN98_$LT$tracing_subscriber..fmt..format..escape..EscapeGuard$LT$T$GT$$u20$as$u20$core..fmt..Debug$GT$3fmt17h*
+ .text.unlikely._ZN12thread_local20ThreadLocal$LT$T$GT$6insert17h*
+ .text.unlikely._ZN5alloc7raw_vec19RawVec$LT$T$C$A$GT$8grow_one17h*
+ .text.unlikely._ZN5alloc7raw_vec20RawVecInner$LT$A$GT$11finish_grow17h*
+)
+*/libwant-*.rlib:*(
+ .text._ZN64_$LT$want..State$u20$as$u20$core..convert..From$LT$usize$GT$$GT$4from17h*
+)
+*/libworker-*.rlib:*(
+ .text._ZN4core3ptr207drop_in_place$LT$tokio..runtime..task..core..CoreStage$LT$tokio..runtime..blocking..task..BlockingTask$LT$worker..disks..Disks..make_room..$u7b$$u7b$closure$u7d$$u7d$..$u7b$$u7b$closure$u7d$$u7d$$GT$$GT$$GT$17h*
+ .text._ZN5tokio4sync4mpsc5block14Block$LT$T$GT$3new17h*
+ .text._ZN5tokio4sync4mpsc5block14Block$LT$T$GT$4grow17h*
 )
 */libworker_network-*.rlib:*(
- .text._ZN5alloc4sync16Arc$LT$T$C$A$GT$9drop_slow17h*
- .text._ZN5tokio4util17idle_notified_set24IdleNotifiedSet$LT$T$GT$5drain17h*
- .text._ZN81_$LT$tokio..task..join_set..JoinSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
- .text._ZN98_$LT$tokio..util..idle_notified_set..IdleNotifiedSet$LT$T$GT$$u20$as$u20$core..ops..drop..Drop$GT$4drop17h*
-)
-*/libx509_parser-*.rlib:*(
- .text._ZN11x509_parser11certificate14TbsCertificate24subject_alternative_name17h*
- .text._ZN11x509_parser4x5098X509Name16iter_common_name17h*
- .text._ZN11x509_parser4x5098X509Name17iter_organization17h*
- .text._ZN11x509_parser4x5098X509Name24iter_organizational_unit17h*
+ .text._ZN5tokio7runtime4task7harness20Harness$LT$T$C$S$GT$14drop_reference17h*
 )
 } } INSERT BEFORE .text;

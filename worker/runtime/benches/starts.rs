@@ -25,6 +25,11 @@ const ROUNDS: usize = 100;
 const MANY: usize = 1000;
 /// So many starts are taken together where one alone says little.
 const TOGETHER: usize = 20;
+/// And those of so many series: a shared machine changes its speed by more than the goal within one.
+const SERIES: usize = 5;
+/// Before each. Else early starts get the memory that other containers have just left, and late ones pages that a virtual machine
+/// has yet to be given.
+const REST: Duration = Duration::from_secs(8);
 
 /// What a container may take at most, as a part of runc's time.
 const BESIDE_RUNC: f64 = 0.5;
@@ -41,11 +46,9 @@ fn main() -> ExitCode {
         return ExitCode::SUCCESS;
     }
     let (node, mut goals) = (Node::new(), Goals::default());
-    // First: early starts would get the memory that other containers have just left, and late ones pages that a virtual machine
-    // has to be given.
-    among_others(&node, &mut goals);
     beside_runc(&node, &mut goals);
     at_once(&node, &mut goals);
+    among_others(&node, &mut goals);
     goals.outcome()
 }
 
@@ -108,21 +111,21 @@ fn at_once(node: &Node, goals: &mut Goals) {
 
 /// One after the other, each of which goes on.
 fn among_others(node: &Node, goals: &mut Goals) {
-    let started: Vec<_> = (0..MANY).map(|_| start_sleeping(node)).collect();
-    let taken = |range: &[(Request, Duration)]| range.iter().map(|(_, taken)| *taken).collect();
-    let early = print("a start while few run", taken(&started[..TOGETHER]));
-    let late = print("a start while 1,000 run", taken(&started[MANY - TOGETHER..]));
-    let ratio = late.as_secs_f64() / early.as_secs_f64();
+    let (mut early, mut late, mut share) = (Vec::new(), Vec::new(), 0.0);
+    for _ in 0..SERIES {
+        thread::sleep(REST);
+        let (requests, taken): (Vec<_>, Vec<_>) = (0..MANY).map(|_| start_sleeping(node)).unzip();
+        early.extend(&taken[..TOGETHER]);
+        late.extend(&taken[MANY - TOGETHER..]);
+        share =
+            requests.iter().map(|request| supervisors_kib(node, request)).sum::<u64>() as f64 / MANY as f64;
+        requests.iter().for_each(|request| node.runtime.remove(request.task).unwrap());
+    }
+    let early = print("a start while few run", early);
+    let ratio = print("a start while 1,000 run", late).div_duration_f64(early);
     println!("{:>40} {ratio:>8.2} ({})", "ratio", goals.at_most(ratio, AMONG_MANY));
-    let shims = started.iter().map(|(request, _)| {
-        let running = node.runtime.find(request.task).unwrap();
-        let Some(worker_runtime::Found::Running(running)) = running else { panic!("{running:?}") };
-        proportional_kib(shim(&running).as_raw())
-    });
-    let (all, count) = (shims.sum::<u64>(), started.len() as u64);
-    let (what, share) = ("a supervisor's share of memory (PSS)", all as f64 / count as f64);
+    let what = "a supervisor's share of memory (PSS)";
     println!("{what:>40} {share:>8.0} KiB ({})", goals.at_most(share, SUPERVISOR_KIB));
-    started.iter().for_each(|(request, _)| node.runtime.remove(request.task).unwrap());
 }
 
 fn start_sleeping(node: &Node) -> (Request, Duration) {
@@ -132,8 +135,9 @@ fn start_sleeping(node: &Node) -> (Request, Duration) {
     (request, begun.elapsed())
 }
 
-fn proportional_kib(pid: i32) -> u64 {
-    let text = fs::read_to_string(format!("/proc/{pid}/smaps_rollup")).unwrap();
+fn supervisors_kib(node: &Node, request: &Request) -> u64 {
+    let running = node.runtime.running(request.task).unwrap().unwrap();
+    let text = fs::read_to_string(format!("/proc/{}/smaps_rollup", shim(&running))).unwrap();
     let line = text.lines().find_map(|line| line.strip_prefix("Pss:")).unwrap();
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
