@@ -1,6 +1,6 @@
 //! Has the linker put together the functions that a daemon runs all the time.
 //!
-//! They are a fortieth of the program and would lie all over it, and the kernel maps 64 KiB around each: that was half of an idle
+//! A worker's are 3 of the program's 45 MB and would lie all over it, and the kernel maps 64 KiB around each: that was half of an idle
 //! worker's memory. `deploy/hot-code` writes their names into `hot-code.ld`.
 
 use std::{env, process::Command};

@@ -28,7 +28,7 @@ use tokio::{
 const CHUNK: usize = 64 << 10;
 
 /// How a program in a container is joined.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct Joining {
     /// It reads standard input.
     pub stdin: bool,

@@ -18,7 +18,7 @@ use crate::rules::recipe::stack;
 /// The longest name of an owner, in bytes.
 const MAX_OWNER: usize = 128;
 /// One of so many releases collects though its image is still there: what failed pulls have left goes then.
-const COLLECTS_EVERY: usize = 16;
+pub(crate) const COLLECTS_EVERY: usize = 16;
 /// Where a hold is written by whoever has the store's lock, before it gets its name.
 const COMING: &str = "coming-hold";
 

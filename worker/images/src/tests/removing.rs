@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use super::archives::{Layer, TestImage};
 use crate::rules::index::Needs;
 use crate::store::core::Core;
+use crate::store::holds::COLLECTS_EVERY;
 use crate::{DiffId, Digest, ImageId, ImageUse, Limits, Refusal, RemoveError, StoreError};
 
 fn layer(content: &str) -> Vec<u8> {
@@ -119,6 +120,22 @@ fn a_running_load_is_not_robbed() {
     drop(scratch);
     core.collect(core.lock().unwrap()).unwrap();
     assert!(!has_layer(&core, "one") && !core.blobs.has(one.0));
+}
+
+#[test]
+fn what_a_load_has_left_goes_with_one_of_the_next_containers_though_their_image_stays() {
+    let (_folder, core, [_, two]) = store();
+    let run = || core.hold(two, "task").and_then(|_| core.release("task")).unwrap();
+    run();
+    let (scratch, mut needs) = (core.begin().unwrap(), Needs::default());
+    needs.layers.insert(DiffId(Digest::of(&layer("one"))));
+    core.need(&scratch, &needs).unwrap();
+    core.remove("one:1", false, &unused).unwrap();
+    drop(scratch);
+    (1..COLLECTS_EVERY).for_each(|_| run());
+    assert!(has_layer(&core, "one"), "not every container looks for garbage");
+    run();
+    assert!(!has_layer(&core, "one") && has_layer(&core, "two"));
 }
 
 #[test]

@@ -51,7 +51,7 @@ pub(super) fn run_sealed(args: &[&OsStr]) -> io::Error {
 }
 
 /// Unmaps the program's code and constants; the kernel maps anew what is run or read after that. A start touches 5 MiB of them, and
-/// what follows it next to nothing. Daemons read their list of mappings for this, which a shim would need more memory for than it saves.
+/// what follows it next to nothing. Daemons read their list of mappings for this; a shim, of which there are many, allocates nothing.
 pub(super) fn give_back_program() {
     // Linkers put these at the program's beginning and behind its code (end(3)).
     unsafe extern "C" {
