@@ -7,7 +7,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use tokio::time::{MissedTickBehavior, interval};
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
 use tracing::warn;
 use worker_network::{KeptTable, Namespace};
 
@@ -32,7 +32,7 @@ pub(crate) async fn lead_to(
 
 /// Puts the rules back whenever something else took or changed them, for ever. What fails is said once, and tried again.
 pub(crate) async fn keep(mut table: KeptTable, namespace: PathBuf) {
-    let (mut audit, mut is_said) = (interval(AUDIT), false);
+    let (mut audit, mut is_said) = (interval_at(Instant::now() + AUDIT, AUDIT), false);
     audit.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let namespace = namespace.display();
     loop {

@@ -72,9 +72,11 @@ async fn an_application_may_have_port_53_for_itself() {
 #[tokio::test]
 async fn a_daemon_that_starts_again_serves_again() {
     let container = Container::new(1).await;
-    let killed = container.serve(Upstream::nowhere()).await;
+    let mut killed = container.serve(Upstream::nowhere()).await;
+    // Its ports stay taken, so the next one has others. It must have ended by then, or it would put its own rules back.
+    let _never_handed_over = killed.take_sockets();
+    killed.close().await;
     let second = container.serve(Upstream::nowhere()).await;
-    drop(killed);
     assert_eq!(addresses(&container.ask(query("web.", None)).await), ["10.0.1.2"]);
     second.close().await;
     let _third = container.serve(Upstream::nowhere()).await;

@@ -1,20 +1,24 @@
 //! What other programs take away or change behind a daemon's back, and what is theirs.
 
-use std::future::{Future, pending};
+use std::future::Future;
 use std::net::SocketAddr;
 use std::time::Instant;
 
+use tokio::sync::Notify;
 use worker_network::{Namespace, Network, Protocol};
 
 use crate::sockets::{DEADLINE, listen, seen_over_tcp};
 use crate::world::{HOST_IPV4, PEER_IPV4, World, adopted, inside, ip, port, run};
 
-/// Does something while a daemon looks after its network.
+/// Does something while a daemon looks after its network. No repair is under way afterwards.
 pub async fn kept<T>(network: &Network, work: impl Future<Output = T>) -> T {
-    tokio::select! {
-        done = work => done,
-        () = network.keep(pending()) => panic!("nobody stopped it"),
-    }
+    let stop = Notify::new();
+    let work = async {
+        let done = work.await;
+        stop.notify_one();
+        done
+    };
+    tokio::join!(work, network.keep(stop.notified())).0
 }
 
 /// Waits until something has become what it was.
@@ -64,20 +68,34 @@ fn without_numbers(line: &str) -> String {
     if ["ff00::/8", "fe80::", "33:33:", "01:00:5e:", "dev theirs0"].iter().any(|part| line.contains(part)) {
         return String::new();
     }
-    let is_random =
-        |word: &str| word.len() == 17 && word.matches(':').count() == 5 && !word.starts_with("02:73");
+    // Four bytes: one in 16,384 of those that the kernel draws has the first two.
+    let is_ours = |word: &str| ["02:73:00:00", "02:73:ff:ff"].iter().any(|start| word.starts_with(start));
+    let is_random = |word: &str| word.len() == 17 && word.matches(':').count() == 5 && !is_ours(word);
     let is_index = |word: &str| word.strip_suffix(':').is_some_and(|word| word.parse::<u32>().is_ok());
     let words = line.split_whitespace().filter(|word| !is_random(word) && !is_index(word));
     words.map(|word| word.split("@if").next().unwrap_or(word)).collect::<Vec<_>>().join(" ")
 }
 
-/// Runs commands, separated by `&&`, and waits until namespaces hold what they held.
-pub async fn damage(namespaces: &[&Namespace], place: &Namespace, commands: &str) {
+/// Runs a command while the network is [`kept`], and waits until namespaces hold what they held.
+pub async fn damage(namespaces: &[&Namespace], place: &Namespace, command: &str) {
+    let before = dump(namespaces).await;
+    run(place, command).await;
+    until_same(command, &before, || dump(namespaces)).await;
+}
+
+/// The same with commands that are separated by `&&`. The network is kept only after the last: a repair between two of them
+/// would take away what the second works on.
+pub async fn damage_in_steps(
+    network: &Network,
+    namespaces: &[&Namespace],
+    place: &Namespace,
+    commands: &str,
+) {
     let before = dump(namespaces).await;
     for command in commands.split(" && ") {
         run(place, command).await;
     }
-    until_same(commands, &before, || dump(namespaces)).await;
+    kept(network, until_same(commands, &before, || dump(namespaces))).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -91,6 +109,12 @@ async fn what_is_taken_from_the_nodes_own_network_is_back_soon() {
     let both = [network.host(), network.sandbox()];
     for place in both {
         run(place, "ip link add theirs0 type bridge").await;
+    }
+    for commands in [
+        "ip link delete cweb && ip link add cweb type bridge && ip link set cweb up",
+        "ip link set cweb down && ip link set cweb name other0 && ip link set other0 up",
+    ] {
+        damage_in_steps(&network, &both, network.sandbox(), commands).await;
     }
     kept(&network, async {
         for command in [
@@ -115,8 +139,6 @@ async fn what_is_taken_from_the_nodes_own_network_is_back_soon() {
             "ip link set cweb mtu 700",
             "ip link set up0 mtu 700",
             "ip link set cweb master theirs0",
-            "ip link delete cweb && ip link add cweb type bridge && ip link set cweb up",
-            "ip link set cweb down && ip link set cweb name other0 && ip link set other0 up",
             "ip rule flush",
             "ip -6 rule flush",
             "ip rule add from 172.30.0.0/16 lookup 77",

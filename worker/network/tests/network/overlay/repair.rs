@@ -7,7 +7,7 @@ use worker_network::{Container, Interface, Namespace, Network};
 use crate::overlay::cluster::{Cluster, Host, VIP, sockets, table};
 use crate::overlay::mesh::{at, ingress, publish, server};
 use crate::overlay::restart::worker_link;
-use crate::repair::{damage, kept, until_same};
+use crate::repair::{damage, damage_in_steps, kept, until_same};
 use crate::sockets::{listen, seen_over_tcp};
 use crate::world::{adopted, ip, run};
 
@@ -22,15 +22,19 @@ async fn what_is_taken_from_a_sandbox_is_back_soon() {
     let sandbox = host.sandbox(&table).await;
     let link = worker_link(client.task);
     run(&sandbox, "ip link add theirs0 type bridge").await;
+    for commands in [
+        "ip link set vx0 down && ip link set vx0 name vx9 && ip link set vx9 up",
+        &format!("ip link delete {link} && ip link add {link} type bridge && ip link set {link} up"),
+    ] {
+        damage_in_steps(host.network(), &[&sandbox], &sandbox, commands).await;
+    }
     kept(host.network(), async {
         for command in [
             "ip link set vx0 mtu 700",
             "ip link set vx0 master theirs0",
             "ip link set vx0 arp off",
-            "ip link set vx0 down && ip link set vx0 name vx9 && ip link set vx9 up",
             &format!("ip link set {link} mtu 700"),
             &format!("ip link set {link} master theirs0"),
-            &format!("ip link delete {link} && ip link add {link} type bridge && ip link set {link} up"),
             "bridge fdb replace 02:73:00:00:00:03 dev vx0 dst 192.0.2.2 port 9999 self",
             "ip rule flush",
             "ip -6 rule flush",
