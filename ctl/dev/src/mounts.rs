@@ -6,7 +6,8 @@ use nix::{
 };
 use std::{ffi::OsString, fs, io, os::unix::ffi::OsStringExt, path::PathBuf};
 
-const MOUNTINFO: &str = "/proc/self/mountinfo";
+/// Those of this thread, which takes them off: it may have a mount namespace of its own.
+const MOUNTINFO: &str = "/proc/thread-self/mountinfo";
 
 /// Says why mounts can't be found or taken off.
 #[derive(Debug, thiserror::Error)]

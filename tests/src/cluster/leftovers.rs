@@ -143,7 +143,7 @@ pub(crate) fn await_gone(folder: &Path) -> Result<()> {
 
 fn left_below(folder: &Path) -> Result<Vec<String>> {
     let folder = folder.display().to_string();
-    let mounts = fs::read_to_string("/proc/self/mountinfo")?;
+    let mounts = fs::read_to_string("/proc/thread-self/mountinfo")?;
     let mut left: Vec<String> = mounts
         .lines()
         .filter(|mount| mount.contains(&folder))
