@@ -264,17 +264,18 @@ impl World {
         }
     }
 
-    /// Does what the agent wants: what is to be kept first, all of it at once.
+    /// Does what the agent wants: what is to be kept first, all of it at once; or last, if it may wait.
     fn perform(&mut self, host: HostNo, actions: Vec<Action>) {
-        let (kept, others): (Vec<_>, Vec<_>) =
-            actions.into_iter().partition(|action| matches!(action, Action::Persist(_)));
-        if !kept.is_empty() && self.crashes(host) {
-            return;
-        }
-        for action in kept {
-            if let Action::Persist(change) = action {
-                self.persist(host, change);
+        let (mut kept, mut others) = (Vec::new(), Vec::new());
+        for action in actions {
+            match action {
+                Action::Persist(change) => kept.push(change),
+                other => others.push(other),
             }
+        }
+        let may_wait = kept.iter().all(|change| change.may_wait(None));
+        if !may_wait && !self.write_down(host, std::mem::take(&mut kept)) {
+            return;
         }
         for action in others {
             if self.crashes(host) {
@@ -282,6 +283,16 @@ impl World {
             }
             self.carry_out(host, action);
         }
+        self.write_down(host, kept);
+    }
+
+    /// Makes changes durable; `false` if the daemon is killed before.
+    fn write_down(&mut self, host: HostNo, changes: Vec<LedgerChange>) -> bool {
+        if !changes.is_empty() && self.crashes(host) {
+            return false;
+        }
+        changes.into_iter().for_each(|change| self.persist(host, change));
+        true
     }
 
     /// Counts what a daemon does towards the crash that awaits it.

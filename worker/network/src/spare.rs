@@ -17,7 +17,8 @@ pub(crate) struct Spare(Mutex<Option<oneshot::Receiver<Namespace>>>);
 impl Spare {
     /// The namespace of a container, which passes no packets on: the one that is at this path, else the spare one, else a new one.
     pub(crate) async fn namespace_at(&self, path: &Path) -> Result<Namespace, NetworkError> {
-        if let Some(spare) = self.take()
+        if !Namespace::is_bound(path)?
+            && let Some(spare) = self.take()
             && spare.bind_to(path)?
         {
             return Ok(Namespace::open(path)?);
@@ -78,16 +79,17 @@ mod tests {
     #[tokio::test]
     async fn it_goes_to_one_container_and_never_takes_the_place_of_a_namespace() {
         let (folder, spare) = (tempfile::tempdir().unwrap(), Spare::default());
-        let [one, two] = ["one", "two"].map(|name| folder.path().join(name));
+        let [one, two, three] = ["one", "two", "three"].map(|name| folder.path().join(name));
         let given = async |path: &Path| {
             spare.namespace_at(path).await.unwrap();
             fs::metadata(path).unwrap().ino()
         };
         let first = ready(&spare).await;
         let mut numbers = vec![given(&one).await, given(&two).await];
-        ready(&spare).await;
-        numbers.push(given(&one).await);
-        [&one, &two].iter().for_each(|path| assert!(Namespace::remove(path).unwrap()));
-        assert_eq!(numbers.iter().map(|number| *number == first).collect::<Vec<_>>(), [true, false, true]);
+        let second = ready(&spare).await;
+        numbers.extend([given(&one).await, given(&three).await]);
+        [&one, &two, &three].iter().for_each(|path| assert!(Namespace::remove(path).unwrap()));
+        assert_ne!(numbers.remove(1), first);
+        assert_eq!(numbers, [first, first, second]);
     }
 }

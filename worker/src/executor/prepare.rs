@@ -27,7 +27,6 @@ use worker_core::{
     health::{ImageHealthError, Plan, image_health},
     network::HostPort,
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput},
-    own_task::is_own,
     plugin::is_plugin,
     templates::{self, FillError},
     user_map::{UserMap, needs_users_of_node},
@@ -187,9 +186,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             of_node: &has.of_node,
         })?;
         oci_spec::cdi::apply(&has.edits, &mut spec);
-        if is_own(self.task) {
-            oci_spec::reserve_memory(&mut spec, self.task.spec.task.reservations.memory_bytes);
-        }
+        oci_spec::reserve_memory(&mut spec, self.task);
         // A container without one of its own has the node's.
         let hostname = spec.hostname().clone().unwrap_or(has.of_node.hostname);
         let holding = Holding { attachment, ports: ports.clone(), devices: has.held };

@@ -24,7 +24,7 @@ pub use ports::AnsweredPorts;
 
 use manager_store::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
 use patient_disk::{PatientDisk, has_room};
-use proto::model::{Task, TaskId, TaskState};
+use proto::model::{Task, TaskId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
 use std::{
     collections::BTreeMap,
@@ -192,27 +192,16 @@ impl Ledger {
     /// The same, but changes that a restarted daemon would come to by itself are only noted: nobody has to wait for the disk
     /// then. Says whether a removal is among these, which takes the next write several times as long.
     pub fn apply_or_note(&self, changes: &[LedgerChange]) -> Result<Noted, LedgerError> {
-        let mut follows = !self.disk.is_behind();
+        let mut may_wait = !self.disk.is_behind();
         for change in changes {
-            follows = follows && self.follows_anyway(change)?;
+            may_wait = may_wait && change.may_wait(self.passing(change.task())?);
         }
-        if !follows {
+        if !may_wait {
             return self.apply(changes).map(|()| Noted::Little);
         }
         self.disk.with_next(self.ops(changes));
         let removes = changes.iter().any(|change| matches!(change, LedgerChange::Remove(_)));
         Ok(if removes { Noted::Removal } else { Noted::Little })
-    }
-
-    fn follows_anyway(&self, change: &LedgerChange) -> Result<bool, LedgerError> {
-        match change {
-            // It is durable by now that the task is to go, or that it goes by itself.
-            LedgerChange::Remove(_) => Ok(true),
-            // How its container ended is in that one's folder, and what has lost its folder has ended too.
-            LedgerChange::Put(task) => Ok(task.status.state.is_terminal()
-                && self.goes_by_itself(task.id)?
-                && self.task(task.id)?.is_some_and(|before| before.status.state >= TaskState::Starting)),
-        }
     }
 
     fn ops(&self, changes: &[LedgerChange]) -> Vec<Op> {

@@ -2,7 +2,7 @@
 
 use super::{Ledger, LedgerError, decode, encode, key};
 use manager_store::disk::{Op, Table};
-use proto::model::TaskId;
+use proto::model::{TaskId, TaskState};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -28,11 +28,14 @@ impl Ledger {
         self.rows(OWN)
     }
 
-    /// Whether a task is one of them, and removed once it has ended.
-    pub(super) fn goes_by_itself(&self, task: TaskId) -> Result<bool, LedgerError> {
+    /// The state of a task, if it is one of them and is removed once it has ended.
+    pub(super) fn passing(&self, task: TaskId) -> Result<Option<TaskState>, LedgerError> {
         let row = self.disk.get(OWN, &key(task)).map_err(LedgerError::Read)?;
         let own = row.map(|row| decode::<OwnTask>(OWN, &key(task), &row)).transpose()?;
-        Ok(own.is_some_and(|(_, own)| own.remove_when_ended))
+        if !own.is_some_and(|(_, own)| own.remove_when_ended) {
+            return Ok(None);
+        }
+        Ok(self.task(task)?.map(|task| task.status.state))
     }
 
     /// Has a task be the node's own: that is recorded together with the task, once it comes, and goes with it.

@@ -1,7 +1,9 @@
 //! What the agent is told, and what it wants done.
 
 use crate::health::Finding;
-use proto::model::{ExitStatus, NetworkAddress, Seldom, Task, TaskConnection, TaskId, TaskStatus, Timestamp};
+use proto::model::{
+    ExitStatus, NetworkAddress, Seldom, Task, TaskConnection, TaskId, TaskState, TaskStatus, Timestamp,
+};
 use std::time::Duration;
 
 /// The time, as whoever calls the agent reads it.
@@ -151,7 +153,7 @@ pub enum Outcome {
 /// Something the agent wants done.
 ///
 /// Of the actions that one call returns, every [`Persist`](Action::Persist) is to be durable before
-/// any other is begun. The steps of one task are to be done one after the other; a
+/// any other is begun, unless all of them [may wait](LedgerChange::may_wait). The steps of one task are to be done one after the other; a
 /// [`Stop`](Action::Stop) or [`Kill`](Action::Kill) cuts a preparation short.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Action {
@@ -196,6 +198,27 @@ pub enum LedgerChange {
     Put(Box<Task>),
     /// Forgets a task.
     Remove(TaskId),
+}
+
+impl LedgerChange {
+    /// The task that it is about.
+    pub fn task(&self) -> TaskId {
+        match self {
+            Self::Put(task) => task.id,
+            Self::Remove(task) => *task,
+        }
+    }
+
+    /// Whether a restarted daemon would come to the same by itself, so that this need be durable only with the next change.
+    /// `passing` is the state that the ledger has of the task, if that is the node's own and is removed once it has ended.
+    pub fn may_wait(&self, passing: Option<TaskState>) -> bool {
+        match self {
+            // It is durable by now that the task is to go, or that it goes by itself.
+            Self::Remove(_) => true,
+            // How its container ended is in that one's folder, and what has lost its folder has ended too.
+            Self::Put(task) => task.status.state.is_terminal() && passing >= Some(TaskState::Starting),
+        }
+    }
 }
 
 /// Statuses to tell the managers.

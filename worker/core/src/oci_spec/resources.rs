@@ -1,11 +1,12 @@
 //! What a container may use: processor time, memory, swap, processes, disks, devices.
 
 use super::{CgroupVersion, NodeCgroups, OfNode, SpecError, built};
+use crate::own_task::is_own;
 use oci_spec::runtime::{
     LinuxBlockIo, LinuxCpuBuilder, LinuxDeviceCgroup, LinuxMemory, LinuxPidsBuilder, LinuxResources,
     LinuxResourcesBuilder, LinuxThrottleDevice, LinuxThrottleDeviceBuilder, Spec,
 };
-use proto::model::{Limits, RateKind, SwapLimit};
+use proto::model::{Limits, RateKind, SwapLimit, Task};
 
 /// The usual accounting period, in microseconds.
 const PERIOD_US: u64 = 100_000;
@@ -40,11 +41,12 @@ pub(super) fn resources(
     Ok(built(resources.build()))
 }
 
-/// Has the kernel take memory from others first while a container has less than so many bytes, as `docker run --memory-reservation`
-/// does. What a service reserves only counts where its tasks are placed.
-pub fn reserve_memory(spec: &mut Spec, bytes: u64) {
+/// Has the kernel take memory from others first while a container of the node's own has less than it reserves, as
+/// `docker run --memory-reservation` does. What a service reserves only counts where its tasks are placed.
+pub fn reserve_memory(spec: &mut Spec, task: &Task) {
+    let bytes = task.spec.task.reservations.memory_bytes;
     let resources = spec.linux_mut().as_mut().and_then(|linux| linux.resources_mut().as_mut());
-    if let Some(resources) = resources.filter(|_| bytes > 0) {
+    if let Some(resources) = resources.filter(|_| bytes > 0 && is_own(task)) {
         resources.memory_mut().get_or_insert_default().set_reservation(Some(at_most_i64(bytes)));
     }
 }
@@ -106,6 +108,8 @@ fn at_most_i64(value: u64) -> i64 {
 mod tests {
     use super::*;
     use proptest::prelude::*;
+    use proto::model::Id;
+    use std::sync::Arc;
 
     #[test]
     fn swap_is_limited_where_that_is_possible() {
@@ -122,6 +126,19 @@ mod tests {
         );
         let unlimited = SwapLimit::Unlimited;
         assert_eq!((swap(unlimited, true), swap(unlimited, false)), (Ok(Some(-1)), Ok(None)));
+    }
+
+    #[test]
+    fn the_kernel_is_told_of_reserved_memory_only_for_the_nodes_own_containers() {
+        let told = |service: u128, bytes: u64| {
+            let mut task = proto::testing::sample(proto::testing::task());
+            (task.id, task.service) = (Id::from_bits(1), Id::from_bits(service));
+            Arc::make_mut(&mut task.spec).task.reservations.memory_bytes = bytes;
+            let mut spec = Spec::default();
+            reserve_memory(&mut spec, &task);
+            spec.linux().as_ref()?.resources().as_ref()?.memory().as_ref()?.reservation()
+        };
+        assert_eq!([told(1, 4096), told(1, 0), told(2, 4096)], [Some(4096), None, None]);
     }
 
     #[test]

@@ -2,6 +2,7 @@
 
 mod connections;
 mod own;
+mod own_world;
 mod probes;
 mod world;
 mod writers;

@@ -106,6 +106,8 @@ struct World {
     full_next: bool,
     last: Option<Assignments>,
     ledger: BTreeMap<TaskId, Task>,
+    /// The ledger without the changes that wait for the next one, which are lost with the daemon.
+    durable: BTreeMap<TaskId, Task>,
     containers: BTreeMap<TaskId, Container>,
     starts: BTreeMap<TaskId, u32>,
     under_way: Vec<UnderWay>,
@@ -135,7 +137,11 @@ impl World {
                 }
                 *left -= 1;
             }
+            let is_written = matches!(&action, Action::Persist(change) if !change.may_wait(None));
             self.perform_one(action);
+            if is_written {
+                self.durable = self.ledger.clone();
+            }
         }
         if self.crash_after == Some(0) {
             self.restart();
@@ -212,6 +218,7 @@ impl World {
     fn restart(&mut self) {
         self.crash_after = None;
         self.under_way.clear();
+        self.ledger = self.durable.clone();
         self.session = false;
         let found = |container: &Container| match container {
             Container::Running => Found::Running { pid: 1, has_probes: false },
