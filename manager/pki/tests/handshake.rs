@@ -189,7 +189,8 @@ async fn a_join_token_is_not_sent_to_whoever_the_root_has_not_signed_for_as_a_ma
 #[tokio::test]
 async fn a_certificate_that_has_ended_serves_no_listener_and_a_node_with_one_is_known_to_be_late() {
     let cluster = Cluster::new(1);
-    let long_ago = SystemTime::now() - 10 * HOUR;
+    // Hours are told rounded up: half of one is left for the test.
+    let long_ago = SystemTime::now() - 9 * HOUR - HOUR / 2;
     let expired = Credentials::new(cluster.material(ONE, Role::Manager, long_ago, HOUR)).unwrap();
     let good = cluster.node(TWO, Role::Manager);
     let (of_expired, mut of_good) = (Listening::start(&expired).await, Listening::start(&good).await);

@@ -207,8 +207,9 @@ fn swap_and_the_use_of_a_disk_are_limited_as_was_asked() {
 
 #[test]
 fn too_many_processes_are_refused() {
-    let mut request = Request::script("i=0; while [ $i -lt 20 ]; do sleep 5 & i=$((i+1)); done; echo all");
-    request.limits.pids = Some(5);
+    let mut request = Request::script("i=0; while [ $i -lt 60 ]; do sleep 60 & i=$((i+1)); done; echo all");
+    // The threads of runc count too while it starts the container, and may be more than five.
+    request.limits.pids = Some(30);
     let (code, text) = Node::new().run(&request);
     assert!(code != 0 && text.contains("fork"), "{code} {text}");
 }
