@@ -1,9 +1,9 @@
-//! Messages as the managers of each feature level send them: while a cluster is upgraded they have to understand each other.
+//! Golden Raft messages, one file for each feature level. During an upgrade managers of different versions exchange them.
 //!
-//! With `SHOAL_WRITE=1` those of the present level are written. Some that are there are never written again.
+//! `SHOAL_WRITE=1` writes the file of the current level if it is missing. Existing files never change.
 
 use super::{Entry, Member, RaftId, TypeConfig, Written};
-use manager_core::state::{Change, Expect, ObjectId, Transaction};
+use manager_core::state::{Change, Expect, NewTask, ObjectId, Transaction};
 use openraft::{
     CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
     error::{InstallSnapshotError, RaftError},
@@ -12,15 +12,20 @@ use openraft::{
         VoteRequest, VoteResponse,
     },
 };
-use proto::model::{NodeId, TaskId, cluster::FEATURE_LEVEL};
+use proto::model::{
+    DesiredState, NodeId, ServiceId, SlotKey, TaskId, TaskState, TaskStatus, Timestamp,
+    cluster::FEATURE_LEVEL,
+};
+use proto::testing::StoredValue;
 use serde::{Serialize, de::DeserializeOwned};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fmt::Debug,
-    path::Path,
+    path::{Path, PathBuf},
 };
 
-const SAMPLES: &[(u32, &[u8])] = &[(6, include_bytes!("golden/messages-6.bin"))];
+/// The first feature level that has a golden file.
+const FIRST_LEVEL: u32 = 6;
 
 fn log_id(index: u64) -> LogId<RaftId> {
     LogId::new(CommittedLeaderId::new(3, 7), index)
@@ -53,6 +58,34 @@ fn entries() -> AppendEntriesRequest<TypeConfig> {
     }
 }
 
+/// An entry with every encoding of a transaction at level 7: packed bytes, MessagePack bytes, and inline.
+fn encoded_entries() -> AppendEntriesRequest<TypeConfig> {
+    let (task, service, node) = (TaskId::from_bits(5), ServiceId::from_bits(6), NodeId::from_bits(u128::MAX));
+    let (slot, at) = (SlotKey::try_from("2".to_owned()).unwrap(), Timestamp(1_000));
+    let desired = DesiredState::Running;
+    let new = NewTask { id: task, service, slot, node: None, desired, start_after: None, at, moved: None };
+    let status = TaskStatus {
+        state: TaskState::Running,
+        message: "started".into(),
+        pid: Some(42),
+        running_at: Some(Timestamp(999)),
+        ..TaskStatus::new(at)
+    };
+    let packed = Transaction {
+        expect: vec![Expect { object: ObjectId::Spare(service), version: 1 }],
+        changes: vec![
+            Change::CreateTask(new),
+            Change::AssignTask { task, node, at, addresses: Vec::new(), generic: Default::default() },
+            Change::ReportStatus { task, status },
+            Change::DeleteTask(task),
+        ],
+    };
+    let plain = Transaction::of(vec![Change::LeaveData { service, slot }]);
+    let as_bytes = vec![Written::new(packed, true).0, Written::new(plain.clone(), true).0];
+    let payload = EntryPayload::Normal(Entry { batches: vec![as_bytes, vec![Written::from(plain)]].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -77,10 +110,13 @@ impl Samples {
         if let Some(kept) = self.kept.next() {
             let read: T = rmp_serde::from_slice(&kept).unwrap();
             assert_eq!(format!("{read:?}"), format!("{own:?}"));
+            let generic = |bytes: &[u8]| rmp_serde::from_slice::<StoredValue>(bytes).unwrap();
+            let reencoded = rmp_serde::to_vec_named(&read).unwrap();
+            assert_eq!(generic(&kept).lost_in(&generic(&reencoded)), [""; 0]);
         }
     }
 
-    fn all(kept: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
+    fn all(level: u32, kept: Vec<Vec<u8>>) -> Vec<Vec<u8>> {
         let mut samples = Self { kept: kept.into_iter(), written: Vec::new() };
         samples.message(&entries());
         samples.message(&Ok::<_, RaftError<RaftId>>(AppendEntriesResponse::<RaftId>::PartialSuccess(Some(
@@ -99,22 +135,28 @@ impl Samples {
         samples.message(&snapshot());
         let answer = InstallSnapshotResponse::<RaftId> { vote: Vote::new_committed(3, 7) };
         samples.message(&Ok::<_, RaftError<RaftId, InstallSnapshotError>>(answer));
+        if level >= 7 {
+            samples.message(&encoded_entries());
+        }
         samples.written
     }
 }
 
+fn golden_path(level: u32) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/raft/golden/messages-{level}.bin"))
+}
+
 #[test]
 fn messages_of_earlier_programs_are_read_as_they_were_meant() {
-    if std::env::var_os("SHOAL_WRITE").is_some() {
-        let name = format!("src/raft/golden/messages-{FEATURE_LEVEL}.bin");
-        let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
-        if !path.exists() {
-            std::fs::write(path, rmp_serde::to_vec(&Samples::all(Vec::new())).unwrap()).unwrap();
-        }
+    let current = golden_path(FEATURE_LEVEL);
+    if std::env::var_os("SHOAL_WRITE").is_some() && !current.exists() {
+        std::fs::write(current, rmp_serde::to_vec(&Samples::all(FEATURE_LEVEL, Vec::new())).unwrap())
+            .unwrap();
     }
-    for (level, bytes) in SAMPLES {
-        let kept: Vec<Vec<u8>> = rmp_serde::from_slice(bytes).unwrap();
+    for level in FIRST_LEVEL..=FEATURE_LEVEL {
+        let bytes = std::fs::read(golden_path(level)).expect("each level has a golden file; see SHOAL_WRITE");
+        let kept: Vec<Vec<u8>> = rmp_serde::from_slice(&bytes).unwrap();
         let count = kept.len();
-        assert_eq!(Samples::all(kept).len(), count, "level {level}");
+        assert_eq!(Samples::all(level, kept).len(), count, "level {level}");
     }
 }

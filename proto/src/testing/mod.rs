@@ -12,6 +12,7 @@ mod placement_rules;
 mod probe;
 mod service;
 mod stack;
+mod stored_value;
 mod task;
 mod text;
 
@@ -23,6 +24,7 @@ pub use memory::{Counted, held_bytes, read_frugally};
 pub use payload::{payload_delivery, payload_spec};
 pub use service::{service_spec, task_spec};
 pub use stack::stack_spec;
+pub use stored_value::StoredValue;
 pub use task::{task, task_status};
 
 use crate::model::{Id, Timestamp};

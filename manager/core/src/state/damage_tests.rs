@@ -1,6 +1,6 @@
 //! Snapshots and log entries that were garbled: none makes its reader panic, or take memory that it has no use for.
 
-use super::{Change, Image, State, Transaction, samples::SAMPLES};
+use super::{Change, Image, State, Transaction, samples};
 use crate::testing::{Bench, node, service};
 use proptest::prelude::*;
 use proto::testing::{damaged, read_frugally};
@@ -28,7 +28,7 @@ fn entries() -> Vec<Vec<u8>> {
 proptest! {
     #[test]
     fn garbled_snapshots_are_survived(
-        bytes in damaged(SAMPLES.iter().map(|(_, bytes)| bytes.to_vec()).collect()),
+        bytes in damaged(samples::LEVELS.map(|level| samples::golden("level", level)).collect()),
     ) {
         read_frugally(&bytes, |bytes| {
             let Ok(image) = rmp_serde::from_slice::<Image>(bytes) else { return };

@@ -1,18 +1,22 @@
-//! Changes as the programs of each feature level have written them, and the state that came of them. While a cluster is
-//! upgraded its managers run different programs, and each of them has to make the same state of the same log.
+//! Golden transaction logs, one for each feature level, with the state that each produced. During an upgrade managers run
+//! different versions, and all of them must compute the same state from the same log.
 //!
-//! With `SHOAL_WRITE=1` the journal of the present level is written. One that is there is never written again.
+//! `SHOAL_WRITE=1` writes the journal of the current level if it is missing. Existing files never change.
 
-use super::{Change, Deed, Image, State, Transaction, samples::write_on_demand};
+use super::{
+    Change, Image, State, Transaction, level_7_sample,
+    samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
+};
 use crate::{
     requests::{connection, network, payload, stack as stacks},
     testing::{Bench, network_in, node, service, stack},
 };
-use proto::model::{NetworkSpec, NodeState, NodeStatus, Roll, Timestamp};
-use serde::{Deserialize, Serialize};
+use proto::model::{NetworkSpec, NodeState, NodeStatus, Roll, cluster::FEATURE_LEVEL};
+use serde::{
+    Deserialize, Serialize,
+    de::value::{self, StrDeserializer},
+};
 use std::{collections::BTreeSet, time::Duration};
-
-const JOURNALS: &[(u32, &[u8])] = &[(6, include_bytes!("golden/journal-6.bin"))];
 
 #[derive(Serialize, Deserialize)]
 struct Journal {
@@ -21,16 +25,17 @@ struct Journal {
     after: Image,
 }
 
-/// All the kinds of changes that there were up to level 6.
-const KINDS: usize = 31;
+/// The feature levels that have a golden journal, each with its number of `Change` variants.
+const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39)];
 
-/// What happens in a cluster in which everything happens that can be written down.
+/// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
     let mut bench = Bench::new();
     let before = bench.state.to_image();
     bench.journal = Some(Vec::new());
     bench.edit_cluster(|cluster| cluster.spec.task_history_limit = 1);
-    let ids = [1, 2, 3].map(|number| bench.add(node(number).label("disk", "ssd").generic(&["gpu=2"])));
+    // Ids with a letter: a slot made of digits only is read back as a replica number.
+    let ids = [11, 12, 13].map(|number| bench.add(node(number).label("disk", "ssd").generic(&["gpu=2"])));
     let front = bench.add_network(network_in("front", "10.9.0.0/24"));
     let back = bench.add_network(NetworkSpec { attachable: true, ..network_in("back", "10.9.1.0/24") });
     let spare = bench.add_network(network_in("spare", "10.9.2.0/24"));
@@ -90,14 +95,12 @@ fn eventful() -> Journal {
     let shop = bench.state.stacks().next().unwrap().clone();
     bench.apply(&stacks::remove(&bench.state, &shop, bench.now).unwrap().transaction);
     bench.settle();
-    let deed = Deed {
-        at: Timestamp(6),
-        who: "eve".into(),
-        from: "192.0.2.1".into(),
-        call: "UpdateService".into(),
-        objects: vec!["service web".into()],
-    };
-    bench.change(Change::Audit(Box::new(deed)));
+    bench.apply(&audit_event());
+    bench.create(service("unschedulable").constraint("node.labels.disk==tape"));
+    let store = bench.create(level_7_sample::store(front));
+    bench.settle();
+    level_7_sample::add(&mut bench, store, front);
+    level_7_sample::add_spec_diffs(&mut bench, web);
     Journal { before, transactions: bench.journal.unwrap_or_default(), after: bench.state.to_image() }
 }
 
@@ -109,16 +112,29 @@ fn kinds(transactions: &[Transaction]) -> BTreeSet<String> {
 }
 
 #[test]
+fn the_journal_of_the_current_level_has_every_change_variant() {
+    // serde lists the variants in its error: "unknown variant ``, expected one of `PutCluster`, `PutNode`, ...".
+    let error = Change::deserialize(StrDeserializer::<value::Error>::new("")).unwrap_err().to_string();
+    let variants = error.split('`').skip(3).step_by(2).count();
+    assert_eq!(JOURNALS.last(), Some(&(FEATURE_LEVEL, variants)), "a new variant needs a new feature level");
+}
+
+#[test]
 fn what_earlier_programs_have_written_makes_the_state_that_they_had() {
-    write_on_demand("journal", eventful);
-    for (level, bytes) in JOURNALS {
-        let Journal { before, transactions, after } = rmp_serde::from_slice(bytes).unwrap();
-        assert_eq!(kinds(&transactions).len(), KINDS, "level {level}: {:?}", kinds(&transactions));
+    write_on_demand("journal", FEATURE_LEVEL, eventful);
+    for &(level, variants) in JOURNALS {
+        let bytes = golden("journal", level);
+        let journal: Journal = rmp_serde::from_slice(&bytes).unwrap();
+        if level >= FIRST_RELEASED_LEVEL {
+            assert_eq!(lost_fields(&bytes, &journal), [""; 0], "level {level}");
+        }
+        let Journal { before, transactions, after } = journal;
+        assert_eq!(kinds(&transactions).len(), variants, "level {level}: {:?}", kinds(&transactions));
         let mut replayed = State::from_image(before).unwrap();
         for transaction in &transactions {
             replayed.apply(transaction).unwrap();
         }
-        assert_eq!(replayed.cluster().unwrap().feature_level, *level);
+        assert_eq!(replayed.cluster().unwrap().feature_level, level);
         let replayed = State::from_image(replayed.to_image()).unwrap();
         assert_eq!(replayed, State::from_image(after).unwrap(), "level {level}");
     }

@@ -18,6 +18,8 @@ mod homes;
 mod image;
 #[cfg(test)]
 mod journals;
+#[cfg(test)]
+mod level_7_sample;
 mod loads;
 mod ordered;
 mod part;

@@ -1,29 +1,34 @@
-//! States as the programs of each feature level have written them: a newer program still has to read them, from a snapshot
-//! as well as from a backup.
+//! Golden state snapshots, one for each feature level and one for each snapshot format. Every later version must read them.
 //!
-//! With `SHOAL_WRITE=1` the sample of the present level is written. One that is there is never written again: it stands for
-//! what clusters have on their disks.
+//! `SHOAL_WRITE=1` writes the files of the current level and format if they are missing. Existing files never change.
 
-use super::{Change, Deed, Image, State, Transaction};
+use super::{Change, Deed, Image, State, Transaction, level_7_sample};
 use crate::testing::{Bench, network_in, node, service, stack};
 use proto::model::{
-    Level, ManagerStatus, Person, PersonId, Timestamp, TokenDigest,
-    cluster::{FEATURE_LEVEL, PEOPLE_LEVEL},
+    Level, ManagerStatus, NodeId, Person, PersonId, TaskState, Timestamp, TokenDigest, cluster::FEATURE_LEVEL,
 };
-use serde::Serialize;
-use std::path::Path;
+use proto::testing::StoredValue;
+use serde::{Deserialize, Serialize};
+use std::{
+    ops::RangeInclusive,
+    path::{Path, PathBuf},
+};
 
-pub(super) const SAMPLES: &[(u32, &[u8])] =
-    &[(5, include_bytes!("golden/level-5.bin")), (6, include_bytes!("golden/level-6.bin"))];
+/// The feature levels that must have a golden state.
+pub(super) const LEVELS: RangeInclusive<u32> = 5..=FEATURE_LEVEL;
+
+/// The first released feature level. Fields stored at this level or later must not be renamed or dropped.
+pub(super) const FIRST_RELEASED_LEVEL: u32 = 7;
 
 /// A state with objects of every kind.
 fn sample() -> State {
     let mut bench = Bench::new();
-    for number in 1..=3 {
+    // Ids with a letter: a slot made of digits only is read back as a replica number.
+    for number in 11..=13 {
         bench.add(node(number).label("disk", "ssd").generic(&["gpu=2"]));
     }
     let manager = ManagerStatus { raft_id: 7, addr: "192.0.2.9:2377".into() };
-    let id = bench.add(node(9).manager());
+    let id = bench.add(node(19).manager());
     bench.edit_node(id, |node| node.manager = Some(manager));
     let front = bench.add_network(network_in("front", "10.9.0.0/24"));
     let password = bench.add_secret("password", "hunter2");
@@ -33,6 +38,7 @@ fn sample() -> State {
     bench.create(service("agent").global().host_port(9100));
     bench.create(service("report").job(2, 1));
     bench.deploy(stack("shop").network("back").service(service("db")), false).unwrap();
+    let store = bench.create(level_7_sample::store(front));
     bench.settle();
     // Half way through a rollout.
     bench.update_image(web, "web:2");
@@ -47,15 +53,32 @@ fn sample() -> State {
         created_at: Timestamp(5),
     };
     bench.edit_cluster(|cluster| cluster.people = [(eve.id, eve)].into());
-    let deed = Deed {
+    bench.apply(&audit_event());
+    level_7_sample::add(&mut bench, store, front);
+    bench.state
+}
+
+/// A small state with an entry in every section of a snapshot.
+fn small_sample() -> State {
+    let mut bench = Bench::new();
+    bench.add(node(1));
+    bench.add_secret("password", "hunter2");
+    bench.deploy(stack("shop").service(service("db").volume("data")), false).unwrap();
+    bench.settle();
+    bench.apply(&audit_event());
+    bench.state
+}
+
+/// A transaction that records one audit event.
+pub(super) fn audit_event() -> Transaction {
+    let event = Deed {
         at: Timestamp(6),
         who: "eve".into(),
         from: "192.0.2.1".into(),
         call: "UpdateService".into(),
         objects: vec!["service web".into()],
     };
-    bench.state.apply(&Transaction::of(vec![Change::Audit(Box::new(deed))])).unwrap();
-    bench.state
+    Transaction::of(vec![Change::Audit(Box::new(event))])
 }
 
 fn read(bytes: &[u8]) -> State {
@@ -63,32 +86,99 @@ fn read(bytes: &[u8]) -> State {
     State::from_image(image).unwrap()
 }
 
-/// Writes the golden file of the present level, if that is asked for and there is none.
+fn golden_path(kind: &str, version: u32) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("src/state/golden/{kind}-{version}.bin"))
+}
+
+/// Reads a golden file; panics if it is missing.
+#[expect(clippy::disallowed_methods, reason = "golden files are read at run time")]
+pub(super) fn golden(kind: &str, version: u32) -> Vec<u8> {
+    let path = golden_path(kind, version);
+    std::fs::read(&path).unwrap_or_else(|error| {
+        panic!("cannot read {}: {error}; SHOAL_WRITE=1 writes the current version", path.display())
+    })
+}
+
+/// Writes a golden file if `SHOAL_WRITE` is set and the file is missing.
 #[expect(clippy::disallowed_methods, reason = "golden files are written on demand")]
-pub(super) fn write_on_demand<T: Serialize>(kind: &str, make: impl FnOnce() -> T) {
-    let name = format!("src/state/golden/{kind}-{FEATURE_LEVEL}.bin");
-    let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(name);
+pub(super) fn write_on_demand<T: Serialize>(kind: &str, version: u32, make: impl FnOnce() -> T) {
+    let path = golden_path(kind, version);
     if std::env::var_os("SHOAL_WRITE").is_some() && !path.exists() {
         std::fs::write(path, rmp_serde::to_vec_named(&make()).unwrap()).unwrap();
     }
 }
 
+/// Lists the keys and values of `stored` that are lost when `decoded` is encoded again.
+pub(super) fn lost_fields(stored: &[u8], decoded: &impl Serialize) -> Vec<String> {
+    let generic = |bytes: &[u8]| rmp_serde::from_slice::<StoredValue>(bytes).unwrap();
+    generic(stored).lost_in(&generic(&rmp_serde::to_vec_named(decoded).unwrap()))
+}
+
+#[test]
+fn renamed_dropped_and_changed_fields_are_lost_but_added_ones_are_not() {
+    use std::collections::BTreeMap;
+    let value = |fields: &[(&'static str, u32)]| {
+        BTreeMap::from([("tasks", vec![fields.iter().copied().collect::<BTreeMap<_, _>>()])])
+    };
+    let stored = rmp_serde::to_vec_named(&value(&[("a", 1), ("b", 2)])).unwrap();
+    let lost = |fields: &[(&'static str, u32)]| lost_fields(&stored, &value(fields));
+    assert_eq!(lost(&[("a", 1), ("b", 2), ("c", 3)]), [""; 0]);
+    assert_eq!(lost(&[("a", 1), ("c", 2)]), [r#"/"tasks"/0/"b": missing"#]);
+    assert_eq!(lost(&[("b", 2)]), [r#"/"tasks"/0/"a": missing"#]);
+    assert_eq!(lost(&[("a", 1), ("b", 0)]), [r#"/"tasks"/0/"b": 2 became 0"#]);
+}
+
+#[test]
+fn snapshots_of_every_format_are_read_whole() {
+    #[derive(Deserialize)]
+    struct Versioned {
+        format: u32,
+    }
+    let format_of = |bytes: &[u8]| rmp_serde::from_slice::<Versioned>(bytes).unwrap().format;
+    let current = format_of(&rmp_serde::to_vec_named(&State::default().to_image()).unwrap());
+    write_on_demand("image", current, || small_sample().to_image());
+    for format in 1..=current {
+        let bytes = golden("image", format);
+        assert_eq!(format_of(&bytes), format);
+        let state = read(&bytes);
+        let mut lost = lost_fields(&bytes, &state.to_image());
+        // A state is always written in the current format.
+        lost.retain(|path| !path.starts_with(r#"/"format""#));
+        assert_eq!(lost, [""; 0], "format {format}");
+
+        let tasks: Vec<_> = state.tasks().collect();
+        let [task] = tasks[..] else { panic!("format {format}: {tasks:?}") };
+        let node = NodeId::from_bits(1);
+        assert_eq!((task.node, task.status.state), (Some(node), TaskState::Running));
+        assert_eq!(state.service(task.service).unwrap().spec.name.to_string(), "db");
+        assert_eq!(state.homes_of(&task.spec, task.slot).collect::<Vec<_>>(), [("data", node)]);
+        assert_eq!((state.nodes().count(), state.networks().count(), state.stacks().count()), (1, 1, 1));
+        assert_eq!((state.payloads().count(), state.audit(0).count()), (1, 1));
+    }
+}
+
 #[test]
 fn states_of_earlier_programs_are_read_whole() {
-    write_on_demand("level", || sample().to_image());
-    for (level, bytes) in SAMPLES {
-        let state = read(bytes);
-        assert_eq!(state.cluster().unwrap().feature_level, *level);
+    write_on_demand("level", FEATURE_LEVEL, || sample().to_image());
+    for level in LEVELS {
+        let bytes = golden("level", level);
+        let state = read(&bytes);
+        assert_eq!(state.cluster().unwrap().feature_level, level);
         let names: Vec<String> = state.services().map(|service| service.spec.name.to_string()).collect();
         for name in ["web", "agent", "report", "db"] {
             assert!(names.iter().any(|known| known == name), "level {level}: {name} is missing in {names:?}");
         }
         assert_eq!((state.nodes().count(), state.payloads().count(), state.stacks().count()), (4, 1, 1));
         assert_eq!(state.networks().count(), 3);
-        let known = usize::from(*level >= PEOPLE_LEVEL);
+        // Level 6 added users and the audit log.
+        let known = usize::from(level >= 6);
         assert_eq!((state.cluster().unwrap().people.len(), state.audit(0).count()), (known, known));
         assert!(state.tasks().count() >= 9 && state.tasks().any(|task| !task.addresses.is_empty()));
         let again = rmp_serde::to_vec_named(&state.to_image()).unwrap();
         assert_eq!(read(&again), state, "level {level}");
+        if level >= FIRST_RELEASED_LEVEL {
+            assert_eq!(lost_fields(&bytes, &state.to_image()), [""; 0], "level {level}");
+            level_7_sample::assert_present(&state);
+        }
     }
 }
