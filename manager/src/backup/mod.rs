@@ -9,6 +9,8 @@
 
 mod file;
 mod folder;
+#[cfg(test)]
+mod golden_tests;
 mod keeping;
 mod service;
 mod verify;

@@ -12,6 +12,8 @@
 //!
 //! On a disk that is full it is kept in memory meanwhile: see [`patient_disk`].
 
+#[cfg(test)]
+mod golden_tests;
 mod networks;
 mod own;
 mod patient_disk;

@@ -4,6 +4,7 @@ mod archives;
 mod damaged;
 mod escaping;
 mod full_disk;
+mod golden;
 mod hostile;
 mod interrupted;
 mod killed;
