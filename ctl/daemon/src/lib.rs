@@ -29,7 +29,6 @@ mod moving;
 mod node;
 mod own_containers;
 mod plugins;
-mod program_pages;
 mod registries;
 mod resolve;
 mod run;

@@ -7,7 +7,6 @@ use crate::{
     local_service::LocalService,
     metrics::{self, MetricsError},
     node::{Node, NodeError},
-    program_pages,
     socket::{self, Access, SocketError, Switch},
     systemd,
 };
@@ -111,7 +110,6 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
-    let giving_back = tokio::spawn(program_pages::keep_few());
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = CancellationToken::new();
@@ -138,7 +136,6 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         }
     };
     resuming.abort();
-    giving_back.abort();
     if let Some(telling) = telling {
         telling.abort();
     }

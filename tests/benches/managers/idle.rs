@@ -17,8 +17,6 @@ const RESIDENT_MAX: [f64; 2] = [40.0, 20.0];
 const EACH_CONTAINER_MAX: f64 = 1.0;
 /// How many containers the workers get.
 const CONTAINERS: [(&str, u32); 2] = [("w1", 1), ("w2", 50)];
-/// By then a daemon has given back the parts of its program that started them.
-const GIVEN_BACK: Duration = Duration::from_secs(70);
 
 pub fn measure(cluster: &TestCluster, goals: &mut Goals) -> Result<()> {
     sleep(SETTLED);
@@ -48,21 +46,14 @@ pub fn measure_with_containers(cluster: &TestCluster, goals: &mut Goals) -> Resu
         let create = ["service", "create", "-q", "--name", name, "--replicas", &replicas];
         cluster.shoal(&[&create[..], &["--constraint", &there, "test:1"]].concat())?;
     }
-    for (when, after) in [("just started", Duration::ZERO), ("a minute later", GIVEN_BACK)] {
-        sleep(after);
-        for (name, count) in CONTAINERS {
-            let (resident, shims) =
-                (cluster.memory_mib(name, "VmRSS")?, cluster.shims_kib(name)? as f64 / 1024.0);
-            let [_, alone] = RESIDENT_MAX;
-            let most = alone + f64::from(count) * EACH_CONTAINER_MAX;
-            let goal = match after.is_zero() {
-                true => String::new(),
-                false => format!(" (together {})", goals.at_most(resident as f64 + shims, most)),
-            };
-            println!(
-                "{name} with {count} containers, {when}: {resident} MiB resident, shims {shims:.1} MiB{goal}"
-            );
-        }
+    for (name, count) in CONTAINERS {
+        let (resident, shims) =
+            (cluster.memory_mib(name, "VmRSS")?, cluster.shims_kib(name)? as f64 / 1024.0);
+        let [_, alone] = RESIDENT_MAX;
+        let goal = goals.at_most(resident as f64 + shims, alone + f64::from(count) * EACH_CONTAINER_MAX);
+        println!(
+            "{name} with {count} containers: {resident} MiB resident, shims {shims:.1} MiB (together {goal})"
+        );
     }
     CONTAINERS.iter().try_for_each(|(name, _)| cluster.shoal(&["service", "rm", name]).map(drop))
 }

@@ -27,7 +27,6 @@ pub(super) fn serve() -> io::Result<Option<(Errand, ContainerDir, Hierarchies)>>
     let cgroups = Hierarchies::detect().map_err(|error| io::Error::other(explain::chain(&error)))?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     (&socket).write_all(&[READY])?;
-    os::give_back_program();
     while let Some((request, given)) = fork_server::next(&socket)? {
         let Some((errand, container)) = Errand::requested(&request) else { continue };
         let Ok(streams) = <[OwnedFd; 3]>::try_from(given) else { continue };

@@ -50,22 +50,6 @@ pub(super) fn run_sealed(args: &[&OsStr]) -> io::Error {
     }
 }
 
-/// Unmaps the program's code and constants; the kernel maps anew what is run or read after that. A start touches 5 MiB of them, and
-/// what follows it next to nothing. Daemons read their list of mappings for this; a shim, of which there are many, allocates nothing.
-pub(super) fn give_back_program() {
-    // Linkers put these at the program's beginning and behind its code (end(3)).
-    unsafe extern "C" {
-        static __executable_start: u8;
-        static etext: u8;
-    }
-    let (begin, end) = (&raw const __executable_start, &raw const etext);
-    // What is written to may begin on the last page. 64 KiB is the largest size that pages have.
-    let length = (end.addr() - begin.addr()) & !0xffff;
-    // SAFETY: nothing can be written to these pages, and the loader has not: the kernel reads the same from the file again. If it
-    // refuses they stay.
-    unsafe { libc::madvise(begin.cast_mut().cast(), length, libc::MADV_DONTNEED) };
-}
-
 /// A mount of nothing but this program's file, attached nowhere and gone with its descriptor.
 fn read_only_self() -> Result<OwnedFd, Errno> {
     let flags = libc::OPEN_TREE_CLONE | libc::OPEN_TREE_CLOEXEC;

@@ -40,9 +40,6 @@ use std::{
 /// that was given one of the pipes can make it last.
 const DRAIN: Duration = Duration::from_secs(2);
 
-/// A container that has run for so long is likely to go on, and its shim not to need what started it.
-const SETTLED: Duration = Duration::from_secs(1);
-
 /// Watches over a container until it has ended and is cleaned up.
 pub(super) fn run(assignment: Assignment, created: Created, listener: UnixListener) -> Leavings {
     let mut clients = Clients::new(listener);
@@ -116,17 +113,14 @@ impl Watch {
 
     /// Serves until the main process has ended, and says its exit code.
     fn until_ended(&mut self, clients: &mut Clients) -> i32 {
-        let (mut is_told_to_end, mut settles) = (false, Some(Instant::now() + SETTLED));
+        let mut is_told_to_end = false;
         loop {
             if let Some(code) = collect(self.init) {
                 // The system tells all processes at once, and the other one may have been faster.
                 return exit_code(code, is_told_to_end || self.is_told_to_end());
             }
             let told = clients.waiting().chain([self.signals.as_fd()]).map(readable);
-            if settles.take_if(|at| *at <= Instant::now()).is_some() {
-                os::give_back_program();
-            }
-            wait(self.outputs.waiting().chain(told), settles);
+            wait(self.outputs.waiting().chain(told), None);
             if self.is_told_to_end() {
                 is_told_to_end = true;
                 // The container gets its chance to end well.

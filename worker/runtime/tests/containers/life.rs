@@ -1,6 +1,6 @@
 //! Starting, stopping, ending.
 
-use crate::support::{Node, Request, shim, text, until, wait};
+use crate::support::{Node, Request, shim, text, wait};
 use nix::{
     sys::signal::{Signal, kill},
     unistd::{Pid, getsid},
@@ -90,20 +90,6 @@ fn the_shim_is_out_of_reach_of_what_is_sent_to_the_daemons_group() {
     // Nor does the daemon have to collect it.
     let parent = fs::read_to_string(format!("/proc/{shim}/status")).unwrap();
     assert!(!parent.contains(&format!("PPid:\t{}\n", std::process::id())));
-}
-
-#[test]
-fn a_shim_gives_back_the_parts_of_the_program_that_started_its_container() {
-    let node = Node::new();
-    let running = node.start(&Request::command(&["sleep", "1000"])).unwrap();
-    let kib = |name: &str| -> u64 {
-        let status = fs::read_to_string(format!("/proc/{}/status", shim(&running))).unwrap();
-        let line = status.lines().find_map(|line| line.strip_prefix(name)).unwrap();
-        line.trim().trim_end_matches(" kB").parse().unwrap()
-    };
-    until("a shim that is far smaller than it was", || kib("VmRSS:") < kib("VmHWM:") * 3 / 4);
-    running.kill().unwrap();
-    assert_eq!(code(&wait(&running).outcome), 137);
 }
 
 #[test]
