@@ -9,7 +9,6 @@ use super::{
     reach::Reach,
     sled_disk::{DISK_FORMAT, new_epoch},
 };
-use nix::sys::prctl::{get_timerslack, set_timerslack};
 use std::{
     fs::File,
     io, thread,
@@ -25,15 +24,12 @@ const CACHE_BYTES: u64 = 16 << 20;
 /// How long to wait for the threads of a database that this process has just closed.
 const CLOSING: Duration = Duration::from_secs(5);
 
-/// So much later than they have asked for sled's threads may be woken, in nanoseconds: an hour.
-const SLACK_NS: u64 = 3_600_000_000_000;
-
 pub(super) fn open_sled(files: &Files) -> Result<sled::Db, DiskError> {
     let path = files.sled();
     let deadline = Instant::now() + CLOSING;
     loop {
         let config = sled::Config::new().path(&path).cache_capacity(CACHE_BYTES).flush_every_ms(None);
-        match with_lazy_threads(|| guarded(|| Ok(config.open()?))) {
+        match guarded(|| Ok(config.open()?)) {
             Ok(db) => return Ok(db),
             // We hold the directory's lock, so this can only be a thread of a database that this
             // process has closed and whose last write is just ending.
@@ -49,17 +45,6 @@ pub(super) fn open_sled(files: &Files) -> Result<sled::Db, DiskError> {
             Err(source) => return Err(DiskError::Damaged { path: files.dir().to_owned(), source }),
         }
     }
-}
-
-/// Does what may start sled's seven threads. Each wakes once a second to find that it has nothing to do, which was half of what
-/// woke an idle worker. Threads inherit how late their timers may be (prctl(2)); work wakes them at once all the same.
-pub(super) fn with_lazy_threads<T>(work: impl FnOnce() -> T) -> T {
-    let Some(own) = get_timerslack().ok().and_then(|own| own.try_into().ok()) else { return work() };
-    // Without it they only wake more often.
-    let _ = set_timerslack(SLACK_NS);
-    let done = work();
-    let _ = set_timerslack(own);
-    done
 }
 
 /// Says whether sled could not lock its file; it has no error of its own for that.

@@ -32,7 +32,7 @@ use super::{
     journal::{JOURNAL_BYTES, Journal, Puts, payload},
     layout::Stem,
     op,
-    opening::{FORMAT_ROW, open_journal, open_sled, with_lazy_threads},
+    opening::{FORMAT_ROW, open_journal, open_sled},
     reach::Reach,
     recent::Recent,
     rows::{self, Fault},
@@ -90,7 +90,7 @@ impl SledDisk {
         if files.spilled().map_err(|source| DiskError::Prepare { path: files.blobs(), source })? {
             return Err(DiskError::Spilled { path: files.blobs() });
         }
-        let (journal, puts, reach) = with_lazy_threads(|| open_journal(&db, &log, &files, reach))?;
+        let (journal, puts, reach) = open_journal(&db, &log, &files, reach)?;
         let mut recent = Recent::default();
         recent.add(puts);
         let state = RwLock::new(State { stopped: false, journal, recent, reach });
