@@ -164,9 +164,9 @@ def idle(cluster, samples, _runs):
     seconds = time.monotonic() - began
     for role, node in roles.items():
         pid = cluster.daemon(node)
-        resident, proportional = memory_mib(pid)
+        private, resident = memory_mib(pid)
+        samples.add(f"idle {role} private", private)
         samples.add(f"idle {role} RSS", resident)
-        samples.add(f"idle {role} PSS", proportional)
         samples.add(f"idle {role} CPU", (cpu_seconds(pid) - before[role]) / seconds * 100)
 
 
@@ -178,10 +178,10 @@ def cpu_seconds(pid):
 
 
 def memory_mib(pid):
-    """Resident memory, and the share of it that counts pages of several processes in parts."""
+    """Private (anonymous) memory, and RSS, which includes reclaimable pages of files."""
     with open(f"/proc/{pid}/smaps_rollup", encoding="utf-8") as file:
-        sizes = dict(line.split()[:2] for line in file if line.startswith(("Rss:", "Pss:")))
-    return int(sizes["Rss:"]) / 1024, int(sizes["Pss:"]) / 1024
+        sizes = dict(line.split()[:2] for line in file if line.startswith(("Anonymous:", "Rss:")))
+    return int(sizes["Anonymous:"]) / 1024, int(sizes["Rss:"]) / 1024
 
 
 # In the order in which they are taken: memory first, while nothing has run yet.

@@ -51,8 +51,11 @@ ROWS = (
     Row("docker's API lists 100 services with 1,000 tasks", "ms", "API: list services", ("API: list services",), None),
     Row("docker service create returns after the task is stable", "ms", "API: create returns",
         ("API: create returns",), None),
+    Row("idle leader, private memory", "MiB", "idle leader private", (), None),
+    Row("idle follower, private memory", "MiB", "idle follower private", (), None),
+    Row("idle worker, private memory", "MiB", "idle worker private", (), None),
+    # Swarm's scripts do not report private memory, so the comparison uses RSS.
     Row("idle leader, resident", "MiB", "idle leader RSS", both("leader", "RSS MiB"), 93 + 38),
-    Row("idle leader, proportional", "MiB", "idle leader PSS", both("leader", "PSS MiB"), None),
     Row("idle follower, resident", "MiB", "idle follower RSS", both("follower", "RSS MiB"), None),
     Row("idle worker, resident", "MiB", "idle worker RSS", both("worker", "RSS MiB"), None),
     Row("idle leader, processor", "%", "idle leader CPU", both("leader", "CPU %"), None),

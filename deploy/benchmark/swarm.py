@@ -110,5 +110,3 @@ class Swarm:
             for line in list(file)[known:]:
                 sample = json.loads(line)
                 samples.add(sample["name"], sample["value"])
-                if "pss" in sample:
-                    samples.add(sample["name"].replace(" RSS ", " PSS "), sample["pss"])

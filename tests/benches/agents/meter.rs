@@ -29,10 +29,10 @@ impl<'a> Meter<'a> {
         for (name, before) in self.before {
             let taken = self.cluster.processor_time(&name)? - before;
             println!(
-                "  {name}: {:.1} s of processor time, {:.0} % of a core; {} MiB resident, {} at most so far",
+                "  {name}: {:.1} s of processor time, {:.0} % of a core; {} MiB private, peak RSS {} MiB",
                 taken.as_secs_f64(),
                 taken.div_duration_f64(took) * 100.0,
-                self.cluster.memory_mib(&name, "VmRSS")?,
+                self.cluster.memory_mib(&name, "RssAnon")?,
                 self.cluster.memory_mib(&name, "VmHWM")?
             );
         }

@@ -11,8 +11,8 @@ const SETTLED: Duration = Duration::from_secs(40);
 const MEASURED: Duration = Duration::from_secs(60);
 /// What a node's daemon may take of a core, in percent.
 const PERCENT_MAX: f64 = 0.3;
-/// What it may have in memory, in MiB, on a manager and on a worker.
-const RESIDENT_MAX: [f64; 2] = [40.0, 20.0];
+/// Limit of its private memory (`RssAnon`), in MiB, on a manager and on a worker.
+const PRIVATE_MAX: [f64; 2] = [40.0, 20.0];
 /// A worker may have so much more for each container, its shim included, in MiB.
 const EACH_CONTAINER_MAX: f64 = 1.0;
 /// How many containers the workers get.
@@ -26,13 +26,13 @@ pub fn measure(cluster: &TestCluster, goals: &mut Goals) -> Result<()> {
     for (name, before) in names.iter().zip(before) {
         let taken = cluster.processor_time(name)? - before;
         let percent = taken.div_duration_f64(MEASURED) * 100.0;
-        let (resident, own) = (cluster.memory_mib(name, "VmRSS")?, cluster.memory_mib(name, "RssAnon")?);
-        let [of_manager, of_worker] = RESIDENT_MAX;
-        let resident_max = if name.starts_with('m') { of_manager } else { of_worker };
+        let private = cluster.memory_mib(name, "RssAnon")?;
+        let [of_manager, of_worker] = PRIVATE_MAX;
+        let private_max = if name.starts_with('m') { of_manager } else { of_worker };
         println!(
-            "idle {name}: {percent:.2} % of a core ({}), {resident} MiB resident ({}), {own} of them its own",
+            "idle {name}: {percent:.2} % of a core ({}), {private} MiB private ({})",
             goals.at_most(percent, PERCENT_MAX),
-            goals.at_most(resident as f64, resident_max)
+            goals.at_most(private as f64, private_max)
         );
     }
     Ok(())
@@ -47,12 +47,12 @@ pub fn measure_with_containers(cluster: &TestCluster, goals: &mut Goals) -> Resu
         cluster.shoal(&[&create[..], &["--constraint", &there, "test:1"]].concat())?;
     }
     for (name, count) in CONTAINERS {
-        let (resident, shims) =
-            (cluster.memory_mib(name, "VmRSS")?, cluster.shims_kib(name)? as f64 / 1024.0);
-        let [_, alone] = RESIDENT_MAX;
-        let goal = goals.at_most(resident as f64 + shims, alone + f64::from(count) * EACH_CONTAINER_MAX);
+        let (private, shims) =
+            (cluster.memory_mib(name, "RssAnon")?, cluster.shims_kib(name)? as f64 / 1024.0);
+        let [_, alone] = PRIVATE_MAX;
+        let goal = goals.at_most(private as f64 + shims, alone + f64::from(count) * EACH_CONTAINER_MAX);
         println!(
-            "{name} with {count} containers: {resident} MiB resident, shims {shims:.1} MiB (together {goal})"
+            "{name} with {count} containers: {private} MiB private, shims {shims:.1} MiB (together {goal})"
         );
     }
     CONTAINERS.iter().try_for_each(|(name, _)| cluster.shoal(&["service", "rm", name]).map(drop))

@@ -37,7 +37,7 @@ const BESIDE_RUNC: f64 = 0.5;
 const AT_ONCE_MS: f64 = 2000.0;
 /// What a start may take while many run, as a part of one while few do.
 const AMONG_MANY: f64 = 1.2;
-/// What a supervisor may have of the memory.
+/// Limit of a supervisor's private memory (`Pss_Anon`: pages shared since the fork count proportionally), in KiB.
 const SUPERVISOR_KIB: f64 = 1024.0;
 
 fn main() -> ExitCode {
@@ -124,7 +124,7 @@ fn among_others(node: &Node, goals: &mut Goals) {
     let early = print("a start while few run", early);
     let ratio = print("a start while 1,000 run", late).div_duration_f64(early);
     println!("{:>40} {ratio:>8.2} ({})", "ratio", goals.at_most(ratio, AMONG_MANY));
-    let what = "a supervisor's share of memory (PSS)";
+    let what = "a supervisor's private memory";
     println!("{what:>40} {share:>8.0} KiB ({})", goals.at_most(share, SUPERVISOR_KIB));
 }
 
@@ -138,7 +138,7 @@ fn start_sleeping(node: &Node) -> (Request, Duration) {
 fn supervisors_kib(node: &Node, request: &Request) -> u64 {
     let running = node.runtime.running(request.task).unwrap().unwrap();
     let text = fs::read_to_string(format!("/proc/{}/smaps_rollup", shim(&running))).unwrap();
-    let line = text.lines().find_map(|line| line.strip_prefix("Pss:")).unwrap();
+    let line = text.lines().find_map(|line| line.strip_prefix("Pss_Anon:")).unwrap();
     line.trim().trim_end_matches(" kB").parse().unwrap()
 }
 

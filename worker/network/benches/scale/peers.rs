@@ -29,7 +29,7 @@ struct Pair {
     model: Model,
     client: Namespace,
     server: SocketAddr,
-    resident_kib: u64,
+    private_kib: u64,
 }
 
 #[derive(Default)]
@@ -77,8 +77,8 @@ pub async fn run() -> Result<(), Fault> {
         let counts: Vec<String> = held.iter().map(|held| held[kind].len().to_string()).collect();
         line(kind, [&counts[0], &counts[1]]);
     }
-    let resident: Vec<String> = pairs.iter().map(|(pair, _)| pair.resident_kib.to_string()).collect();
-    line("memory of two nodes' daemons, KiB", [&resident[0], &resident[1]]);
+    let private: Vec<String> = pairs.iter().map(|(pair, _)| pair.private_kib.to_string()).collect();
+    line("memory of two nodes' daemons, KiB", [&private[0], &private[1]]);
     Ok(())
 }
 
@@ -86,11 +86,11 @@ impl Pair {
     async fn new(nodes: usize) -> Result<Self, Fault> {
         let mut model = Model::new(nodes, SERVICES, TASKS);
         let mut hosts = Hosts::new(&[model.nodes[0].id, model.nodes[1].id]).await?;
-        let before = resident_kib()?;
+        let before = private_kib()?;
         for host in &mut hosts.hosts {
             host.take(model.whole()).await?;
         }
-        let resident_kib = resident_kib()?.saturating_sub(before);
+        let private_kib = private_kib()?.saturating_sub(before);
         let mut members = Vec::new();
         for (at, host) in hosts.hosts.iter().enumerate() {
             let task: TaskId = Id::from_bits((0xfeed + at as u128) << 100);
@@ -103,7 +103,7 @@ impl Pair {
             listener.incoming().flatten().for_each(|stream| drop(thread::spawn(|| serve(stream))))
         });
         let (client, server) = (client.clone(), SocketAddr::from((*address, PORT)));
-        Ok(Self { hosts, model, client, server, resident_kib })
+        Ok(Self { hosts, model, client, server, private_kib })
     }
 
     async fn measure(&self, figures: &mut Figures) -> Result<(), Fault> {
@@ -165,9 +165,9 @@ fn rate(to: SocketAddr) -> std::io::Result<f64> {
     Ok(sent as f64 * 8.0 / 1e9 / begin.elapsed().as_secs_f64())
 }
 
-/// The memory of this process that is in use, in KiB.
-fn resident_kib() -> Result<u64, Fault> {
+/// The private (anonymous) memory of this process, in KiB.
+fn private_kib() -> Result<u64, Fault> {
     let status = fs::read_to_string("/proc/self/status")?;
-    let line = status.lines().find_map(|line| line.strip_prefix("VmRSS:")).ok_or("a process has memory")?;
+    let line = status.lines().find_map(|line| line.strip_prefix("RssAnon:")).ok_or("a process has memory")?;
     Ok(line.trim().trim_end_matches(" kB").parse()?)
 }
