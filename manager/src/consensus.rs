@@ -11,12 +11,10 @@ use crate::{
     snapshots::{self, Course, LOG_BYTES, level_of},
     store::Store,
 };
-use manager_store::{
-    disk::Disk,
-    raft::{DiskThread, LogStore, SnapshotStore},
-};
+use manager_store::raft::{DiskThread, LogStore, SnapshotStore};
 use proto::wire::raft_server::RaftServer;
 use std::{future::Future, sync::Arc};
+use storage::disk::Disk;
 use tokio::sync::watch;
 
 /// A member of the group, or one that waits to become one.

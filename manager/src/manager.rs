@@ -27,11 +27,7 @@ use crate::{
     trust::TrustService,
 };
 use futures::{TryStreamExt, future::BoxFuture};
-use manager_store::{
-    disk::{DiskError, SledDisk},
-    raft::{DiskThread, RaftStoreError},
-    sealed::{DataKey, SealError, Sealed},
-};
+use manager_store::raft::{DiskThread, RaftStoreError};
 use pki::{Credentials, Identity, NodeIdentity};
 use proto::{
     model::{Cluster, Node, NodeId, Role, cluster::FEATURE_LEVEL},
@@ -44,6 +40,10 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
     time::{Duration, Instant},
+};
+use storage::{
+    disk::{DiskError, SledDisk},
+    sealed::{DataKey, SealError, Sealed},
 };
 use tokio::{
     net::TcpListener,

@@ -13,7 +13,6 @@ use manager_core::{
     people::Denied,
     state::{Refusal, State, Transaction},
 };
-use manager_store::sabotage::Sabotage;
 use openraft::{
     CommittedLeaderId, RaftMetrics, ServerState,
     error::{ClientWriteError, RaftError},
@@ -21,6 +20,7 @@ use openraft::{
 };
 use proto::model::cluster::ENTRY_BYTES_LEVEL;
 use std::{sync::Arc, time::Duration};
+use storage::sabotage::Sabotage;
 use tokio::{
     sync::{Mutex, OwnedMutexGuard, broadcast, mpsc, oneshot, watch},
     time::{Instant, sleep},

@@ -11,17 +11,17 @@ use manager::{
 };
 use manager_core::state::{Change, Transaction};
 use manager_core::testing::{cluster, node};
-use manager_store::{
-    disk::SledDisk,
-    raft::DiskThread,
-    sealed::{DataKey, Sealed},
-};
+use manager_store::raft::DiskThread;
 use openraft::{Config, RaftMetrics};
 use pki::transport::DialError;
 use proto::model::{
     Cluster, ClusterSpec, Content, NodeId, Payload, PayloadId, PayloadKind, PayloadSpec, Roll, Timestamp,
 };
 use std::{collections::BTreeMap, env, fs, ops::Range, path::Path, pin::pin, sync::Arc, time::Duration};
+use storage::{
+    disk::SledDisk,
+    sealed::{DataKey, Sealed},
+};
 use tokio::task::JoinSet;
 use tonic::transport::Channel;
 

@@ -1,7 +1,6 @@
 //! Managers whose disk fails them, and one that comes back with what it should not have any more.
 
 use anyhow::{Context, Result, ensure};
-use manager_store::sealed::DataKey;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use pki::{Credentials, Material, Peer};
 use proto::{
@@ -10,6 +9,7 @@ use proto::{
 };
 use serde_json::{Value, json};
 use std::{fs, path::Path};
+use storage::sealed::DataKey;
 use tests::cluster::{SOON, TestCluster};
 use tokio::{runtime::Runtime, task::JoinHandle};
 

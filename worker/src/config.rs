@@ -1,9 +1,9 @@
 //! What a worker is told, and what it is given.
 
 use crate::{connect::Connector, session::Jitter};
-use manager_store::sealed::DataKey;
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
+use storage::sealed::DataKey;
 use worker_core::{disk::DiskMarks, user_map::UserMap};
 use worker_images::{ImageStore, Mirror};
 use worker_network::NetworkConfig;

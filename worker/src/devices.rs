@@ -205,12 +205,12 @@ fn stamp(path: PathBuf) -> io::Result<Stamp> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::MemDisk;
     use proto::{
         model::{ServiceId, Unusual, parse_generic_resources},
         testing,
     };
     use std::path::Path;
+    use storage::disk::MemDisk;
 
     fn ledger() -> Ledger {
         Ledger::open(Arc::new(MemDisk::new())).unwrap()

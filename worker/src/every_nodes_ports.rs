@@ -120,9 +120,9 @@ fn opening(port: &PublishedPort) -> Option<Opening> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::MemDisk;
     use proto::model::{Ipv4Pool, NetworkInfo, NetworkService, PortProtocol, ServiceId};
     use std::{net::TcpListener, sync::Arc};
+    use storage::disk::MemDisk;
 
     /// The ingress network with a service that publishes 8080 and 8081.
     fn table() -> NetworkTable {

@@ -3,7 +3,6 @@
 use super::*;
 use crate::network_kernel::{Extent, KernelError};
 use futures::FutureExt;
-use manager_store::disk::MemDisk;
 use proto::model::{Id, Ipv4Pool, NetworkInfo, NetworkUpdate};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -12,6 +11,7 @@ use std::{
         atomic::{AtomicBool, AtomicU32, Ordering},
     },
 };
+use storage::disk::MemDisk;
 use tokio::time::timeout;
 use worker_core::acknowledgement::Progress;
 use worker_network::OverlayError;

@@ -21,15 +21,15 @@ use crate::{
     uplink::Uplink,
 };
 use futures::future::{BoxFuture, join_all};
-use manager_store::{
-    disk::{Disk, DiskError, SledDisk},
-    sealed::{DataKey, SealError, Sealed},
-};
 use proto::model::{NodeId, Task, TaskId, id::IdError};
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},
     sync::Arc,
+};
+use storage::{
+    disk::{Disk, DiskError, SledDisk},
+    sealed::{DataKey, SealError, Sealed},
 };
 use tokio::{
     sync::{mpsc, watch},

@@ -19,8 +19,8 @@ pub use crate::secret_key::KeyError;
 pub use file::{BackupError, Header, open, seal};
 pub use folder::{Folder, Stored};
 pub use keeping::{begin_always, write_always, write_last};
-pub use manager_store::whole_file;
 pub use service::BackupsService;
+pub use storage::whole_file;
 pub use verify::{Verified, VerifyError, verify};
 
 use crate::secret_key::{Purpose, SecretKey};

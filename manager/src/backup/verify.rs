@@ -9,10 +9,7 @@ use crate::{
 };
 use futures::future::BoxFuture;
 use manager_core::state::State;
-use manager_store::{
-    raft::{LogStore, SnapshotStore},
-    sealed::DataKey,
-};
+use manager_store::raft::{LogStore, SnapshotStore};
 use openraft::ServerState;
 use pki::{Authority, Credentials, Issue, Material};
 use proto::model::{Cluster, NodeId, Role};
@@ -24,6 +21,7 @@ use std::{
     sync::Arc,
     time::{Duration, SystemTime},
 };
+use storage::sealed::DataKey;
 
 /// How long the group may take to have a leader.
 const ELECTION_TIME_MAX: Duration = Duration::from_secs(20);

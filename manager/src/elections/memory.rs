@@ -8,9 +8,9 @@ use super::{Voter, succession::news_of, voter::CANVASS_TIME_MAX};
 use crate::raft::{RaftId, vote_id};
 use futures::future::join_all;
 use manager_core::promise::{EntryId, Forgotten, Promise, VoteId, forgotten};
-use manager_store::sabotage::Sabotage;
 use proto::wire::ManagerPromise;
 use std::sync::{Arc, Mutex, PoisonError};
+use storage::sabotage::Sabotage;
 use tokio::{sync::OnceCell, time::timeout};
 use tracing::{error, info};
 

@@ -8,8 +8,8 @@ use super::{
     vault::{replace, wipe},
 };
 use crate::manager::Manager;
-use manager_store::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 use std::{fs::OpenOptions, io, path::Path};
+use storage::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 
 /// The key's file in a manager's folder.
 const FILE: &str = "db.key";

@@ -1,7 +1,6 @@
 //! Where a node keeps its data key: in clear, or sealed under the cluster's unlock key.
 
 use super::UnlockKey;
-use manager_store::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 use serde::{Deserialize, Serialize};
 use std::{
     fs::{self, File, OpenOptions},
@@ -10,6 +9,7 @@ use std::{
     path::{Path, PathBuf},
     sync::{Arc, Mutex, PoisonError},
 };
+use storage::sealed::{DATA_KEY_BYTES, DataKey, SealError, read_private};
 use tokio::sync::watch;
 use tracing::warn;
 use zeroize::Zeroizing;

@@ -94,13 +94,11 @@ mod tests {
         state::{Change, Transaction},
         testing::cluster,
     };
-    use manager_store::{
-        disk::{Disk, DiskError, KeyRange, KeyValue, MemDisk, Op, Table, Visitor},
-        raft::DiskThread,
-    };
+    use manager_store::raft::DiskThread;
     use openraft::{CommittedLeaderId, EntryPayload, Vote};
     use pki::transport::DialError;
     use std::{sync::Arc, time::Duration};
+    use storage::disk::{Disk, DiskError, KeyRange, KeyValue, MemDisk, Op, Table, Visitor};
     use tokio::{sync::Mutex, time::timeout};
     use tonic::transport::Channel;
 

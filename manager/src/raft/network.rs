@@ -10,7 +10,7 @@ use super::{
     vote_id,
 };
 use manager_core::promise::{EntryId, Promise};
-use manager_store::{raft::Synced, sabotage::Sabotage};
+use manager_store::raft::Synced;
 use openraft::{
     LogId,
     error::{NetworkError, RPCError, RaftError, RemoteError, Unreachable},
@@ -29,6 +29,7 @@ use std::{
     sync::{Arc, Mutex, PoisonError},
     time::Duration,
 };
+use storage::sabotage::Sabotage;
 use tokio::time::Instant;
 use tonic::{Status, transport::Channel};
 

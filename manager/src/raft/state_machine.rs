@@ -2,11 +2,7 @@
 
 use super::{EntryResults, Member, RaftId, TypeConfig, Written, check_state};
 use manager_core::state::{AuditRecord, Change, Deed, Event, Image, ObjectId, Refusal, State};
-use manager_store::{
-    disk::Disk,
-    raft::{SnapshotStore, Synced},
-    sabotage::Sabotage,
-};
+use manager_store::raft::{SnapshotStore, Synced};
 use openraft::{
     AnyError, EntryPayload, LogId, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError, StorageIOError,
     StoredMembership, storage::RaftStateMachine,
@@ -16,6 +12,7 @@ use std::{
     io::Cursor,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
+use storage::{disk::Disk, sabotage::Sabotage};
 use tokio::sync::{broadcast, watch};
 use tracing::info;
 
@@ -312,10 +309,8 @@ fn write_error(error: &(impl std::error::Error + 'static)) -> StorageError<RaftI
 mod tests {
     use super::*;
     use manager_core::testing::Bench;
-    use manager_store::{
-        disk::{KeyRange, MemDisk, Op, Table},
-        raft::DiskThread,
-    };
+    use manager_store::raft::DiskThread;
+    use storage::disk::{KeyRange, MemDisk, Op, Table};
 
     #[test]
     fn whoever_is_slow_to_follow_keeps_few_earlier_states_in_memory() {

@@ -1,15 +1,15 @@
 //! A manager's disk: it may be full or break, and outlives the manager.
 
 use crate::{chance::Dice, trace::Trace};
-use manager_store::{
-    disk::{Disk, DiskError, KeyRange, KeyValue, MemDisk, Op, Table, Visitor},
-    sabotage::Sabotage,
-};
 use std::{
     io,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
+};
+use storage::{
+    disk::{Disk, DiskError, KeyRange, KeyValue, MemDisk, Op, Table, Visitor},
+    sabotage::Sabotage,
 };
 
 /// The table with the log's entries, each under its index.

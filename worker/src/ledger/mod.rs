@@ -24,7 +24,6 @@ mod tests;
 pub use own::OwnTask;
 pub use ports::AnsweredPorts;
 
-use manager_store::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
 use patient_disk::{PatientDisk, has_room};
 use proto::model::{Task, TaskId};
 use serde::{Deserialize, Serialize, de::DeserializeOwned};
@@ -34,6 +33,7 @@ use std::{
     path::PathBuf,
     sync::{Arc, Mutex},
 };
+use storage::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
 use worker_core::{
     agent::LedgerChange,
     cdi::HeldDevice,

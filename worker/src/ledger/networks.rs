@@ -1,10 +1,10 @@
 //! What the managers told of networks, so that a daemon that starts while they are away knows it.
 
 use super::{Ledger, LedgerError, damaged, encode};
-use manager_store::disk::{KeyRange, Op, Table};
 use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkService, NetworkTable};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
+use storage::disk::{KeyRange, Op, Table};
 use worker_core::tables::{Row, Tables};
 
 const NETWORKS: Table = Table::new("ledger.networks");
@@ -95,9 +95,9 @@ struct Unknown(NetworkId);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::{Disk, MemDisk};
     use proto::model::{Id, Ipv4Pool, NetworkUpdate, NodeLease};
     use std::sync::Arc;
+    use storage::disk::{Disk, MemDisk};
     use worker_core::tables::Told;
 
     fn open(disk: &MemDisk) -> Ledger {

@@ -1,13 +1,13 @@
 //! Which tasks are the node's own: people on it had them made, and no manager ends them.
 
 use super::{Ledger, LedgerError, decode, encode, key};
-use manager_store::disk::{Op, Table};
 use proto::model::{TaskId, TaskState};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     sync::{MutexGuard, PoisonError},
 };
+use storage::disk::{Op, Table};
 use worker_runtime::Stdin;
 
 pub(super) const OWN: Table = Table::new("ledger.own");
@@ -61,9 +61,9 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::{Disk, MemDisk};
     use proto::{model::Task, testing};
     use std::sync::Arc;
+    use storage::disk::{Disk, MemDisk};
     use worker_core::agent::LedgerChange;
 
     #[test]

@@ -2,7 +2,6 @@
 //! with a full disk, and can end what fills it.
 
 use crate::chain::Chain;
-use manager_store::disk::{Disk, DiskError, KeyRange, Op, Table};
 use nix::sys::statvfs::statvfs;
 use std::{
     collections::BTreeMap,
@@ -13,6 +12,7 @@ use std::{
         atomic::{AtomicBool, Ordering},
     },
 };
+use storage::disk::{Disk, DiskError, KeyRange, Op, Table};
 use tracing::{info, warn};
 
 /// More than the database takes for one batch. If it found no room in the midst of that, it could not be read before there is some.
@@ -181,8 +181,8 @@ fn row_of(op: &Op) -> Option<(Table, &[u8])> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::{KeyValue, MAX_KEY_BYTES, MemDisk, Visitor};
     use proptest::prelude::*;
+    use storage::disk::{KeyValue, MAX_KEY_BYTES, MemDisk, Visitor};
 
     const TABLES: [Table; 2] = [Table::new("a"), Table::new("b")];
 

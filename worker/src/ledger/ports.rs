@@ -2,10 +2,10 @@
 //! began to listen there since.
 
 use super::{Ledger, LedgerError, damaged, encode};
-use manager_store::disk::{Op, Table};
 use proto::model::NetworkId;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
+use storage::disk::{Op, Table};
 use worker_core::network::Opening;
 
 pub(super) const PORTS: Table = Table::new("ledger.ports-of-every-node");
@@ -41,8 +41,8 @@ impl Ledger {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_store::disk::MemDisk;
     use std::sync::Arc;
+    use storage::disk::MemDisk;
     use worker_core::network::{PortKey, Protocol};
 
     #[test]

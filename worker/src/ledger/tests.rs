@@ -1,8 +1,8 @@
 //! What a restarted daemon finds in the ledger.
 
 use super::*;
-use manager_store::disk::MemDisk;
 use proptest::prelude::*;
+use storage::disk::MemDisk;
 use worker_core::tables::Tables;
 
 fn open(disk: &MemDisk) -> Ledger {

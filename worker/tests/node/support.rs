@@ -2,7 +2,6 @@
 //! busybox, and a manager. Everything goes when it is dropped.
 
 use crate::{image, manager::Manager};
-use manager_store::disk::DiskError;
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use proto::model::{
     ContainerSpec, DesiredState, EndpointMode, Mount, MountKind, NodeId, PublishedPort, RolloutConfig,
@@ -18,6 +17,7 @@ use std::{
     thread,
     time::Duration,
 };
+use storage::disk::DiskError;
 use tempfile::TempDir;
 use tokio::{
     sync::oneshot,

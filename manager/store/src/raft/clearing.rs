@@ -12,8 +12,8 @@ use super::{
     disk_thread::{DiskThread, WeakDiskThread},
     log_reader::{LOG, first_index},
 };
-use crate::disk::{Disk, DiskError, KeyRange, Op};
 use std::time::Duration;
+use storage::disk::{Disk, DiskError, KeyRange, Op};
 use tokio::{sync::oneshot, task::JoinHandle, time::Instant};
 use tracing::warn;
 

@@ -5,9 +5,8 @@ use std::{
     thread::{self, JoinHandle},
 };
 
+use storage::disk::{Disk, DiskError};
 use tokio::sync::{mpsc as unbounded, oneshot};
-
-use crate::disk::{Disk, DiskError};
 
 type Job<D> = Box<dyn FnOnce(&D) + Send>;
 
@@ -153,7 +152,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use super::*;
-    use crate::disk::{SledDisk, Table};
+    use storage::disk::{SledDisk, Table};
 
     #[tokio::test]
     async fn jobs_run_in_the_order_in_which_they_are_given() {

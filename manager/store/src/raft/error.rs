@@ -1,8 +1,7 @@
 //! What goes wrong when raft's log, vote and snapshots are stored or read.
 
 use openraft::AnyError;
-
-use crate::disk::DiskError;
+use storage::disk::DiskError;
 
 /// Why something of raft's could not be stored or read.
 #[derive(Debug, thiserror::Error)]

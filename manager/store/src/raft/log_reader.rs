@@ -9,13 +9,13 @@ use std::{
 use openraft::{
     LogId, NodeId, OptionalSend, RaftLogId, RaftLogReader, RaftTypeConfig, StorageError, StorageIOError, Vote,
 };
+use storage::disk::{Disk, KeyRange, Table};
 
 use super::{
     DiskThread, RaftStoreError,
     codec::{decode_entry, index},
     tail::Tail,
 };
-use crate::disk::{Disk, KeyRange, Table};
 
 /// The log's entries, each under its index as a big-endian `u64`.
 pub(super) const LOG: Table = Table::new("raft-log");

@@ -16,6 +16,10 @@ use openraft::{
     storage::{LogFlushed, RaftLogStorage},
 };
 use serde::de::DeserializeOwned;
+use storage::{
+    disk::{Disk, KeyRange, Op, Table},
+    sabotage::Sabotage,
+};
 
 use super::{
     DiskThread, LogReader, RaftStoreError, SnapshotStore, Synced,
@@ -23,10 +27,6 @@ use super::{
     codec::{decode, encode},
     log_reader::{ENTRY, LOG, LogIndex, last_log_id},
     tail::Tail,
-};
-use crate::{
-    disk::{Disk, KeyRange, Op, Table},
-    sabotage::Sabotage,
 };
 
 const META: Table = Table::new("raft-meta");

@@ -11,13 +11,13 @@ use std::{
 
 use openraft::{LogId, RaftTypeConfig, SnapshotMeta};
 use serde::{Deserialize, Serialize};
+use storage::disk::{Disk, DiskError, KeyRange, Op, Table};
 use tokio::sync::{Mutex, watch};
 
 use super::{
     DiskThread, RaftStoreError,
     codec::{decode, encode},
 };
-use crate::disk::{Disk, DiskError, KeyRange, Op, Table};
 
 /// The record of the current snapshot.
 const CURRENT: Table = Table::new("raft-snapshot");

@@ -1,13 +1,11 @@
 //! The log store: what survives a restart, what is refused, and how much is read at once.
 
-use manager_store::{
-    disk::{Disk, KeyRange, MemDisk, SledDisk, Table},
-    raft::{DiskThread, LogStore, RaftStoreError},
-};
+use manager_store::raft::{DiskThread, LogStore, RaftStoreError};
 use openraft::{
     CommittedLeaderId, Entry, EntryPayload, LogId, RaftLogReader, Vote,
     storage::{RaftLogStorage, RaftLogStorageExt},
 };
+use storage::disk::{Disk, KeyRange, MemDisk, SledDisk, Table};
 
 use crate::machine::Types;
 use std::ops::ControlFlow;

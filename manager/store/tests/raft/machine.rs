@@ -5,15 +5,13 @@ use std::{
     sync::{Arc, Mutex},
 };
 
-use manager_store::{
-    disk::Disk,
-    raft::{RaftStoreError, SnapshotStore},
-};
+use manager_store::raft::{RaftStoreError, SnapshotStore};
 use openraft::{
     AnyError, BasicNode, Entry, EntryPayload, LogId, OptionalSend, RaftLogId, RaftSnapshotBuilder, Snapshot,
     SnapshotMeta, StorageError, StorageIOError, StoredMembership, storage::RaftStateMachine,
 };
 use serde::{Deserialize, Serialize};
+use storage::disk::Disk;
 
 openraft::declare_raft_types!(
     pub Types: D = Vec<u8>, R = u64, NodeId = u64, Node = BasicNode, Entry = Entry<Types>,

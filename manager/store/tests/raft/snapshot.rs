@@ -1,9 +1,6 @@
 //! The snapshot store: the newest whole snapshot, whatever happens in between.
 
-use manager_store::{
-    disk::{Disk, DiskError, KeyRange, MemDisk, Op, SledDisk, Table, Visitor},
-    raft::{DiskThread, LogStore, SnapshotStore},
-};
+use manager_store::raft::{DiskThread, LogStore, SnapshotStore};
 use openraft::{CommittedLeaderId, LogId, SnapshotMeta, storage::RaftLogStorage};
 use std::{
     ops::ControlFlow,
@@ -14,6 +11,7 @@ use std::{
     },
     time::Duration,
 };
+use storage::disk::{Disk, DiskError, KeyRange, MemDisk, Op, SledDisk, Table, Visitor};
 
 use crate::machine::Types;
 

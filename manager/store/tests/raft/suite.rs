@@ -1,13 +1,13 @@
 //! openraft's own test suite for storage.
 
-use manager_store::{
-    disk::{Disk, MemDisk, SledDisk},
-    raft::{DiskThread, LogStore, SnapshotStore},
-    sealed::{DATA_KEY_BYTES, DataKey, Sealed},
-};
+use manager_store::raft::{DiskThread, LogStore, SnapshotStore};
 use openraft::{
     StorageError,
     testing::{StoreBuilder, Suite},
+};
+use storage::{
+    disk::{Disk, MemDisk, SledDisk},
+    sealed::{DATA_KEY_BYTES, DataKey, Sealed},
 };
 use tempfile::TempDir;
 

@@ -9,7 +9,7 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-use manager_store::disk::{Disk, SledDisk};
+use storage::disk::{Disk, SledDisk};
 
 use crate::workload;
 

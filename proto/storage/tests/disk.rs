@@ -3,10 +3,10 @@
 
 use std::{fs, ops::ControlFlow, path::Path};
 
-use manager_store::disk::{
+use proptest::{collection::vec, prelude::*};
+use storage::disk::{
     DISK_FORMAT, Disk, DiskError, EngineError, KeyRange, MAX_KEY_BYTES, MemDisk, Op, SledDisk, Table,
 };
-use proptest::{collection::vec, prelude::*};
 
 const A: Table = Table::new("a");
 const B: Table = Table::new("b");

@@ -3,7 +3,7 @@
 
 use std::ops::ControlFlow;
 
-use manager_store::{
+use storage::{
     disk::{Disk, DiskError, KeyRange, MemDisk, Op, Table},
     sealed::{DATA_KEY_BYTES, DataKey, SEAL_FORMAT, SealError, Sealed},
 };

@@ -1,6 +1,6 @@
 //! What the writer writes: batches that follow from a seed and their number alone.
 
-use manager_store::disk::{Disk, KeyRange, Op, Table};
+use storage::disk::{Disk, KeyRange, Op, Table};
 
 /// A log that grows, loses its end and is purged, and a few keys that are overwritten all the time.
 pub const LOG: Table = Table::new("log");

@@ -1,8 +1,8 @@
 //! How large a database grows whose contents stay small.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use manager_store::disk::{Disk, KeyRange, Op, SledDisk, Table};
 use std::process::Command;
+use storage::disk::{Disk, KeyRange, Op, SledDisk, Table};
 
 const LOG: Table = Table::new("log");
 const SNAPSHOT: Table = Table::new("snapshot");

@@ -17,7 +17,7 @@ use std::{
 };
 
 use image::{Image, unshare_mounts};
-use manager_store::{
+use storage::{
     disk::{Disk, DiskError, MemDisk, Op, SledDisk},
     whole_file,
 };

@@ -1,15 +1,15 @@
 //! Damaged files: a database has everything that it acknowledged, or says that it has not.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use manager_store::{
-    disk::{Disk, DiskError, EngineError, KeyRange, Op, SledDisk, Table},
-    sealed::{DataKey, SealError, Sealed},
-};
 use std::{
     fs,
     ops::ControlFlow,
     path::{Path, PathBuf},
     process::Command,
+};
+use storage::{
+    disk::{Disk, DiskError, EngineError, KeyRange, Op, SledDisk, Table},
+    sealed::{DataKey, SealError, Sealed},
 };
 
 const LOG: Table = Table::new("log");
