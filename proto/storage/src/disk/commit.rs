@@ -1,6 +1,6 @@
 //! Writes to sled that are on the device when they return.
 
-use super::{DiskError, EngineError, files::Files, guarded::guarded, reach::Reach};
+use super::{DiskError, EngineError, files::Files, guarded::guarded, integrity::Reach};
 use crate::sabotage::Sabotage;
 use std::fs::File;
 

@@ -7,7 +7,7 @@
 //! DIR/sled/blobs/   must stay empty
 //! DIR/sled/conf     sled's settings
 //! DIR/sled/snap.*   sled's page table, to open faster
-//! DIR/sled/reach.*  how far the database reaches: no file of sled's (see `reach.rs`)
+//! DIR/sled/reach.*  how far the database reaches: no file of sled's (see `integrity.rs`)
 //! ```
 
 use std::{

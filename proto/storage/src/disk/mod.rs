@@ -4,15 +4,15 @@ mod commit;
 mod error;
 mod files;
 mod guarded;
-mod journal;
+mod integrity;
 mod layout;
 mod mem;
 mod op;
 mod opening;
-mod reach;
 mod recent;
 mod rows;
 mod sled_disk;
+mod wal;
 
 pub(crate) use error::show;
 pub use error::{DiskError, EngineError};

@@ -5,9 +5,9 @@ use super::{
     commit::{commit, write_failed},
     files::Files,
     guarded::guarded,
-    journal::{Journal, Puts},
-    reach::Reach,
+    integrity::Reach,
     sled_disk::{DISK_FORMAT, new_epoch},
+    wal::{Journal, Puts},
 };
 use std::{
     fs::File,

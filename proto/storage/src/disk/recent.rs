@@ -2,8 +2,8 @@
 
 use super::{
     DiskError, KeyRange, KeyValue, Table, Visitor,
-    journal::Puts,
     layout::{self, Stem},
+    wal::Puts,
 };
 use std::{cmp::Ordering, collections::BTreeMap, ops::ControlFlow};
 

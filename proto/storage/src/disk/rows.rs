@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::{
     EngineError, KeyRange, KeyValue, Op, Table,
+    integrity::Reach,
     layout::{self, Stem},
-    reach::Reach,
 };
 
 /// Why a value cannot be read.

@@ -5,9 +5,9 @@
 //! with `fdatasync` before it is acknowledged, rows are short enough that sled keeps them all in its
 //! log, and what it creates or renames while it opens is synced too (see `files.rs`).
 //!
-//! It also opens without a word when its log is damaged, and something is missing: `reach.rs` tells.
+//! It also opens without a word when its log is damaged, and something is missing: `integrity.rs` tells.
 //!
-//! Small batches are first written to a journal, which takes one sync (see `journal.rs`), and reach the database together.
+//! Small batches are first written to a journal, which takes one sync (see `wal.rs`), and reach the database together.
 //!
 //! sled writes new data over segments of its log that it has freed. A batch holds back the mark up to which
 //! sled takes its log for stable, and only that mark frees segments. Nothing holds it back for what sled
@@ -29,13 +29,13 @@ use super::{
     error::show,
     files::Files,
     guarded::guarded,
-    journal::{JOURNAL_BYTES, Journal, Puts, payload},
+    integrity::Reach,
     layout::Stem,
     op,
     opening::{FORMAT_ROW, open_journal, open_sled},
-    reach::Reach,
     recent::Recent,
     rows::{self, Fault},
+    wal::{JOURNAL_BYTES, Journal, Puts, payload},
 };
 use tracing::warn;
 

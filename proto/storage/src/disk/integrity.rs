@@ -1,4 +1,4 @@
-//! Tells a database that has lost something from one that is whole.
+//! Integrity check: detects a database that has lost acknowledged batches.
 //!
 //! sled takes damage in its log for a write that a power cut tore. It opens without a word, and without what came later in all of
 //! the log or in one of its segments. So each batch has a row that says how many there were, and what the first rows of all values

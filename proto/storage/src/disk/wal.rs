@@ -1,4 +1,4 @@
-//! The journal: batches that are durable before they are in the database.
+//! The write-ahead log (the `journal` file): batches that are durable before they are in the database.
 //!
 //! A file of a fixed size, written from its beginning. A small batch becomes one record, and one sync makes it durable: with sled
 //! it takes two writes and three syncs, and wakes seven threads twice. When the file is full, all that it holds goes to the
