@@ -1,5 +1,4 @@
 //! Encryption at rest: what lies on the disk says nothing, and what was changed is not believed.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::ops::ControlFlow;
 

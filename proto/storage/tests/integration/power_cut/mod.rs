@@ -2,7 +2,6 @@
 //!
 //! Needs root, loop devices and ext4. `SHOAL_POWER_CUTS` sets how many cuts are tried (default 12),
 //! `SHOAL_POWER_CUT_SEED` repeats a seed that a failing run has printed; when the power goes is chance.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 mod image;
 mod workload;

@@ -1,5 +1,4 @@
 //! How large a database grows whose contents stay small.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::process::Command;
 use storage::disk::{Disk, KeyRange, Op, SledDisk, Table};

@@ -11,7 +11,7 @@ use std::{
 
 use storage::disk::{Disk, SledDisk};
 
-use crate::workload;
+use super::workload;
 
 const ROLE: &str = "SHOAL_POWER_CUT_WRITER";
 const ACK: &str = "ack ";
@@ -42,7 +42,7 @@ impl Writer {
     /// Starts a writer whose first batch is number `first`.
     pub fn start(dir: &Path, seed: u64, first: u64) -> Self {
         let mut child = Command::new(env::current_exe().unwrap())
-            .args(["--exact", "writer::a_writer_acknowledges_what_it_has_written", "--nocapture"])
+            .args(["--exact", "power_cut::writer::a_writer_acknowledges_what_it_has_written", "--nocapture"])
             .env(ROLE, format!("{} {seed} {first}", dir.display()))
             .stdout(Stdio::piped())
             .stderr(Stdio::null())

@@ -1,5 +1,4 @@
 //! The disk on sled: agrees with the one in memory, and names what is wrong with a data directory.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::{fs, ops::ControlFlow, path::Path};
 

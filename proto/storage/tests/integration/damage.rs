@@ -1,5 +1,4 @@
 //! Damaged files: a database has everything that it acknowledged, or says that it has not.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use std::{
     fs,

@@ -1,0 +1,8 @@
+//! Integration tests of the disk and its encryption.
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
+
+mod bounds;
+mod damage;
+mod disk;
+mod power_cut;
+mod sealed;
