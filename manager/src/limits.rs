@@ -5,10 +5,8 @@ use crate::{
     access::{Caller, CallerKind},
     bodies::Room,
 };
-use manager_core::{
-    people::Proof,
-    rate::{Rate, Rates},
-};
+use manager_core::people::Proof;
+use proto::rate_limit::{Rate, Rates};
 use std::{
     net::{IpAddr, Ipv6Addr},
     sync::{Arc, Mutex, MutexGuard, PoisonError},

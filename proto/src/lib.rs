@@ -11,6 +11,7 @@ pub mod gathered;
 pub mod log_lines;
 pub mod model;
 pub mod nap;
+pub mod rate_limit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod wire;

@@ -5,8 +5,8 @@
 
 use crate::listener::{Caller, Stream};
 use futures::future::{AbortHandle, Abortable};
-use manager_core::rate::{Rate, Rates, TooOften};
 use pki::{Crowd, Handshakes, Seat, site};
+use proto::rate_limit::{Rate, Rates, TooOften};
 use std::{
     io,
     net::IpAddr,

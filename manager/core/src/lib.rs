@@ -24,7 +24,6 @@
 //! | [`reaper`] | what is forgotten |
 //! | [`admission`] | whom a join token lets in |
 //! | [`people`] | what a person may change and see |
-//! | [`rate`] | how often a caller is answered |
 //! | [`payloads`] | who needs which content of secrets and configs |
 //! | [`ports`] | which ports services hold, and which one they get that name none |
 //! | [`ipam`] | which addresses a network has, and who gets which |
@@ -79,7 +78,6 @@ pub mod people;
 pub mod placement;
 pub mod ports;
 pub mod promise;
-pub mod rate;
 pub mod reaper;
 pub mod rebalancer;
 pub mod reconcile;

@@ -1,4 +1,4 @@
-//! How many calls a second one caller may make.
+//! Per-caller rate limiting.
 
 use std::{collections::BTreeMap, time::Duration};
 
