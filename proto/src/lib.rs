@@ -14,6 +14,7 @@ pub mod nap;
 pub mod rate_limit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
+pub mod tmpfs;
 pub mod wire;
 
 #[cfg(test)]

@@ -18,7 +18,6 @@ pub mod model;
 mod node;
 mod place;
 mod report;
-pub mod tmpfs;
 mod variables;
 pub mod words;
 pub mod yaml;

@@ -1,6 +1,7 @@
 //! `volumes` and `tmpfs` of a service.
 
-use crate::{fields::Fields, place::At, tmpfs::TmpfsOptions};
+use crate::{fields::Fields, place::At};
+use proto::tmpfs::TmpfsOptions;
 
 /// What is seen at a path of the container.
 #[derive(Debug, Clone, PartialEq)]

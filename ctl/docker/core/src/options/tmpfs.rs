@@ -1,8 +1,10 @@
 //! `PATH[:OPTIONS]`, a folder in memory as `docker run --tmpfs` has it, and its API in two parts.
 
 use super::bytes::{self, SizeError};
-use compose::tmpfs::{ModeError, TmpfsOptions};
-use proto::wire::{Mount, mount::Kind};
+use proto::{
+    tmpfs::{ModeError, TmpfsOptions},
+    wire::{Mount, mount::Kind},
+};
 
 /// Why there can't be such a folder.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! What `tmpfs` and docker's `--tmpfs` say of a folder in memory behind its path: `size=64m,mode=700`.
+//! Parser for the options of Compose's `tmpfs` and Docker's `--tmpfs`, such as `size=64m,mode=700`.
 
 /// What is said of it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
