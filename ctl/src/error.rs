@@ -20,7 +20,7 @@ use crate::{
     printer::OutputError,
 };
 use docker_core::names::NameError;
-use proto::{model::Problems, wire::InfoResponse};
+use proto::{error_chain::full_chain, model::Problems, wire::InfoResponse};
 use std::{error::Error, fmt, io, path::PathBuf};
 use tonic::{Code, Status};
 
@@ -290,15 +290,9 @@ impl CliError {
         matches!(self, CliError::Exec(ExecFailed::Ended(_)))
     }
 
-    /// The sentence with its causes.
+    /// Formats the error with its causes.
     pub fn report(&self) -> String {
-        let mut text = self.to_string();
-        let mut cause = self.source();
-        while let Some(error) = cause {
-            text += &format!(": {error}");
-            cause = error.source();
-        }
-        text
+        full_chain(self)
     }
 
     /// Whether what this node is may explain the refusal better than the answer does.

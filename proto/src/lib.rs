@@ -6,6 +6,7 @@
 //! something now and then waits, [`log_lines`] how the log is written, and [`events`] how who follows a cluster and a node hears both.
 
 pub mod convert;
+pub mod error_chain;
 pub mod events;
 pub mod gathered;
 pub mod log_lines;

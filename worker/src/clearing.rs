@@ -2,9 +2,10 @@
 //! locked, and the worker may have failed.
 
 use crate::{
-    chain::Chain, executor::blocking, payload_files::PayloadFiles, task_files::TaskFiles, volumes::Volumes,
+    executor::blocking, payload_files::PayloadFiles, task_files::TaskFiles, volumes::Volumes,
     worker::WorkerError,
 };
+use proto::error_chain::Chain;
 use std::{
     collections::{BTreeMap, BTreeSet},
     error::Error,

@@ -1,12 +1,12 @@
 //! The devices of a node that are described for containers (Container Device Interface), as its files have them at the moment.
 
 use crate::{
-    chain::Chain,
     executor::blocking,
     ledger::{Holding, Ledger, LedgerError},
 };
 use proto::{
     convert::check_description,
+    error_chain::Chain,
     model::{GenericResources, NodeDescription, Task, TaskId},
     nap::nap,
 };

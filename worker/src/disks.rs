@@ -2,9 +2,10 @@
 //!
 //! What is decided is in [`worker_core::disk`] and [`worker_core::memory`]. What runs is left alone.
 
-use crate::{chain::Chain, config::WorkerConfig, executor::blocking};
+use crate::{config::WorkerConfig, executor::blocking};
 use nix::sys::statvfs::statvfs;
 use proto::{
+    error_chain::Chain,
     model::{DiskCondition, Reclaimed, Timestamp},
     nap::nap,
 };

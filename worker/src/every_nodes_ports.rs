@@ -1,11 +1,13 @@
 //! The ports that every node answers for: not taken from programs of this node that listened there before.
 
 use crate::{
-    chain::Chain,
     executor::{Listeners, blocking},
     ledger::{AnsweredPorts, Ledger},
 };
-use proto::model::{NetworkId, NetworkTable, PublishedPort};
+use proto::{
+    error_chain::Chain,
+    model::{NetworkId, NetworkTable, PublishedPort},
+};
 use std::collections::BTreeSet;
 use tracing::{info, warn};
 use worker_core::network::{Opening, PortKey};

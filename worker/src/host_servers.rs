@@ -1,6 +1,6 @@
 //! The name servers of the host, as its `resolv.conf` names them at the moment.
 
-use crate::chain::Chain;
+use proto::error_chain::Chain;
 use std::{
     fs, io,
     net::{IpAddr, SocketAddr},

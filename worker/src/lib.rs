@@ -36,7 +36,6 @@
 mod apparmor;
 mod beginnings;
 mod board;
-mod chain;
 mod clearing;
 mod config;
 mod connect;

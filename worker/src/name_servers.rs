@@ -1,12 +1,12 @@
 //! The name servers of containers: one for each container that is in a network of the cluster.
 
 use crate::{
-    chain::Chain,
     executor::blocking,
     host_servers::{HostServers, at_port},
     networks::Networks,
 };
 use proto::{
+    error_chain::Chain,
     model::{NetworkId, TaskId},
     nap::nap,
 };

@@ -1,10 +1,10 @@
 //! How far each network is carried out on this node.
 
-use crate::{
-    chain::Chain,
-    network_kernel::{Extent, KernelError},
+use crate::network_kernel::{Extent, KernelError};
+use proto::{
+    error_chain::Chain,
+    model::{NetworkId, NetworkTable},
 };
-use proto::model::{NetworkId, NetworkTable};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,

@@ -7,13 +7,15 @@
 //! ```
 
 use crate::{
-    chain::Chain,
     executor::blocking,
     ledger::Ledger,
     network_kernel::Kernel,
     network_states::{NetworkStates, Progress, Usable},
 };
-use proto::model::{NetworkId, NetworkTable, Task};
+use proto::{
+    error_chain::Chain,
+    model::{NetworkId, NetworkTable, Task},
+};
 use std::{
     collections::BTreeSet,
     mem,

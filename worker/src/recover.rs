@@ -1,12 +1,14 @@
 //! What a daemon that starts finds of the containers it had before.
 
 use crate::{
-    chain::Chain,
     executor::containers_of,
     ledger::{Holding, Ledger, LedgerError, OwnTask},
     task_files::TaskFiles,
 };
-use proto::model::{ExitStatus, Task, TaskId, TaskState};
+use proto::{
+    error_chain::Chain,
+    model::{ExitStatus, Task, TaskId, TaskState},
+};
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::{error, info, warn};
 use worker_core::{agent::Found, tables::Tables};

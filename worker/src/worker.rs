@@ -3,7 +3,6 @@
 use crate::{
     apparmor,
     board::Board,
-    chain::Chain,
     config::{Facilities, WorkerConfig},
     containers::Containers,
     driver::{Clock, Driver, Ended},
@@ -21,7 +20,10 @@ use crate::{
     uplink::Uplink,
 };
 use futures::future::{BoxFuture, join_all};
-use proto::model::{NodeId, Task, TaskId, id::IdError};
+use proto::{
+    error_chain::Chain,
+    model::{NodeId, Task, TaskId, id::IdError},
+};
 use std::{
     collections::BTreeSet,
     path::{Path, PathBuf},

@@ -1,7 +1,10 @@
 //! The worker's agent of this node, as long as the node is in a cluster.
 
-use crate::{config::DaemonConfig, images::sentence, managers::Managers};
-use proto::model::{NodeId, Task, TaskState};
+use crate::{config::DaemonConfig, managers::Managers};
+use proto::{
+    error_chain::full_chain,
+    model::{NodeId, Task, TaskState},
+};
 use std::{
     collections::BTreeMap,
     path::{Path, PathBuf},
@@ -93,7 +96,7 @@ impl Agent {
         let stopped = stop.clone();
         let running = tokio::spawn(async move {
             if let Err(error) = worker.run(Box::pin(stopped.cancelled_owned())).await {
-                error!(error = sentence(&error), "the agent ended; this node's tasks run on without it");
+                error!(error = full_chain(&error), "the agent ended; this node's tasks run on without it");
             }
         });
         Ok(Self { handle, images, stop, running: Arc::new(Mutex::new(Some(running))) })

@@ -1,10 +1,14 @@
 //! This node's own containers, for who is on the node: they can be reached also while no manager can.
 
-use crate::{images::sentence, node::Node};
+use crate::node::Node;
 use docker_api::Guest;
 use futures::{Stream, StreamExt};
-use proto::wire::{
-    ContainerInput, ContainerOutput, ListContainersResponse, container_input::Kind, container_request::Action,
+use proto::{
+    error_chain::full_chain,
+    wire::{
+        ContainerInput, ContainerOutput, ListContainersResponse, container_input::Kind,
+        container_request::Action,
+    },
 };
 use std::{future::ready, pin::Pin};
 use tokio::sync::mpsc;
@@ -19,7 +23,7 @@ pub type Outputs = Pin<Box<dyn Stream<Item = Result<ContainerOutput, Status>> + 
 /// Those of the node; none while it is in no cluster.
 pub async fn list(node: &Node) -> Result<ListContainersResponse, Status> {
     let Some(containers) = of(node) else { return Ok(ListContainersResponse::default()) };
-    containers.list().await.map_err(|error| Status::internal(sentence(&error)))
+    containers.list().await.map_err(|error| Status::internal(full_chain(&error)))
 }
 
 /// Begins to do something with a container. No manager hears of it, so it is the node that writes down who did it.

@@ -1,15 +1,16 @@
 //! Following what the managers want this node to be and whom to trust, and renewing its certificate in time.
 
 use crate::{
-    enrol,
-    images::sentence,
-    lost,
+    enrol, lost,
     managers::Told,
     node::{Node, NodeError, Parts},
 };
 use manager::clock::timestamp;
 use pki::{Material, NodeIdentity, key_id};
-use proto::model::{Role, Timestamp};
+use proto::{
+    error_chain::full_chain,
+    model::{Role, Timestamp},
+};
 use std::time::{Duration, SystemTime};
 use tokio::sync::watch;
 use tracing::{info, warn};
@@ -171,19 +172,19 @@ fn standing(own: &Material, told: Option<&str>) -> Roots {
 
 async fn take(step: Step, node: &Node, parts: &Parts) -> Result<(), String> {
     match step {
-        Step::Trust => trust(node, parts).map_err(|error| sentence(&error)),
+        Step::Trust => trust(node, parts).map_err(|error| full_chain(&error)),
         Step::Renew => renew(node, parts).await,
         Step::Promote => {
             parts.managers.set_left_out(None);
-            node.promote(parts).await.map_err(|error| sentence(&error))
+            node.promote(parts).await.map_err(|error| full_chain(&error))
         }
-        Step::Restart => node.running_manager(parts).await.map(drop).map_err(|error| sentence(&error)),
+        Step::Restart => node.running_manager(parts).await.map(drop).map_err(|error| full_chain(&error)),
         Step::JoinGroup => {
-            let joined = node.join_group(parts).await.map_err(|error| sentence(&error));
+            let joined = node.join_group(parts).await.map_err(|error| full_chain(&error));
             parts.managers.set_left_out(joined.as_ref().err().cloned());
             joined
         }
-        Step::Demote => node.demote(parts).await.map_err(|error| sentence(&error)),
+        Step::Demote => node.demote(parts).await.map_err(|error| full_chain(&error)),
         Step::Wait(_) => Ok(()),
     }
 }
@@ -197,14 +198,14 @@ fn trust(node: &Node, parts: &Parts) -> Result<(), NodeError> {
 }
 
 async fn renew(node: &Node, parts: &Parts) -> Result<(), String> {
-    let (role, material) = match node.recertified(parts).await.map_err(|error| sentence(&error))? {
+    let (role, material) = match node.recertified(parts).await.map_err(|error| full_chain(&error))? {
         Some(material) => (Role::Manager, material),
         None => {
             let channel = parts.managers.dial().map_err(|error| error.to_string())?;
-            enrol::renew(channel, &parts.credentials).await.map_err(|error| sentence(&error))?
+            enrol::renew(channel, &parts.credentials).await.map_err(|error| full_chain(&error))?
         }
     };
-    node.renewed(parts, material).map_err(|error| sentence(&error))?;
+    node.renewed(parts, material).map_err(|error| full_chain(&error))?;
     info!(%role, "certificate renewed");
     if parts.credentials.identity().not_before > SystemTime::now() {
         warn!(

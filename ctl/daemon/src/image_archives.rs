@@ -1,9 +1,12 @@
 //! Saving, tagging and pruning the node's images.
 
-use crate::images::{of_store, sentence};
-use proto::wire::{
-    PruneImagesResponse, RemoveImageResponse, SaveImagesRequest, SaveImagesResponse, TagImageRequest,
-    TagImageResponse,
+use crate::images::of_store;
+use proto::{
+    error_chain::full_chain,
+    wire::{
+        PruneImagesResponse, RemoveImageResponse, SaveImagesRequest, SaveImagesResponse, TagImageRequest,
+        TagImageResponse,
+    },
 };
 use std::io::{self, Write};
 use tokio::sync::mpsc;
@@ -29,7 +32,7 @@ pub async fn save(store: &ImageStore, request: SaveImagesRequest) -> Result<Piec
     tokio::spawn(async move {
         let leaving = Leaving { pieces: pieces.clone(), piece: Vec::new() };
         if let Err(error) = store.save(request.images, leaving).await {
-            let _ = pieces.send(Err(Status::internal(sentence(&error)))).await;
+            let _ = pieces.send(Err(Status::internal(full_chain(&error)))).await;
         }
     });
     Ok(receiver)
@@ -67,7 +70,7 @@ pub async fn tag(store: &ImageStore, request: TagImageRequest) -> Result<TagImag
     let name: Reference = request
         .reference
         .parse()
-        .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(sentence(&error)))?;
+        .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
     if name.digest().is_some() {
         let message =
             format!("`{}` ends in a digest, which no image can be given: leave it out", request.reference);

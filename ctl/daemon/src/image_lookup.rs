@@ -1,9 +1,9 @@
 //! Looks up for the cluster's leader what an image's name stands for, as this node reaches registries.
 
-use crate::{config::DaemonConfig, images::sentence, registries::settings};
+use crate::{config::DaemonConfig, registries::settings};
 use manager::image_watch::LookUp;
 use manager_core::image_watch::{FoundImage, Look, Request};
-use proto::model::Platform;
+use proto::{error_chain::full_chain, model::Platform};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use worker_images::{BasicAuth, PullOptions, Reference, ReferenceError, list_tags, look_up_news};
@@ -42,7 +42,7 @@ impl LookUp for ImageLookup {
 async fn look(reference: &Reference, request: &Request, options: &PullOptions) -> Result<Look, String> {
     let mut newer = None;
     if let (Some(range), Some(present)) = (&request.question.tags, reference.tag()) {
-        let tags = list_tags(reference, options).await.map_err(|error| sentence(&error))?;
+        let tags = list_tags(reference, options).await.map_err(|error| full_chain(&error))?;
         if let Some(tag) = range.newest(present, tags.iter().map(String::as_str)) {
             newer = Some(read(&format!("{}:{tag}", reference.name()))?);
         }
@@ -63,7 +63,7 @@ async fn news(
     options: &PullOptions,
 ) -> Result<Option<FoundImage>, String> {
     let known = known.and_then(|digest| digest.parse().ok());
-    let found = look_up_news(reference, known, options).await.map_err(|error| sentence(&error))?;
+    let found = look_up_news(reference, known, options).await.map_err(|error| full_chain(&error))?;
     Ok(found.map(|found| {
         // Nodes do not tell the variant of their architecture.
         let platforms: BTreeSet<Platform> = found
@@ -76,5 +76,5 @@ async fn news(
 }
 
 fn read(image: &str) -> Result<Reference, String> {
-    image.parse().map_err(|error: ReferenceError| sentence(&error))
+    image.parse().map_err(|error: ReferenceError| full_chain(&error))
 }

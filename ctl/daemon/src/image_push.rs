@@ -1,7 +1,10 @@
 //! Sending the node's images to registries.
 
-use crate::{images::sentence, registries::Registries};
-use proto::wire::{PullProgress, PushImageRequest};
+use crate::registries::Registries;
+use proto::{
+    error_chain::full_chain,
+    wire::{PullProgress, PushImageRequest},
+};
 use tokio::sync::mpsc;
 use tonic::Status;
 use worker_images::{ImageStore, PullError, PushState, PushStep, Reference, StoreError};
@@ -18,7 +21,7 @@ pub fn push(
     let reference: Reference = request
         .reference
         .parse()
-        .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(sentence(&error)))?;
+        .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
     let options = registries.options(&reference, request.registry_login);
     let (steps, receiver) = mpsc::channel(STEPS_WAITING);
     tokio::spawn(async move {
@@ -59,8 +62,8 @@ fn step(blob: &PushStep) -> PullProgress {
 
 fn of_push(error: &PullError) -> Status {
     match error {
-        PullError::Store(StoreError::NotFound { .. }) => Status::not_found(sentence(error)),
-        PullError::Denied { .. } => Status::permission_denied(sentence(error)),
-        _ => Status::failed_precondition(sentence(error)),
+        PullError::Store(StoreError::NotFound { .. }) => Status::not_found(full_chain(error)),
+        PullError::Denied { .. } => Status::permission_denied(full_chain(error)),
+        _ => Status::failed_precondition(full_chain(error)),
     }
 }

@@ -3,14 +3,14 @@
 use crate::registries::Registries;
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
-use proto::wire::{
-    ImageSummary, InspectImageRequest, InspectImageResponse, ListImagesResponse, LoadImageRequest,
-    LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
+use proto::{
+    error_chain::full_chain,
+    wire::{
+        ImageSummary, InspectImageRequest, InspectImageResponse, ListImagesResponse, LoadImageRequest,
+        LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
+    },
 };
-use std::{
-    error::Error,
-    io::{self, Read},
-};
+use std::io::{self, Read};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 use worker_images::{
@@ -92,7 +92,7 @@ pub fn pull(
 
 /// Reads the name of an image.
 pub fn reference(text: &str) -> Result<Reference, Status> {
-    text.parse().map_err(|error: worker_images::ReferenceError| Status::invalid_argument(sentence(&error)))
+    text.parse().map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))
 }
 
 /// Tells what is new of each layer.
@@ -125,8 +125,8 @@ pub fn pulled_as(image: &worker_images::Image, reference: &Reference) -> PullPro
 /// The status for a pull that failed.
 pub fn of_pull(error: &PullError) -> Status {
     match error {
-        PullError::NotFound { .. } => Status::not_found(sentence(error)),
-        _ => Status::failed_precondition(sentence(error)),
+        PullError::NotFound { .. } => Status::not_found(full_chain(error)),
+        _ => Status::failed_precondition(full_chain(error)),
     }
 }
 
@@ -199,21 +199,10 @@ pub async fn remove(
 }
 
 fn of_load(error: LoadError) -> Status {
-    Status::invalid_argument(sentence(&error))
+    Status::invalid_argument(full_chain(&error))
 }
 
 /// The status for a store that failed.
 pub fn of_store(error: &StoreError) -> Status {
-    Status::failed_precondition(sentence(error))
-}
-
-/// An error with its causes, as one line for people.
-pub fn sentence(error: &(dyn Error + 'static)) -> String {
-    let mut line = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        line.push_str(&format!(": {error}"));
-        cause = error.source();
-    }
-    line
+    Status::failed_precondition(full_chain(error))
 }

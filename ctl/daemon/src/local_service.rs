@@ -12,19 +12,23 @@ use manager::{
     lock::{UnlockKey, VaultError},
     refounding::RefoundError,
 };
-use proto::wire::{
-    self, CheckLoginRequest, CheckLoginResponse, ConnectContainerRequest, ConnectContainerResponse,
-    ContainerInput, CreateContainerRequest, CreateContainerResponse, CreateVolumeRequest,
-    DisconnectContainerRequest, DisconnectContainerResponse, InfoRequest, InfoResponse, InitRequest,
-    InitResponse, InspectImageRequest, InspectImageResponse, ListContainersRequest, ListContainersResponse,
-    ListImagesRequest, ListImagesResponse, ListVolumesRequest, ListVolumesResponse, LoadImageRequest,
-    LoadImageResponse, LocalVolume, ManagerAddr, PruneImagesRequest, PruneImagesResponse, PullImageRequest,
-    PullProgress, PushImageRequest, RemoveContainerRequest, RemoveContainerResponse, RemoveImageRequest,
-    RemoveImageResponse, RemoveVolumeRequest, RemoveVolumeResponse, ResolveImageRequest,
-    ResolveImageResponse, SaveImagesRequest, SaveImagesResponse, StartContainerRequest, StopContainerRequest,
-    StopContainerResponse, SwarmJoinRequest, SwarmJoinResponse, SwarmLeaveRequest, SwarmLeaveResponse,
-    TagImageRequest, TagImageResponse, UnlockRequest, UnlockResponse, WaitContainerRequest,
-    WaitContainerResponse, WatchEventsRequest, node_local_server,
+use proto::{
+    error_chain::full_chain,
+    wire::{
+        self, CheckLoginRequest, CheckLoginResponse, ConnectContainerRequest, ConnectContainerResponse,
+        ContainerInput, CreateContainerRequest, CreateContainerResponse, CreateVolumeRequest,
+        DisconnectContainerRequest, DisconnectContainerResponse, InfoRequest, InfoResponse, InitRequest,
+        InitResponse, InspectImageRequest, InspectImageResponse, ListContainersRequest,
+        ListContainersResponse, ListImagesRequest, ListImagesResponse, ListVolumesRequest,
+        ListVolumesResponse, LoadImageRequest, LoadImageResponse, LocalVolume, ManagerAddr,
+        PruneImagesRequest, PruneImagesResponse, PullImageRequest, PullProgress, PushImageRequest,
+        RemoveContainerRequest, RemoveContainerResponse, RemoveImageRequest, RemoveImageResponse,
+        RemoveVolumeRequest, RemoveVolumeResponse, ResolveImageRequest, ResolveImageResponse,
+        SaveImagesRequest, SaveImagesResponse, StartContainerRequest, StopContainerRequest,
+        StopContainerResponse, SwarmJoinRequest, SwarmJoinResponse, SwarmLeaveRequest, SwarmLeaveResponse,
+        TagImageRequest, TagImageResponse, UnlockRequest, UnlockResponse, WaitContainerRequest,
+        WaitContainerResponse, WatchEventsRequest, node_local_server,
+    },
 };
 use std::collections::BTreeMap;
 use tokio_stream::wrappers::ReceiverStream;
@@ -345,7 +349,7 @@ pub(crate) async fn to_its_end<T: Send + 'static>(
 }
 
 fn of_node(error: NodeError) -> Status {
-    let text = images::sentence(&error);
+    let text = full_chain(&error);
     match error {
         NodeError::Problems(_) => Status::invalid_argument(text),
         NodeError::Vault(VaultError::WrongKey { .. }) => Status::permission_denied(text),

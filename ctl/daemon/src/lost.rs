@@ -4,10 +4,11 @@
 //! manager of its own would have, and calls back. Others may knock too: they are called once, and can't answer as a leader of this
 //! cluster does. Who says anything does not knock: two workers that are lost would call each other back for ever.
 
-use crate::{images::sentence, managers::Managers, node::at_work};
+use crate::{managers::Managers, node::at_work};
 use futures::{StreamExt, stream::FuturesUnordered};
 use pki::{Credentials, Crowd, Peer, Seat};
 use proto::{
+    error_chain::full_chain,
     model::Role,
     wire::{RenewRequest, ca_client::CaClient},
 };
@@ -39,7 +40,7 @@ pub(crate) async fn be_found(managers: &Managers, credentials: &Credentials) {
         Ok(manager) => {
             info!(%manager, "a manager that this node did not know has found it");
             if let Err(error) = managers.go_by(manager) {
-                warn!(error = sentence(&error), "cannot remember the manager that has found this node");
+                warn!(error = full_chain(&error), "cannot remember the manager that has found this node");
             }
         }
         Err(error) => {

@@ -28,7 +28,6 @@ use crate::{
     follow,
     identity::{IdentityStore, Membership},
     image_lookup::ImageLookup,
-    images::sentence,
     managers::Managers,
 };
 pub use error::NodeError;
@@ -36,7 +35,10 @@ pub use init::Initialized;
 use leave::say_goodbye;
 use manager::{Manager, ManagerConfig, lock::Vault, raft::raft_id_of};
 use pki::{Credentials, Material};
-use proto::model::{Problems, Role};
+use proto::{
+    error_chain::full_chain,
+    model::{Problems, Role},
+};
 use refound::keep_number;
 use std::{
     io,
@@ -265,7 +267,7 @@ impl Node {
                 Ok(None) => Standing::Outside,
                 // A daemon that has just been started has not taken up yet what it will.
                 Ok(Some(_)) => Standing::Changing,
-                Err(error) => Standing::Trouble(sentence(&error)),
+                Err(error) => Standing::Trouble(full_chain(&error)),
             },
         }
     }
@@ -299,7 +301,7 @@ impl Node {
             Ok(Some(_)) => {
                 Err(NodeError::Unresumed(self.trouble().unwrap_or_else(|| "it is about to try".to_owned())))
             }
-            Err(error) => Err(NodeError::Unresumed(sentence(&error))),
+            Err(error) => Err(NodeError::Unresumed(full_chain(&error))),
         }
     }
 

@@ -2,12 +2,12 @@
 
 use crate::{
     containers::{Outputs, told},
-    images::sentence,
     node::{Node, Snapshot, Standing},
 };
 use futures::{Stream, StreamExt};
 use manager::containers::check_confinement;
 use proto::{
+    error_chain::full_chain,
     model::{Alias, Problems, ServiceSpec, TaskId, Timestamp},
     wire::{
         self, ClusterEvents, ConnectContainerRequest, ConnectContainerResponse, ContainerStdin,
@@ -159,7 +159,7 @@ pub async fn place(node: &Node) -> Result<Box<Snapshot>, Status> {
 }
 
 fn refused(error: OwnError) -> Status {
-    let text = sentence(&error);
+    let text = full_chain(&error);
     match error {
         OwnError::Options(_) => Status::invalid_argument(text),
         OwnError::Find(_) => Status::not_found(text),

@@ -1,13 +1,14 @@
 //! What a person asks of this one daemon about its plugins.
 
 use crate::{
-    images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, sentence, telling},
+    images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, telling},
     local_service::LocalService,
     node::Standing,
     own_containers::place,
     registries::Registries,
 };
 use proto::{
+    error_chain::full_chain,
     model::mount_options::{LOCAL_DRIVER, driver_name},
     wire::{
         self, DisablePluginRequest, DisablePluginResponse, EnablePluginRequest, EnablePluginResponse,
@@ -225,7 +226,7 @@ impl LocalService {
         let volumes = NamedVolumes::new(&self.node.config.data_dir);
         let listed = spawn_blocking(move || volumes.list()).await;
         let listed = listed.map_err(|_| Status::cancelled("the daemon is stopping"))?;
-        let listed = listed.map_err(|error| Status::internal(sentence(&error)))?;
+        let listed = listed.map_err(|error| Status::internal(full_chain(&error)))?;
         let is_its = |volume: &worker::NamedVolume| {
             volume.plugin.as_ref().is_some_and(|owner| owner.name == plugin.driver())
         };
@@ -280,11 +281,15 @@ fn describe(plugin: InstalledPlugin) -> wire::InstalledPlugin {
 }
 
 fn unusable(reference: &Reference, error: &PluginConfigError) -> Status {
-    Status::failed_precondition(format!("plugin {} can't be used: {}", reference.familiar(), sentence(error)))
+    Status::failed_precondition(format!(
+        "plugin {} can't be used: {}",
+        reference.familiar(),
+        full_chain(error)
+    ))
 }
 
 fn refused(error: PluginsError) -> Status {
-    let text = sentence(&error);
+    let text = full_chain(&error);
     match error {
         PluginsError::NotFound(_) => Status::not_found(text),
         PluginsError::Taken(_) => Status::already_exists(text),

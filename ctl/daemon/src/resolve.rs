@@ -1,11 +1,11 @@
 //! What registries say: what an image's name stands for at this moment, so that all nodes run the same, and whether they take
 //! a login.
 
-use crate::{
-    images::{of_store, sentence},
-    registries::Registries,
+use crate::{images::of_store, registries::Registries};
+use proto::{
+    error_chain::full_chain,
+    wire::{CheckLoginRequest, CheckLoginResponse, ResolveImageRequest, ResolveImageResponse},
 };
-use proto::wire::{CheckLoginRequest, CheckLoginResponse, ResolveImageRequest, ResolveImageResponse};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use tonic::Status;
@@ -36,7 +36,7 @@ pub async fn resolve(
     let options = registries.options(&reference, request.registry_login);
     let reason = match timeout(PATIENCE, look_up(&reference, &options)).await {
         Ok(Ok(found)) => return Ok(answer(&found)),
-        Ok(Err(error)) => sentence(&error),
+        Ok(Err(error)) => full_chain(&error),
         Err(_) => format!("registry {} took longer than {} s", reference.registry(), PATIENCE.as_secs()),
     };
     let warning = format!(
@@ -57,8 +57,8 @@ pub async fn check_login(
     match timeout(LOGIN_PATIENCE, log_in(&registry, &options)).await {
         Ok(Ok(())) => Ok(CheckLoginResponse {}),
         Ok(Err(error)) => Err(match error {
-            PullError::Denied { .. } => Status::unauthenticated(sentence(&error)),
-            _ => Status::failed_precondition(sentence(&error)),
+            PullError::Denied { .. } => Status::unauthenticated(full_chain(&error)),
+            _ => Status::failed_precondition(full_chain(&error)),
         }),
         Err(_) => {
             let message = format!("registry {registry} took longer than {} s", LOGIN_PATIENCE.as_secs());

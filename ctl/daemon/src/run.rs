@@ -3,7 +3,6 @@
 use crate::{
     config::DaemonConfig,
     docker::{self, DockerError},
-    images::sentence,
     local_service::LocalService,
     metrics::{self, MetricsError},
     node::{Node, NodeError},
@@ -13,7 +12,10 @@ use crate::{
 use futures::future::{LocalBoxFuture, join_all};
 use manager::lock::VaultError;
 use nix::sys::prctl;
-use proto::nap::{self, nap};
+use proto::{
+    error_chain::full_chain,
+    nap::{self, nap},
+};
 use std::{fs::Permissions, io, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
@@ -187,7 +189,7 @@ async fn resume(node: Node) {
                 continue;
             }
             Err(error) => {
-                let reason = sentence(&error);
+                let reason = full_chain(&error);
                 error!(error = reason, "this node can't take up its place in the cluster");
                 node.set_trouble(Some(reason));
             }

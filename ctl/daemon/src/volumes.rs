@@ -1,11 +1,9 @@
 //! The node's own volumes, as the people on it see them.
 
-use crate::{
-    images::sentence,
-    node::{Node, Snapshot, Standing},
-};
+use crate::node::{Node, Snapshot, Standing};
 use manager::Manager;
 use proto::{
+    error_chain::full_chain,
     model::{
         DesiredState, Service, Task, VolumeDevice, VolumeOptions, VolumePlugin,
         mount_options::{LOCAL_DRIVER, MountOptionError},
@@ -120,7 +118,7 @@ impl Needs {
         match self {
             Needs::Nobody | Needs::Unknown => Ok(Vec::new()),
             Needs::Cluster(snapshot) => {
-                snapshot.agent.tasks().map_err(|error| Status::internal(sentence(&error)))
+                snapshot.agent.tasks().map_err(|error| Status::internal(full_chain(&error)))
             }
         }
     }
@@ -220,7 +218,7 @@ fn describe(volume: NamedVolume, users: Vec<String>) -> LocalVolume {
 }
 
 fn of_volume(error: NamedVolumeError) -> Status {
-    let text = sentence(&error);
+    let text = full_chain(&error);
     match error {
         NamedVolumeError::Options(_) => Status::invalid_argument(text),
         NamedVolumeError::NotFound(_) => Status::not_found(text),

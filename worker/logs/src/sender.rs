@@ -6,13 +6,15 @@ use crate::{
     outage::Outage,
     sink::{SendError, Sink},
 };
-use proto::model::{
-    Problems, TaskId,
-    log::{LogConfig, LogSettings},
+use proto::{
+    error_chain::full_chain,
+    model::{
+        Problems, TaskId,
+        log::{LogConfig, LogSettings},
+    },
 };
 use serde::{Deserialize, Serialize};
 use std::{
-    error::Error,
     fs, io,
     os::unix::fs::OpenOptionsExt,
     path::{Path, PathBuf},
@@ -119,7 +121,7 @@ impl Sender {
     /// Sends until the container has ended and everything has gone.
     pub async fn run(self) {
         if let Err(error) = self.send().await {
-            warn!(task = %self.task, error = chain(&error), "the container's output is not sent on any more; its files have it");
+            warn!(task = %self.task, error = full_chain(&error), "the container's output is not sent on any more; its files have it");
         }
     }
 
@@ -167,7 +169,7 @@ impl Sender {
                 Then::Fail(error) => {
                     let pause = unread.failed();
                     if unread.is_new() {
-                        warn!(task = %self.task, error = chain(&error), "the container's log can't be read, so its output is not sent: trying again");
+                        warn!(task = %self.task, error = full_chain(&error), "the container's log can't be read, so its output is not sent: trying again");
                     }
                     if self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
                         return Ok(());
@@ -185,7 +187,7 @@ impl Sender {
         if let Err(error) = &written
             && !has_failed
         {
-            warn!(task = %self.task, error = chain(error), "it can't be noted how much of the container's output was sent");
+            warn!(task = %self.task, error = full_chain(error), "it can't be noted how much of the container's output was sent");
         }
         written.is_err()
     }
@@ -203,12 +205,12 @@ impl Sender {
                 None => {}
                 Some(error @ SendError::TooLong(_)) => {
                     entries.remove(0);
-                    warn!(task = %self.task, %address, error = chain(&error), "a line is dropped that its receiver can't be sent");
+                    warn!(task = %self.task, %address, error = full_chain(&error), "a line is dropped that its receiver can't be sent");
                 }
                 Some(error) => {
                     let pause = outage.failed();
                     if outage.is_new() {
-                        warn!(task = %self.task, %address, error = chain(&error), "the container's output can't be sent; it waits in its files");
+                        warn!(task = %self.task, %address, error = full_chain(&error), "the container's output can't be sent; it waits in its files");
                     }
                     if self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
                         return;
@@ -235,10 +237,4 @@ fn write_place(path: &Path, place: LogPlace) -> Result<(), SenderError> {
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     // Never aborted: it can only have panicked.
     spawn_blocking(work).await.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
-}
-
-/// An error with its causes.
-fn chain(error: &dyn Error) -> String {
-    let causes = std::iter::successors(error.source(), |&cause| cause.source());
-    causes.fold(error.to_string(), |text, cause| format!("{text}: {cause}"))
 }

@@ -11,8 +11,8 @@ use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use proto::model::NetworkId;
 use proto::nap::ticks;
+use proto::{error_chain::full_chain, model::NetworkId};
 use tokio::time::sleep;
 use tracing::warn;
 
@@ -87,7 +87,9 @@ impl Network {
     /// Puts back what containers have lost, of which no alarm is raised.
     async fn look_inside(&self, faults: &mut Faults<NetworkId>) {
         for (network, tried) in self.overlays.repair_inside().await {
-            if let Some(error) = faults.note(network, tried.map_err(|error| chain(&error)), Instant::now()) {
+            if let Some(error) =
+                faults.note(network, tried.map_err(|error| full_chain(&error)), Instant::now())
+            {
                 warn!(%network, error, "containers of a network could not be looked after");
             }
         }
@@ -129,7 +131,7 @@ impl Network {
                 Place::Host | Place::Sandbox => self.repair().await,
                 Place::Network(network) => self.overlays.repair(network).await.map_err(NetworkError::from),
             };
-            let tried = repaired.map_err(|error| chain(&error));
+            let tried = repaired.map_err(|error| full_chain(&error));
             if let Some(error) = faults.note(place, tried, Instant::now()) {
                 warn!(?place, error, "network could not be looked after");
             }
@@ -146,9 +148,10 @@ impl Network {
                 self.note_repairs(&[format!("the namespace {} is not bound to its file", file.display())]);
             }
         }
-        let own = put.into_iter().map(|(file, done)| (file, done.map(drop).map_err(|error| chain(&error))));
+        let own =
+            put.into_iter().map(|(file, done)| (file, done.map(drop).map_err(|error| full_chain(&error))));
         let of_overlays = self.overlays.put_in_place().await.into_iter();
-        let of_overlays = of_overlays.map(|(file, done)| (file, done.map_err(|error| chain(&error))));
+        let of_overlays = of_overlays.map(|(file, done)| (file, done.map_err(|error| full_chain(&error))));
         for (file, done) in own.chain(of_overlays) {
             if let Some(error) = faults.note(file.clone(), done, Instant::now()) {
                 warn!(file = %file.display(), error, "namespace could not be put back");
@@ -162,10 +165,4 @@ impl Network {
 enum Looked {
     All,
     Stopped,
-}
-
-/// An error with all its causes, in one line.
-pub(crate) fn chain(error: &dyn std::error::Error) -> String {
-    let causes = std::iter::successors(error.source(), |cause| cause.source());
-    causes.fold(error.to_string(), |line, cause| format!("{line}: {cause}"))
 }

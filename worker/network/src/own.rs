@@ -2,13 +2,13 @@
 
 use std::sync::{MutexGuard, PoisonError};
 
+use proto::error_chain::full_chain;
 use tracing::warn;
 use worker_core::network::{PairEnd, Ruleset, TaskShort, Wiring};
 
 use crate::container;
 use crate::error::NetworkError;
 use crate::forwarding;
-use crate::keep::chain;
 use crate::network::{Network, NodeTables};
 use crate::open::load_tables;
 use crate::overlay::lost_namespace;
@@ -114,7 +114,7 @@ impl Network {
                 // One container must not keep the others from their links.
                 warn!(
                     task = attachment.task,
-                    error = chain(&error),
+                    error = full_chain(&error),
                     "container's link could not be made again"
                 );
             }

@@ -1,12 +1,10 @@
 //! Files copied out of a container, and into one that runs.
 
 use super::{Containers, refusal, say};
-use crate::{
-    chain::Chain,
-    executor::{Node, blocking},
-};
+use crate::executor::{Node, blocking};
 use futures::{Stream, StreamExt};
 use proto::{
+    error_chain::Chain,
     model::TaskId,
     wire::{
         ContainerInput, ContainerOutput, ContainerRefusal, CopyInRequest, CopyOutRequest, FoundFile,

@@ -6,12 +6,12 @@ use super::{
     refusal, say,
 };
 use crate::{
-    chain::Chain,
     executor::blocking,
     ledger::{LedgerError, OwnTask},
 };
 use futures::{FutureExt, Stream};
 use proto::{
+    error_chain::Chain,
     model::{Task, TaskId, TaskState, TaskStatus},
     wire::{
         self, AttachRequest, ContainerAttached, ContainerInput, ContainerOutput, ContainerRefusal,

@@ -1,9 +1,10 @@
 //! Connections to a container's ports from inside its network, where nothing is in between.
 
 use super::{Containers, refusal, say};
-use crate::{chain::Chain, executor::blocking};
+use crate::executor::blocking;
 use futures::{Stream, StreamExt};
 use proto::{
+    error_chain::Chain,
     model::{TaskId, TaskNetwork, TaskState},
     wire::{
         ContainerInput, ContainerOutput, ContainerRefusal, ForwardRequest, ProgramEnded, ProgramStarted,

@@ -10,9 +10,10 @@ mod signal;
 mod sizes;
 mod usage;
 
-use crate::{board::Board, chain::Chain, executor::Node, logs};
+use crate::{board::Board, executor::Node, logs};
 use futures::{Stream, StreamExt, stream::once};
 use proto::{
+    error_chain::Chain,
     model::{ServiceId, TaskId},
     wire::{
         ContainerDemand, ContainerInput, ContainerOutput, ContainerRefusal, ContainerRequest, LogOptions,

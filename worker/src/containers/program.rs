@@ -1,9 +1,9 @@
 //! A program that somebody runs in a container beside its own.
 
 use super::{Containers, NOT_RUN, refusal, say};
-use crate::chain::Chain;
 use futures::{Stream, StreamExt};
 use proto::{
+    error_chain::Chain,
     model::TaskId,
     wire::{
         self, ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted,

@@ -1,8 +1,9 @@
 //! Signals for the main process of a container.
 
 use super::{Containers, refusal};
-use crate::{chain::Chain, executor::blocking};
+use crate::executor::blocking;
 use proto::{
+    error_chain::Chain,
     model::{Signal, TaskId},
     wire::ContainerRefusal,
 };

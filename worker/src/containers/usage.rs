@@ -1,8 +1,9 @@
 //! What runs in a container, and what it uses.
 
 use super::{Containers, refusal, say};
-use crate::{chain::Chain, executor::blocking};
+use crate::executor::blocking;
 use proto::{
+    error_chain::Chain,
     model::TaskId,
     wire::{
         self, ContainerOutput, ContainerRefusal, ContainerUsage, ProcessTable, UsageRequest,

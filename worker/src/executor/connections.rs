@@ -4,8 +4,10 @@ use super::{
     node::Node,
     ports::{Listeners, PortError, tcp_tables},
 };
-use crate::chain::Chain;
-use proto::model::{PublishedPort, Task};
+use proto::{
+    error_chain::Chain,
+    model::{PublishedPort, Task},
+};
 use std::{path::Path, time::Duration};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};

@@ -1,7 +1,10 @@
 //! The end of what a container wrote, kept with its task's status: its log goes with the node.
 
 use super::node::{Node, blocking};
-use proto::model::{TaskId, task::LAST_LINES_MAX};
+use proto::{
+    error_chain::Chain,
+    model::{TaskId, task::LAST_LINES_MAX},
+};
 use std::sync::Arc;
 use tracing::debug;
 use worker_runtime::logs::{self, LogOptions};
@@ -17,7 +20,7 @@ pub(super) async fn last_lines(node: &Arc<Node>, task: TaskId) -> Vec<String> {
             lines.filter(|line| !line.is_empty()).collect()
         }
         Err(error) => {
-            debug!(%task, error = %crate::chain::Chain(&error), "the end of a container's log can't be read");
+            debug!(%task, error = %Chain(&error), "the end of a container's log can't be read");
             Vec::new()
         }
     }

@@ -9,12 +9,15 @@ use super::{
     probes,
     reconnect::{await_connections, reconnect},
 };
-use crate::{beginnings::Beginning, chain::Chain};
+use crate::beginnings::Beginning;
 use futures::{
     FutureExt,
     future::{BoxFuture, OptionFuture},
 };
-use proto::model::{ExitStatus, Task, TaskId};
+use proto::{
+    error_chain::Chain,
+    model::{ExitStatus, Task, TaskId},
+};
 use std::{error::Error, sync::Arc};
 use tokio::sync::{mpsc, watch};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};

@@ -1,8 +1,11 @@
 //! Secrets and configs of a task: files made before its container starts, and written anew while it runs.
 
 use super::node::{Node, blocking};
-use crate::{chain::Chain, payload_files::PayloadFilesError};
-use proto::model::{Signal, Task};
+use crate::payload_files::PayloadFilesError;
+use proto::{
+    error_chain::Chain,
+    model::{Signal, Task},
+};
 use std::sync::Arc;
 use tracing::{info, warn};
 use worker_core::{

@@ -1,8 +1,8 @@
 //! The ledger's disk. While there is no room it takes what is to be written all the same, and writes it later: a node goes on
 //! with a full disk, and can end what fills it.
 
-use crate::chain::Chain;
 use nix::sys::statvfs::statvfs;
+use proto::error_chain::Chain;
 use std::{
     collections::BTreeMap,
     ops::ControlFlow,

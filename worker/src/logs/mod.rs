@@ -2,9 +2,10 @@
 
 mod tail;
 
-use crate::{board::Board, chain::Chain};
+use crate::board::Board;
 use futures::{StreamExt, future::join_all, stream::once};
 use proto::{
+    error_chain::Chain,
     model::TaskId,
     wire::{LogChunk, LogDemand, LogOptions, PublishLogsRequest, dispatcher_client::DispatcherClient},
 };

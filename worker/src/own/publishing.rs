@@ -1,11 +1,13 @@
 //! The node's ports that lead to its own containers: free ones where people name none, and none that services have.
 
 use crate::{
-    chain::Chain,
     executor::{Listeners, Node, PortError, blocking, host_ports},
     ledger::LedgerError,
 };
-use proto::model::{PortProtocol, PublishedPort};
+use proto::{
+    error_chain::Chain,
+    model::{PortProtocol, PublishedPort},
+};
 use std::{collections::BTreeSet, num::NonZeroU16, sync::Arc};
 use worker_core::{
     network::{Opening, PortKey},

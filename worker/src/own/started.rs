@@ -3,6 +3,7 @@
 use super::{OwnContainers, OwnError, runs};
 use crate::executor::blocking;
 use proto::{
+    error_chain::Chain,
     model::{Task, TaskState, TaskStatus},
     wire::{ContainerOutput, ContainerRefusal, ProgramStarted, container_output::Kind},
 };
@@ -64,5 +65,5 @@ fn not_started(status: TaskStatus) -> ContainerRefusal {
 }
 
 fn refusal(error: &OwnError) -> ContainerRefusal {
-    ContainerRefusal { reason: crate::chain::Chain(error).to_string(), code: NOT_RUN }
+    ContainerRefusal { reason: Chain(error).to_string(), code: NOT_RUN }
 }

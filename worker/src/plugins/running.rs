@@ -2,7 +2,6 @@
 
 use super::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{
-    chain::Chain,
     driver::Clock,
     executor::blocking,
     ledger::OwnTask,
@@ -10,6 +9,7 @@ use crate::{
     volume_plugins::{VolumePlugins, await_plugin},
 };
 use proto::{
+    error_chain::Chain,
     model::{Task, TaskId, TaskStatus},
     wire::container_output::Kind,
 };

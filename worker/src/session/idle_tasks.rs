@@ -1,7 +1,7 @@
 //! For how long nobody has been connected to tasks, of services that need none then.
 
-use crate::{chain::Chain, containers::Containers};
-use proto::model::TaskId;
+use crate::containers::Containers;
+use proto::{error_chain::Chain, model::TaskId};
 use std::{
     collections::{BTreeMap, BTreeSet},
     time::Duration,

@@ -15,7 +15,6 @@ mod usage;
 
 use crate::{
     board::Board,
-    chain::Chain,
     connect::{ConnectError, Connector},
     containers::Containers,
     network_checks::NetworkChecks,
@@ -27,6 +26,7 @@ use crate::{
 };
 use exchange::Exchange;
 use proto::{
+    error_chain::Chain,
     model::{DiskCondition, GenericResources, NodeDescription},
     wire::{
         AgentMessage, ManagerMessage, Register, agent_message, dispatcher_client::DispatcherClient,

@@ -1,8 +1,9 @@
 //! Tells managers how many connections to services begin at this node, where these are scaled by it.
 
 use super::{message, usage::PERIOD_MIN};
-use crate::{chain::Chain, network_checks::NetworkChecks};
+use crate::network_checks::NetworkChecks;
 use proto::{
+    error_chain::Chain,
     model::{NetworkId, ServiceId},
     wire::{AgentMessage, ServiceConnections, UsageDemand, UsageReport, agent_message},
 };

@@ -1,7 +1,7 @@
 //! What is wrong with plugins, told once each time that it changes: they are asked every few seconds.
 
 use super::PluginError;
-use crate::chain::Chain;
+use proto::error_chain::Chain;
 use std::{
     collections::BTreeMap,
     sync::{Mutex, PoisonError},

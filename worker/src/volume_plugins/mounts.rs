@@ -1,8 +1,7 @@
 //! What plugins have mounted for tasks, so that they are told when it is over, whatever happened to the daemon meanwhile.
 
 use super::{FindError, PATIENCE, PluginError, SHORT_PATIENCE, VolumePlugins, client::Address, order};
-use crate::chain::Chain;
-use proto::model::TaskId;
+use proto::{error_chain::Chain, model::TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 use std::{

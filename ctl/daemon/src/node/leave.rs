@@ -1,8 +1,9 @@
 //! Leaving a cluster.
 
 use super::{Active, Node, NodeError, Parts};
-use crate::{agent::clear_machine, enrol, images::sentence, managers::Managers};
+use crate::{agent::clear_machine, enrol, managers::Managers};
 use proto::{
+    error_chain::full_chain,
     model::NodeId,
     wire::{LeaveRequest, membership_client::MembershipClient},
 };
@@ -67,7 +68,7 @@ impl Node {
         let known = self.identity.membership().ok().flatten();
         let node = known.map_or(NodeId::from_bits(0), |membership| membership.node);
         let cleared = clear_machine(&self.config, node).await;
-        cleared.inspect_err(|error| self.set_trouble(Some(sentence(error))))?;
+        cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
         self.forget()
     }
 }

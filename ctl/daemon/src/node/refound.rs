@@ -11,7 +11,6 @@ use crate::{
     address,
     following::Following,
     identity::Membership,
-    images::sentence,
     managers::{Managers, remember},
     moving::Given,
 };
@@ -24,6 +23,7 @@ use manager::{
 };
 use pki::Credentials;
 use proto::{
+    error_chain::full_chain,
     model::{Availability, Cluster, Problems, Role},
     wire::{InitRequest, RestoreOptions},
 };
@@ -174,7 +174,7 @@ impl Node {
 pub(super) fn keep_number(managers: &Managers, manager: &Manager) {
     if let Err(error) = managers.change(|membership| membership.incarnation = manager.incarnation()) {
         warn!(
-            error = sentence(&error),
+            error = full_chain(&error),
             "cannot write down this manager's number: the next start tries again"
         );
     }

@@ -1,10 +1,10 @@
 //! Becoming a manager and becoming a worker again, as people promote and demote this node.
 
 use super::{Node, NodeError, Parts, init, listen, refound::keep_number};
-use crate::{enrol, follow::ManagerState, identity::Membership, images::sentence};
+use crate::{enrol, follow::ManagerState, identity::Membership};
 use manager::{Manager, StartError};
 use pki::Material;
-use proto::model::Role;
+use proto::{error_chain::full_chain, model::Role};
 use std::{
     future::pending,
     sync::Arc,
@@ -104,7 +104,7 @@ impl Node {
         match &running {
             Ok(_) => {}
             Err(error @ NodeError::Outlived) => self.set_trouble(Some(error.to_string())),
-            Err(error) => self.set_trouble(Some(stopped(&sentence(error)))),
+            Err(error) => self.set_trouble(Some(stopped(&full_chain(error)))),
         }
         running
     }

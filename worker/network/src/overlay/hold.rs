@@ -7,7 +7,7 @@ use netlink_packet_core::NLM_F_ACK;
 use netlink_sys::protocols::NETLINK_NETFILTER;
 use netlink_sys::{AsyncSocket, AsyncSocketExt, SocketAddr, TokioSocket};
 use nix::errno::Errno;
-use proto::model::ServiceId;
+use proto::{error_chain::full_chain, model::ServiceId};
 use tokio::runtime::Handle;
 use tokio::sync::watch;
 use tokio::task::JoinSet;
@@ -15,7 +15,6 @@ use tracing::warn;
 use worker_core::overlay::Hold;
 use worker_core::overlay::hold::GROUP;
 
-use crate::keep::chain;
 use crate::links::is;
 use crate::namespace::Namespace;
 use crate::nft::NftError;
@@ -91,7 +90,7 @@ impl Holding {
 
     async fn carry_out(&mut self, ground: Ground<'_>, sandbox: &Namespace, hold: &Hold) {
         let before = self.tried.take();
-        let tried = self.load(ground, sandbox, hold).await.map_err(|error| chain(&error));
+        let tried = self.load(ground, sandbox, hold).await.map_err(|error| full_chain(&error));
         if let Err(reason) = &tried {
             // Who is held by an earlier table would wait for nothing. Where this fails too there is none.
             drop(ground.nft.load(sandbox, &hold.table, hold.removal()).await);

@@ -8,7 +8,6 @@ use super::{
     create::{told, told_so_far},
     dev,
     executor::ProgramExecutor,
-    explain,
     hooks::Hooks,
     inside::Inside,
     terminal::Terminal,
@@ -26,6 +25,7 @@ use nix::{
     unistd::{Pid, getpid},
 };
 use oci_spec::runtime::{LinuxNamespace, LinuxNamespaceType, Mount, Process, Spec};
+use proto::error_chain::compact_chain;
 use std::{
     fs::{self, File},
     io,
@@ -59,7 +59,7 @@ pub(super) struct Beginning<'a> {
 impl Beginning<'_> {
     /// Says the program's process, which is a child of this one; or why it does not run, in words for the user.
     pub fn begin(self) -> Result<Pid, String> {
-        Validator::validate_spec(&self.spec).map_err(|error| explain::chain(&error))?;
+        Validator::validate_spec(&self.spec).map_err(|error| compact_chain(&error))?;
         let is_first = self.rootfs.is_some();
         let (channels, mut shims) = channels::make()?;
         let mut hooks = if is_first { Hooks::take(&self.spec)? } else { None };
@@ -89,7 +89,7 @@ impl Beginning<'_> {
             }
             // Most are told long before they look.
             let started = NotifySocket::new(&start).notify_container_start();
-            started.map(|()| process).map_err(|error| explain::chain(&error))
+            started.map(|()| process).map_err(|error| compact_chain(&error))
         });
         // What was connected stays so.
         let _ = fs::remove_file(&start);
@@ -113,7 +113,7 @@ impl Beginning<'_> {
             spec: self.spec.clone(),
             rootfs: self.rootfs.clone().unwrap_or_default(),
             console_socket: socket.map(AsRawFd::as_raw_fd),
-            notify_listener: NotifyListener::new(start).map_err(|error| explain::chain(&error))?,
+            notify_listener: NotifyListener::new(start).map_err(|error| compact_chain(&error))?,
             preserve_fds: 0,
             container: None,
             user_ns_config: None,

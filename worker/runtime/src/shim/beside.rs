@@ -16,6 +16,7 @@ use nix::{
     unistd::{Pid, getpid},
 };
 use oci_spec::runtime::{LinuxNamespaceType, Process, Spec};
+use proto::error_chain::compact_chain;
 use std::{
     fs::{self, File},
     io,
@@ -51,7 +52,7 @@ pub(super) fn start(
             let spec = Rc::new(beside_main(spec, process, request.main));
             let cgroup = spec.linux().as_ref().and_then(|linux| linux.cgroups_path().as_deref());
             let cgroup = cgroups.entry(cgroup.ok_or("config.json names no cgroup")?);
-            let cgroup = cgroup.map_err(|error| explain::chain(&error))?;
+            let cgroup = cgroup.map_err(|error| compact_chain(&error))?;
             join_processes(&spec)?;
             let terminal = terminal.as_ref();
             Beginning { spec, rootfs: None, cgroup, streams, terminal, devices: None, executor }.begin()
@@ -88,9 +89,9 @@ fn describe(main: &Process, request: &ExecRequest) -> Result<Process, String> {
     let (passwd, group) = match &request.spec.user {
         None => Default::default(),
         Some(_) => identity::read(Path::new(&format!("/proc/{}/root", request.main)))
-            .map_err(|error| explain::chain(&error))?,
+            .map_err(|error| compact_chain(&error))?,
     };
-    exec::process(main, &request.spec, &passwd, &group).map_err(|error| explain::chain(&error))
+    exec::process(main, &request.spec, &passwd, &group).map_err(|error| compact_chain(&error))
 }
 
 /// Standard input, output and error as they came. The container's user may also open them by name, as `/dev/stdout`.
@@ -142,5 +143,5 @@ fn with_runtime(
     let started = runtime.exec(&described, pipes, terminal);
     // It has been read, or never will be.
     let _ = fs::remove_file(&described);
-    started.map_err(|error| explain::chain(&error))
+    started.map_err(|error| compact_chain(&error))
 }

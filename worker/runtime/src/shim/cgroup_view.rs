@@ -3,7 +3,7 @@
 //! libcontainer would make it by some 40 mounts, and look for the way to each. Here it is put together where it is quick, and
 //! libcontainer mounts it as a whole.
 
-use super::{Assignment, explain, mounts, os, stage};
+use super::{Assignment, mounts, os, stage};
 use crate::rootfs::Owner;
 use nix::{
     fcntl::{OFlag, open},
@@ -11,6 +11,7 @@ use nix::{
     sys::stat::Mode,
 };
 use oci_spec::runtime::{Mount, MountBuilder, Spec};
+use proto::error_chain::compact_chain;
 use rustix::{
     fs::CWD,
     mount::{MoveMountFlags, move_mount},
@@ -42,7 +43,7 @@ pub(super) fn show(assignment: &Assignment, owner: Owner) -> Result<Rc<Spec>, St
     put_together(&parts, &folder, is_read_only, owner)
         .map_err(|error| format!("can't show the container its cgroups: {error}"))?;
     let shown = MountBuilder::default().typ("bind").source(folder).destination(at);
-    let shown = shown.options(["rbind".to_owned()]).build().map_err(|error| explain::chain(&error))?;
+    let shown = shown.options(["rbind".to_owned()]).build().map_err(|error| compact_chain(&error))?;
     Ok(Rc::new(describe(spec, nth, shown)))
 }
 

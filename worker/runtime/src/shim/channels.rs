@@ -1,9 +1,9 @@
 //! How the shim and the process that makes a container wait for each other.
 
-use super::explain;
 use libcontainer::process::channel::{
     InitReceiver, InitSender, MainReceiver, MainSender, init_channel, main_channel,
 };
+use proto::error_chain::compact_chain;
 
 /// What a container says while it is made, and hears from the shim.
 pub(super) struct Channels {
@@ -23,8 +23,8 @@ pub(super) struct ShimsEnds {
 
 /// Makes all of them.
 pub(super) fn make() -> Result<(Channels, ShimsEnds), String> {
-    let (tells, shim_hears) = main_channel().map_err(|error| explain::chain(&error))?;
-    let (shim_tells, hears) = init_channel().map_err(|error| explain::chain(&error))?;
+    let (tells, shim_hears) = main_channel().map_err(|error| compact_chain(&error))?;
+    let (shim_tells, hears) = init_channel().map_err(|error| compact_chain(&error))?;
     Ok((Channels { tells, hears }, ShimsEnds { hears: shim_hears, tells: shim_tells }))
 }
 

@@ -6,7 +6,6 @@ use super::{
     begin::Beginning,
     cgroup_view, dev,
     executor::ProgramExecutor,
-    explain,
     oci_runtime::Commands,
     outputs::Output,
     terminal::{self, Terminal},
@@ -16,6 +15,7 @@ use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     unistd::{Pid, Uid, fchown},
 };
+use proto::error_chain::compact_chain;
 use std::{
     fs::File,
     io::{self, PipeReader, PipeWriter, Read},
@@ -71,7 +71,7 @@ pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
         Some(runtime) => {
             let created = runtime.create(streams, &mut stderr, terminal.is_some());
             let started = created.and_then(|pid| runtime.start().map(|()| pid));
-            started.map_err(|error| explain::chain(&error))?
+            started.map_err(|error| compact_chain(&error))?
         }
     };
     let outputs = match terminal {
@@ -92,7 +92,7 @@ fn with_libcontainer(
     // By the name that the list of mounts has.
     let rootfs = container.rootfs().canonicalize();
     let rootfs = rootfs.map_err(|error| format!("can't find the container's root: {error}"))?;
-    let entry = cgroups.make(cgroup, resources).map_err(|error| explain::chain(&error))?;
+    let entry = cgroups.make(cgroup, resources).map_err(|error| compact_chain(&error))?;
     let owner = config.users.as_ref().map(OwnUsers::root).transpose()?;
     let executor = ProgramExecutor::default().with_init(config.init).with_filter(config.filter(container)?);
     Beginning {

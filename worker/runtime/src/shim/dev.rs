@@ -6,7 +6,6 @@
 
 use super::{
     channels::ShimsEnds,
-    explain,
     mounts::{cannot, is_bind, show},
     os,
 };
@@ -17,6 +16,7 @@ use nix::{
     unistd::{ForkResult, Pid},
 };
 use oci_spec::runtime::Mount;
+use proto::error_chain::compact_chain;
 use rustix::{
     fs::CWD,
     mount::{MoveMountFlags, move_mount},
@@ -32,7 +32,7 @@ pub(super) fn is_covered_by(mount: &Mount) -> bool {
 
 /// Waits until a container is made, and covers its devices.
 pub(super) fn cover(mount: &Mount, container: Pid, shims: &mut ShimsEnds) -> Result<(), String> {
-    shims.hears.wait_for_init_ready().map_err(|error| explain::chain(&error))?;
+    shims.hears.wait_for_init_ready().map_err(|error| compact_chain(&error))?;
     let shown = show(mount, None).map_err(|error| cannot(mount, &error.to_string()))?;
     let namespace = File::open(format!("/proc/{container}/ns/mnt"))
         .map_err(|error| cannot(mount, &format!("the container's mounts can't be opened: {error}")))?;

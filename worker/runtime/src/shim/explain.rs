@@ -8,29 +8,13 @@ use libcontainer::{
 };
 use nix::errno::Errno;
 use oci_spec::runtime::Spec;
+use proto::error_chain::compact_chain;
 use std::{
-    error::Error,
     fs::File,
     io::{self, Read, Write},
     path::Path,
     sync::{Mutex, PoisonError},
 };
-
-/// An error with its causes, each said once.
-pub(super) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut source = error.source();
-    while let Some(cause) = source {
-        let said = cause.to_string();
-        // Some of libcontainer's errors repeat their cause.
-        if !text.contains(&said) {
-            text.push_str(": ");
-            text.push_str(&said);
-        }
-        source = cause.source();
-    }
-    text
-}
 
 /// What libcontainer has said of errors in this process.
 static SAID: Mutex<Vec<u8>> = Mutex::new(Vec::new());
@@ -79,7 +63,11 @@ pub(super) fn creation(error: &InitProcessError, spec: &Spec) -> String {
     let what = lines.clone().next().map(str::to_owned);
     let why = lines.find_map(|line| line.split_once("err=")).map(|(_, it)| format!("cause: {}", cause(it)));
     let details: Vec<String> = what.into_iter().chain(why).collect();
-    if details.is_empty() { chain(error) } else { format!("{} ({})", chain(error), details.join("; ")) }
+    if details.is_empty() {
+        compact_chain(error)
+    } else {
+        format!("{} ({})", compact_chain(error), details.join("; "))
+    }
 }
 
 /// A cause as people know it: libcontainer has the kernel's as `Mount(Syscall(Nix(EINVAL)))`.
@@ -255,6 +243,9 @@ mod tests {
     fn causes_are_said_once() {
         let inner = io::Error::other("inner");
         let outer = crate::cgroup::CgroupError::Mounts(inner);
-        assert_eq!(chain(&outer), "can't read the list of mounts to find the cgroup hierarchies: inner");
+        assert_eq!(
+            compact_chain(&outer),
+            "can't read the list of mounts to find the cgroup hierarchies: inner"
+        );
     }
 }

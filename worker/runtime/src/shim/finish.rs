@@ -1,8 +1,6 @@
 //! Leaves nothing of a container behind but its files and its record.
 
-use super::{
-    Assignment, audience::Audience, clients::Clients, explain, hooks, oci_runtime::Commands, supervise,
-};
+use super::{Assignment, audience::Audience, clients::Clients, hooks, oci_runtime::Commands, supervise};
 use crate::exit_record::Outcome;
 use jiff::Timestamp;
 use nix::{
@@ -10,7 +8,7 @@ use nix::{
     mount::{MntFlags, MsFlags, mount, umount2},
     unistd::Pid,
 };
-use proto::model;
+use proto::{error_chain::compact_chain, model};
 use std::{fs, io, path::Path, time::Duration};
 
 /// How long killed processes may take to end, and their cgroup to become empty.
@@ -41,7 +39,7 @@ pub(super) fn end_processes(assignment: &Assignment) -> Option<String> {
         supervise::collect(nobody);
     };
     let ended = assignment.cgroups.clear(&assignment.cgroup, PATIENCE, collect);
-    ended.err().map(|error| explain::chain(&error))
+    ended.err().map(|error| compact_chain(&error))
 }
 
 /// Removes the mounts and the runtime's state, and says what could not be removed.
@@ -49,7 +47,7 @@ pub(super) fn sweep(assignment: &Assignment) -> Vec<String> {
     let mut problems: Vec<String> = end_processes(assignment).into_iter().collect();
     let Assignment { container, config, .. } = assignment;
     if let Some(Err(error)) = Commands::of(config, container).map(|runtime| runtime.delete()) {
-        problems.push(explain::chain(&error));
+        problems.push(compact_chain(&error));
     }
     problems.extend(hooks::after_end(assignment).err());
     // The shim may live on for those who have not heard everything; disks are not to wait for them.

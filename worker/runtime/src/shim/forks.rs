@@ -1,6 +1,6 @@
 //! The process that the daemon asks for others: it forks, and its children see to one container each.
 
-use super::{explain, os};
+use super::os;
 use crate::{
     cgroup::Hierarchies,
     container_dir::ContainerDir,
@@ -10,6 +10,7 @@ use nix::{
     errno::Errno,
     unistd::{ForkResult, dup2_stderr, dup2_stdin, dup2_stdout},
 };
+use proto::error_chain::compact_chain;
 use std::{
     fs::File,
     io::{self, Write},
@@ -24,7 +25,7 @@ use std::{
 /// What is the same for all of them is found out once.
 pub(super) fn serve() -> io::Result<Option<(Errand, ContainerDir, Hierarchies)>> {
     os::stand_alone()?;
-    let cgroups = Hierarchies::detect().map_err(|error| io::Error::other(explain::chain(&error)))?;
+    let cgroups = Hierarchies::detect().map_err(|error| io::Error::other(compact_chain(&error)))?;
     let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     (&socket).write_all(&[READY])?;
     while let Some((request, given)) = fork_server::next(&socket)? {

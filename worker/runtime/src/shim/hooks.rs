@@ -2,7 +2,7 @@
 //!
 //! libcontainer runs those that belong into the container, the shim the others. The two wait for each other.
 
-use super::{Assignment, channels::ShimsEnds, explain};
+use super::{Assignment, channels::ShimsEnds};
 use crate::container_dir::ContainerDir;
 use libcontainer::{
     container::{Container, ContainerStatus},
@@ -10,6 +10,7 @@ use libcontainer::{
 };
 use nix::unistd::Pid;
 use oci_spec::runtime::{self, Hook, Spec};
+use proto::error_chain::compact_chain;
 use std::{collections::BTreeSet, env};
 
 /// Those of a container, as the shim runs them.
@@ -27,7 +28,7 @@ impl Hooks {
         let id = folder.file_name().unwrap_or_default().to_string_lossy();
         let state = ContainerDir::at(&folder).runtime_state();
         let container = Container::new(&id, ContainerStatus::Creating, None, &folder, &state);
-        Ok(Some(Self { all, container: container.map_err(|error| explain::chain(&error))? }))
+        Ok(Some(Self { all, container: container.map_err(|error| compact_chain(&error))? }))
     }
 
     /// What they are told of the container.
@@ -38,11 +39,11 @@ impl Hooks {
     /// Waits until the container has its namespaces, runs those that change them, and lets it go on.
     pub fn before_root(&mut self, process: Pid, shims: &mut ShimsEnds) -> Result<(), String> {
         self.container.set_pid(process.as_raw());
-        shims.hears.wait_for_hook_request().map_err(|error| explain::chain(&error))?;
+        shims.hears.wait_for_hook_request().map_err(|error| compact_chain(&error))?;
         // Whatever comes of it, those for the time after its end may have to undo what these do.
-        self.container.save().map_err(|error| explain::chain(&error))?;
+        self.container.save().map_err(|error| compact_chain(&error))?;
         run(self.all.create_runtime(), &self.container)?;
-        shims.tells.hook_done().map_err(|error| explain::chain(&error))
+        shims.tells.hook_done().map_err(|error| compact_chain(&error))
     }
 
     /// Runs those that wait for the container's program.
@@ -77,7 +78,7 @@ pub(super) fn failed_inside(error: &HookError, spec: &Spec, said: &str) -> Strin
 /// Why one of these failed; libcontainer does not say which.
 fn failed(error: &HookError, hooks: Option<&Vec<Hook>>) -> String {
     if !matches!(error, HookError::Timeout) {
-        return format!("a hook of the container failed: {}", explain::chain(error));
+        return format!("a hook of the container failed: {}", compact_chain(error));
     }
     let shown = |hook: &Hook| Some(format!("`{}` within {} s", hook.path().display(), hook.timeout()?));
     let limited: BTreeSet<String> = hooks.into_iter().flatten().filter_map(shown).collect();

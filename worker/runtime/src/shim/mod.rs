@@ -54,6 +54,7 @@ use clients::Clients;
 use finish::Leavings;
 use nix::sys::signal::SigSet;
 use oci_spec::runtime::Spec;
+use proto::error_chain::compact_chain;
 use std::{
     env,
     ffi::OsString,
@@ -154,7 +155,7 @@ fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
     let kept = written.and_then(|()| ExitRecord::keep(&path));
     audience.see_off(LAST_WORDS);
     let kept = asked.map_or(kept, |clients| insist(&record, &path, clients));
-    kept.map_err(|error| explain::chain(&error))
+    kept.map_err(|error| compact_chain(&error))
 }
 
 /// Tells whoever asks how the container ended, until a disk that was full has room to write it down: nobody else knows.

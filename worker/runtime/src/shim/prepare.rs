@@ -1,7 +1,7 @@
 //! Makes a container's root, and looks for what would make its creation fail without a word.
 
 use super::{
-    Assignment, explain,
+    Assignment,
     mounts::{self, of_runtimes},
     stage,
     users::{self, Users},
@@ -14,6 +14,7 @@ use crate::{
 };
 use nix::errno::Errno;
 use oci_spec::runtime::{Linux, LinuxNamespaceType, Mount};
+use proto::error_chain::compact_chain;
 use std::path::Path;
 
 /// Mounts the root where only the shim and its container see it, and readies it.
@@ -24,15 +25,15 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
     let staged = stage::take(&config.staged, users.as_ref())?;
     sources_exist(config.mounts.iter().chain(systems))?;
     network_exists(spec.linux().as_ref())?;
-    private_mounts::enter().map_err(|error| explain::chain(&error))?;
-    let mut layers = overlay::open_layers(&config.lower_dirs).map_err(|error| explain::chain(&error))?;
+    private_mounts::enter().map_err(|error| compact_chain(&error))?;
+    let mut layers = overlay::open_layers(&config.lower_dirs).map_err(|error| compact_chain(&error))?;
     if let Some(users) = &users {
         layers = users.enter(container, layers)?;
     }
     staged.put()?;
     let changes = Changes { upper: &container.upper(), work: &container.work() };
     overlay::mount_opened(&layers, Some(changes), &container.rootfs())
-        .map_err(|error| explain::chain(&error))?;
+        .map_err(|error| compact_chain(&error))?;
     let rootfs = Rootfs::open(&container.rootfs())
         .map_err(|errno| format!("the container's root can't be opened: {}", errno.desc()))?;
     let owner = config.users.as_ref().map(OwnUsers::root).transpose()?;

@@ -1,6 +1,6 @@
 //! Makes the mounts ready that take more than libcontainer can do.
 
-use super::{explain, users::Users};
+use super::users::Users;
 use crate::{
     device,
     staged::{Beneath, StagedMount, StagedOrigin, open_beneath},
@@ -10,7 +10,7 @@ use nix::{
     fcntl::{OFlag, open},
     sys::stat::Mode,
 };
-use proto::model::Propagation;
+use proto::{error_chain::compact_chain, model::Propagation};
 use rustix::{
     fs::CWD,
     mount::{MountPropagationFlags, MoveMountFlags, OpenTreeFlags, mount_change, move_mount, open_tree},
@@ -64,7 +64,7 @@ fn put(mount: &StagedMount, taken: Option<OwnedFd>) -> Result<(), String> {
     let at = mount.at.as_path();
     let taken = match (&mount.origin, taken) {
         (StagedOrigin::Device(device), _) => {
-            device::mount_device(device, at).map_err(|error| explain::chain(&error))?;
+            device::mount_device(device, at).map_err(|error| compact_chain(&error))?;
             let subpath = mount.subpath.as_deref();
             let part = subpath.map(|subpath| part(whole(at)?, Some(subpath))).transpose()?;
             part.map(|part| tree(&part)).transpose().map_err(|errno| text(at, &errno.into()))?

@@ -5,7 +5,6 @@ use super::{
     audience::Audience,
     clients::{Answer, Clients},
     create::Created,
-    explain,
     finish::{self, Leavings},
     oci_runtime::Commands,
     os,
@@ -26,7 +25,10 @@ use nix::{
     },
     unistd::Pid,
 };
-use proto::model::{self, log::LogDriver};
+use proto::{
+    error_chain::compact_chain,
+    model::{self, log::LogDriver},
+};
 use std::{
     io, iter,
     os::{
@@ -187,7 +189,7 @@ impl Watch {
         if let Some(runtime) = &self.runtime {
             match runtime.kill(signal) {
                 Ok(()) => return Ok(()),
-                Err(error) => eprintln!("{}", explain::chain(&error)),
+                Err(error) => eprintln!("{}", compact_chain(&error)),
             }
         }
         os::send_signal(self.init, signal.number())

@@ -1,12 +1,11 @@
 //! Probes that get a page.
 
 use super::peer::Peer;
-use crate::chain::Chain;
 use http::{Request, StatusCode, header};
 use http_body_util::Empty;
 use hyper::{body::Bytes, client::conn::http1};
 use hyper_util::rt::TokioIo;
-use proto::model::log::TlsFiles;
+use proto::{error_chain::Chain, model::log::TlsFiles};
 use std::{num::NonZeroU16, pin::pin};
 use tokio::io::{AsyncRead, AsyncWrite};
 use worker_logs::tls::{self, TlsError};

@@ -1,7 +1,7 @@
 //! Probes that run a program in the container.
 
 use super::Subject;
-use crate::chain::Chain;
+use proto::error_chain::Chain;
 use std::time::Duration;
 
 /// Runs it; what it wrote, or why that is no success.

@@ -1,9 +1,8 @@
 //! Reaching a container's ports from inside its network, where nothing is in between.
 
 use super::super::node::Node;
-use crate::chain::Chain;
 use hyper_util::rt::TokioIo;
-use proto::model::TaskId;
+use proto::{error_chain::Chain, model::TaskId};
 use std::{
     net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr},
     num::NonZeroU16,
