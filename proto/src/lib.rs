@@ -9,6 +9,7 @@ pub mod convert;
 pub mod error_chain;
 pub mod events;
 pub mod gathered;
+pub mod image_reference;
 pub mod log_lines;
 pub mod model;
 pub mod nap;

@@ -1,14 +1,12 @@
-//! Whether a text can name an image: `[HOST[:PORT]/]PATH[:TAG][@DIGEST]`.
+//! Validation of image references in specs, by the grammar of [`crate::image_reference`].
 //!
-//! Only the form is checked here, so that a slip is told to the person who made it and not by every
-//! node in turn. The grammar is the one of the OCI distribution specification and docker's
-//! reference documentation.
+//! Only the syntax is checked, so that a typo is reported once to the user instead of by every node.
 
 use super::bounds::shown;
-
-/// The longest name, in characters, host included and tag and digest not.
-const NAME_CHARS_MAX: usize = 255;
-const TAG_CHARS_MAX: usize = 128;
+use crate::image_reference::{
+    DEFAULT_TAG, MAX_NAME, MAX_TAG, Parts, canonical_registry, is_component, is_registry, is_tag,
+    split_registry,
+};
 
 /// Says why a text can't name an image.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -17,7 +15,7 @@ pub enum ImageReferenceError {
     #[error("an image is needed, such as nginx:1.27 or registry.example.com/team/app:2")]
     Empty,
     /// The name before tag and digest is too long.
-    #[error("the image name has {chars} characters: must be at most {NAME_CHARS_MAX}")]
+    #[error("the image name has {chars} characters: must be at most {MAX_NAME}")]
     TooLong {
         /// Its length.
         chars: usize,
@@ -32,7 +30,7 @@ pub enum ImageReferenceError {
     Path(String),
     /// A tag with characters that tags don't have.
     #[error(
-        "image tag `{0}` is not valid: use letters, digits, `_`, `.` and `-`, not beginning with `.` or `-`, at most {TAG_CHARS_MAX} characters"
+        "image tag `{0}` is not valid: use letters, digits, `_`, `.` and `-`, not beginning with `.` or `-`, at most {MAX_TAG} characters"
     )]
     Tag(String),
     /// A digest that is not `sha256:` and hexadecimal digits, or the like.
@@ -45,18 +43,10 @@ pub fn check_image_reference(text: &str) -> Result<(), ImageReferenceError> {
     if text.is_empty() {
         return Err(ImageReferenceError::Empty);
     }
-    let (rest, digest) = match text.split_once('@') {
-        Some((rest, digest)) => (rest, Some(digest)),
-        None => (text, None),
-    };
+    let Parts { name, tag, digest } = Parts::split(text);
     if let Some(digest) = digest.filter(|digest| !is_digest(digest)) {
         return Err(ImageReferenceError::Digest(shown(digest)));
     }
-    // A colon before the last slash belongs to a port.
-    let (name, tag) = match rest.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => (name, Some(tag)),
-        _ => (rest, None),
-    };
     if let Some(tag) = tag.filter(|tag| !is_tag(tag)) {
         return Err(ImageReferenceError::Tag(shown(tag)));
     }
@@ -65,88 +55,41 @@ pub fn check_image_reference(text: &str) -> Result<(), ImageReferenceError> {
 
 /// The registry of an image by its name, which is `docker.io` for names without one.
 pub fn registry_of(image: &str) -> &str {
-    match image.split_once('/') {
-        Some((host, _)) if looks_like_host(host) && host != "index.docker.io" => host,
-        _ => "docker.io",
-    }
+    canonical_registry(split_host(image).0)
 }
 
 /// An image's name without tag and digest, and its tag: `latest` is meant where there is none.
 pub fn split_tag(image: &str) -> (&str, &str) {
-    let name = image.split_once('@').map_or(image, |(name, _)| name);
-    // A colon before the last slash belongs to a port.
-    match name.rsplit_once(':') {
-        Some((name, tag)) if !tag.contains('/') => (name, tag),
-        _ => (name, "latest"),
-    }
+    let Parts { name, tag, .. } = Parts::split(image);
+    (name, tag.unwrap_or(DEFAULT_TAG))
 }
 
 /// Whether a name may stand for another image later: it has a tag, if only the one that is meant without any.
 pub(super) fn names_tag(image: &str) -> bool {
-    match image.split_once('@') {
-        // A colon before the last slash belongs to a port.
-        Some((name, _)) => name.rsplit('/').next().is_some_and(|last| last.contains(':')),
-        // An image's id has the form of a digest.
-        None => !is_digest(image),
-    }
+    let Parts { tag, digest, .. } = Parts::split(image);
+    // An image ID has the form of a digest.
+    if digest.is_some() { tag.is_some() } else { !is_digest(image) }
 }
 
 fn check_name(name: &str) -> Result<(), ImageReferenceError> {
     let chars = name.chars().count();
-    if chars > NAME_CHARS_MAX {
+    if chars > MAX_NAME {
         return Err(ImageReferenceError::TooLong { chars });
     }
-    let path = match name.split_once('/') {
-        Some((host, path)) if looks_like_host(host) => {
-            if !is_host(host) {
-                return Err(ImageReferenceError::Host(shown(host)));
-            }
-            path
-        }
-        _ => name,
-    };
-    if path.split('/').all(is_path_part) { Ok(()) } else { Err(ImageReferenceError::Path(shown(path))) }
+    let (host, path) = split_host(name);
+    let is_port = |port: &str| port.parse::<u16>().is_ok_and(|port| port > 0);
+    if let Some(host) = host.filter(|host| !is_registry(host, is_port)) {
+        return Err(ImageReferenceError::Host(shown(host)));
+    }
+    if path.split('/').all(is_component) { Ok(()) } else { Err(ImageReferenceError::Path(shown(path))) }
 }
 
-/// Tells `registry.example.com/app` from `team/app`, as docker does.
-fn looks_like_host(part: &str) -> bool {
-    part == "localhost" || part.contains(['.', ':', '[']) || part.chars().any(|c| c.is_ascii_uppercase())
-}
-
-fn is_host(text: &str) -> bool {
-    let (host, port) = match text.rsplit_once(':') {
-        Some((host, port)) if !port.ends_with(']') => (host, Some(port)),
-        _ => (text, None),
-    };
-    let good_port = port.is_none_or(|port| port.parse::<u16>().is_ok_and(|port| port > 0));
-    let good_host = match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
-        Some(address) => address.parse::<std::net::Ipv6Addr>().is_ok(),
-        None => host.split('.').all(is_dns_label),
-    };
-    good_port && good_host
-}
-
-fn is_dns_label(label: &str) -> bool {
-    !label.is_empty()
-        && !label.starts_with('-')
-        && !label.ends_with('-')
-        && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
-}
-
-/// Lower-case letters and digits, with `.`, `_`, `__` or any number of `-` between them.
-fn is_path_part(part: &str) -> bool {
-    let is_word = |c: char| c.is_ascii_lowercase() || c.is_ascii_digit();
-    let separators_are_good = || {
-        part.split(is_word)
-            .all(|between| matches!(between, "" | "." | "_" | "__") || between.chars().all(|c| c == '-'))
-    };
-    part.starts_with(is_word) && part.ends_with(is_word) && separators_are_good()
-}
-
-fn is_tag(tag: &str) -> bool {
-    (1..=TAG_CHARS_MAX).contains(&tag.len())
-        && !tag.starts_with(['.', '-'])
-        && tag.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-'))
+/// Splits off the registry. A first component with a `[` counts as one, so that a malformed IPv6 address is reported as a host.
+fn split_host(name: &str) -> (Option<&str>, &str) {
+    match name.split_once('/') {
+        Some((host, path)) if host.contains('[') => (Some(host), path),
+        _ => split_registry(name),
+    }
 }
 
 fn is_digest(digest: &str) -> bool {

@@ -4,15 +4,13 @@ mod parse;
 
 use std::fmt;
 
+use proto::image_reference::{MAX_NAME, MAX_TAG};
 use serde::{Deserialize, Serialize};
 
 use super::digest::{Digest, DigestError};
 
 /// The namespace of Docker Hub's own images, which names leave out.
 const OFFICIAL: &str = "library/";
-/// What registries accept, registry included; longer names fail there with a bare 404.
-const MAX_NAME: usize = 255;
-const MAX_TAG: usize = 128;
 
 /// Says what is wrong with a reference, and what would be right.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
