@@ -9,7 +9,7 @@ use manager_core::{
     people,
     state::{Change, Deed, ObjectId, State, Transaction},
 };
-use proto::model::{Name, Person, cluster::PEOPLE_LEVEL};
+use proto::model::{Name, Person};
 
 /// Whoever makes a call, while it is answered.
 #[derive(Debug, Clone)]
@@ -73,7 +73,7 @@ impl Author {
         Ok(batch)
     }
 
-    /// Writes down that they do something that changes nothing, if all managers understand that.
+    /// Records an audit event for a request that changes nothing; a no-op until the cluster exists.
     pub async fn note(&self, store: &Store, objects: Vec<String>) -> Result<(), ProposeError> {
         let deed = self.deed(&store.latest(), objects);
         match deed {
@@ -83,9 +83,9 @@ impl Author {
     }
 
     fn deed(&self, state: &State, objects: Vec<String>) -> Option<Change> {
-        let is_known = state.cluster().is_some_and(|cluster| cluster.feature_level >= PEOPLE_LEVEL);
+        state.cluster()?;
         let Self { who, from, call, .. } = self;
         let (who, from, call) = (who.clone(), from.clone(), (*call).to_owned());
-        is_known.then(|| Change::Audit(Box::new(Deed { at: self.clock.now(), who, from, call, objects })))
+        Some(Change::Audit(Box::new(Deed { at: self.clock.now(), who, from, call, objects })))
     }
 }

@@ -41,16 +41,13 @@ pub struct Newcomer {
     pub feature_level: u32,
 }
 
-/// Programs that don't say which level they understand understand no later one.
-const UNSAID_LEVEL: u32 = 6;
-
 /// Whether a node may enter the group under this number.
 pub fn check_newcomer(state: &State, members: &Members, newcomer: &Newcomer) -> Result<(), NewcomerError> {
     let id = newcomer.id;
     let node = state.node(newcomer.node).filter(|node| node.spec.role == Role::Manager);
     let node = node.ok_or(NewcomerError::Demoted)?;
     let needed = state.cluster().map_or(0, |cluster| cluster.feature_level);
-    if newcomer.feature_level.max(UNSAID_LEVEL) < needed {
+    if newcomer.feature_level < needed {
         return Err(NewcomerError::TooOld(needed));
     }
     if let Some(incarnation) = incarnation_of(node.id, id)
@@ -111,7 +108,7 @@ mod tests {
         state::{Change, Transaction},
         testing::{cluster, node},
     };
-    use proto::model::{Cluster, ManagerStatus, Timestamp, cluster::FEATURE_LEVEL};
+    use proto::model::{ManagerStatus, Timestamp, cluster::FEATURE_LEVEL};
 
     const ONE: NodeId = NodeId::from_bits(1);
     const TWO: NodeId = NodeId::from_bits(2);
@@ -219,14 +216,11 @@ mod tests {
 
     #[test]
     fn a_program_that_does_not_understand_all_of_the_state_is_not_taken_in() {
-        let mut state = state(&[(2, Role::Manager, None)]);
+        let state = state(&[(2, Role::Manager, None)]);
         let check = |state: &State, feature_level| {
             check_newcomer(state, &Members::new(), &Newcomer { feature_level, ..newcomer(12) })
         };
         assert_eq!(check(&state, FEATURE_LEVEL - 1), Err(NewcomerError::TooOld(FEATURE_LEVEL)));
         assert_eq!(check(&state, 0), Err(NewcomerError::TooOld(FEATURE_LEVEL)));
-        let before = Cluster { feature_level: UNSAID_LEVEL, ..cluster() };
-        state.apply(&Transaction::of(vec![Change::PutCluster(Box::new(before))])).unwrap();
-        assert_eq!(check(&state, 0), Ok(()), "it is as old as the others");
     }
 }

@@ -101,7 +101,7 @@ pub fn of_payload(error: PayloadError) -> Status {
     match error {
         PayloadError::NameTaken { .. } => Status::already_exists(error.to_string()),
         PayloadError::OutOfSequence { .. } => Status::aborted(error.to_string()),
-        PayloadError::InUse { .. } | PayloadError::Fixed { .. } | PayloadError::TooOld => {
+        PayloadError::InUse { .. } | PayloadError::Fixed { .. } | PayloadError::NoCluster => {
             Status::failed_precondition(error.to_string())
         }
     }
@@ -127,9 +127,7 @@ pub fn of_person(error: PersonError) -> Status {
     match error {
         PersonError::NameTaken(_) => Status::already_exists(error.to_string()),
         PersonError::NotFound(_) => Status::not_found(error.to_string()),
-        PersonError::TooMany | PersonError::TooOld | PersonError::NoCluster => {
-            Status::failed_precondition(error.to_string())
-        }
+        PersonError::TooMany | PersonError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
 
@@ -137,9 +135,7 @@ pub fn of_person(error: PersonError) -> Status {
 pub fn of_grant(error: GrantError) -> Status {
     match error {
         GrantError::NotFound(_) => Status::not_found(error.to_string()),
-        GrantError::TooMany | GrantError::TooOld | GrantError::NoCluster => {
-            Status::failed_precondition(error.to_string())
-        }
+        GrantError::TooMany | GrantError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
 
@@ -150,7 +146,7 @@ pub fn of_shared_login(error: SharedLoginError) -> Status {
         SharedLoginError::Registry(_) | SharedLoginError::Empty => {
             Status::invalid_argument(error.to_string())
         }
-        SharedLoginError::TooMany | SharedLoginError::TooOld | SharedLoginError::NoCluster => {
+        SharedLoginError::TooMany | SharedLoginError::NoCluster => {
             Status::failed_precondition(error.to_string())
         }
     }
@@ -184,7 +180,7 @@ pub fn of_sign(error: SignError) -> Status {
 pub fn of_node(error: NodeError) -> Status {
     match error {
         NodeError::OutOfSequence { .. } => Status::aborted(error.to_string()),
-        NodeError::Hidden { .. } | NodeError::TaintsTooNew => Status::failed_precondition(error.to_string()),
+        NodeError::Hidden { .. } => Status::failed_precondition(error.to_string()),
         NodeError::Membership(error) => of_membership(error),
     }
 }

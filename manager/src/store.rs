@@ -18,7 +18,6 @@ use openraft::{
     error::{ClientWriteError, RaftError},
     metrics::RaftServerMetrics,
 };
-use proto::model::cluster::ENTRY_BYTES_LEVEL;
 use std::{sync::Arc, time::Duration};
 use storage::sabotage::Sabotage;
 use tokio::{
@@ -196,10 +195,9 @@ impl Store {
             Some(author) if !batch.is_empty() => author.sign(&state, batch)?,
             _ => batch,
         };
-        let as_bytes = state.cluster().is_some_and(|cluster| cluster.feature_level >= ENTRY_BYTES_LEVEL);
         // Thousands may wait here, each of which would keep a state of its own in memory.
         drop(state);
-        let written = batch.into_iter().map(|it| Written::new(it.in_brief(&self.latest()), as_bytes));
+        let written = batch.into_iter().map(|it| Written::new(it.in_brief(&self.latest())));
         let mut version = None;
         for part in entry_size::parted(written, ENTRY_BYTES) {
             version = Some(self.propose_part(part).await?);

@@ -13,7 +13,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, NetworkId, NetworkUpdate, NodeId, PayloadDelivery, PayloadId, Seldom, Task, TaskConnection,
-    TaskId, TaskState, cluster::ENDPOINTS_LEVEL,
+    TaskId, TaskState,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -117,7 +117,7 @@ impl Told {
             }
         }
         let full = self.sequence == 0;
-        let (networks, remove_networks) = self.tell_networks(state, tables, node);
+        let (networks, remove_networks) = self.tell_networks(tables, node);
         let may_need_others = |id: &TaskId| match state.task(*id) {
             Some(task) => payloads::of(&task.spec).next().is_some(),
             None => !self.payloads.is_empty(),
@@ -185,19 +185,12 @@ impl Told {
     }
 
     /// What is new in the networks that the node takes part in, and those it does not any more.
-    fn tell_networks(
-        &mut self,
-        state: &State,
-        tables: &Tables,
-        node: NodeId,
-    ) -> (Vec<NetworkUpdate>, Vec<NetworkId>) {
-        let said = state.node(node).and_then(|node| node.description.as_ref());
-        let knows_endpoints = said.is_some_and(|said| said.feature_level >= ENDPOINTS_LEVEL);
+    fn tell_networks(&mut self, tables: &Tables, node: NodeId) -> (Vec<NetworkUpdate>, Vec<NetworkId>) {
         let present: BTreeMap<NetworkId, Arc<Table>> =
             tables.of_node(node).map(|(id, table)| (id, table.clone())).collect();
         let update = |(id, table): (&NetworkId, &Arc<Table>)| match self.networks.get(id) {
             Some(known) if Arc::ptr_eq(known, table) => None,
-            Some(known) => Some(table.since(known, node, knows_endpoints)),
+            Some(known) => Some(table.since(known, node)),
             None => Some(table.in_full(node)),
         };
         let updates = present.iter().filter_map(update).collect();

@@ -7,16 +7,16 @@ use crate::{
     moment::Moment,
     state::{State, Transaction},
 };
-use proto::model::{Cluster, Timestamp, cluster::BACKUPS_LEVEL};
+use proto::model::{Cluster, Timestamp};
 use std::time::Duration;
 
 /// How long after it was made a cluster has its first backup: by then there is something in it.
 const FIRST_AFTER: Duration = Duration::from_secs(600);
 
-/// When the next backup is to be made; `None`: never, with these settings or these managers.
+/// Returns when the next backup is due; `None` if periodic backups are off.
 pub fn next_at(cluster: &Cluster) -> Option<Timestamp> {
     let every = cluster.spec.backup_interval;
-    if every.is_zero() || !is_understood(cluster) {
+    if every.is_zero() {
         return None;
     }
     Some(match cluster.backups.last_at {
@@ -30,12 +30,7 @@ pub fn due_at(cluster: &Cluster, now: Timestamp, leader_since: Timestamp) -> Opt
     next_at(cluster).map(|at| Moment { now, leader_since }.due(at, cluster.spec.backup_interval))
 }
 
-/// Whether all managers keep what has to be remembered of backups.
-pub fn is_understood(cluster: &Cluster) -> bool {
-    cluster.feature_level >= BACKUPS_LEVEL
-}
-
-/// Has every manager write a backup; `None` if not all of them would understand it. `new_key` is the secret of all backups
+/// Has every manager write a backup; `None` if there is no cluster yet. `new_key` is the secret of all backups
 /// if there is none yet.
 pub fn begin(state: &State, now: Timestamp, new_key: impl FnOnce() -> String) -> Option<Transaction> {
     change(state, now, |cluster| {
@@ -63,7 +58,7 @@ pub fn set_key(state: &State, now: Timestamp, key: String) -> Option<Transaction
 }
 
 fn change(state: &State, now: Timestamp, change: impl FnOnce(&mut Cluster)) -> Option<Transaction> {
-    let cluster = state.cluster().filter(|cluster| is_understood(cluster))?;
+    let cluster = state.cluster()?;
     let mut changed = Cluster::clone(cluster);
     change(&mut changed);
     Some(Transaction::of_cluster(changed, now))
@@ -106,13 +101,5 @@ mod tests {
             (backups.key.as_str(), backups.last_at),
             ("first", Some(bench.now + Duration::from_millis(1)))
         );
-    }
-
-    #[test]
-    fn nothing_is_written_that_an_older_manager_would_lose() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = BACKUPS_LEVEL - 1);
-        assert_eq!(begin(&bench.state, bench.now, || unreachable!()), None);
-        assert_eq!(next(&bench), None);
     }
 }

@@ -8,23 +8,16 @@
 
 use crate::{
     homes,
-    orchestrator::{
-        runs,
-        slots::{SlotTasks, is_live},
-    },
+    orchestrator::{runs, slots::SlotTasks},
     state::{Expect, ObjectId, State},
 };
-use proto::model::{
-    RolloutConfig, RolloutOrder, Service, ServiceId, ServiceSpec, Task, cluster::BUDGETS_LEVEL,
-};
+use proto::model::{RolloutConfig, RolloutOrder, Service, ServiceId, ServiceSpec, Task};
 
 /// What may be taken down of a service.
 pub(crate) struct Budget {
     service: ServiceId,
     /// How many slots; `None` is any number.
     spare: Option<usize>,
-    /// The tasks that serve, as they were seen, if there are managers that keep no count of them.
-    serving: Option<Vec<Expect>>,
 }
 
 /// How many slots of a service may be taken down now; `None` is any number.
@@ -41,13 +34,7 @@ pub(crate) fn spare(state: &State, service: &Service) -> Option<usize> {
 impl Budget {
     /// What the service can spare now.
     pub fn of(state: &State, service: &Service) -> Self {
-        let spare = spare(state, service);
-        let is_older = state.cluster().is_some_and(|cluster| cluster.feature_level < BUDGETS_LEVEL);
-        let serving = || {
-            let tasks = state.tasks_of(service.id).filter(|task| is_live(task) && serves(state, task));
-            tasks.map(|task| as_seen(task)).collect()
-        };
-        Self { service: service.id, spare, serving: (spare.is_some() && is_older).then(serving) }
+        Self { service: service.id, spare: spare(state, service) }
     }
 
     /// Whether what is live in the slot may be replaced in that order; it is counted then. Gives what has to be so still
@@ -63,11 +50,7 @@ impl Budget {
             return Some(Vec::new());
         }
         *spare = spare.checked_sub(1)?;
-        Some(match &mut self.serving {
-            None => vec![Expect { object: ObjectId::Spare(self.service), version: 1 }],
-            // Those after the first are committed with it or not at all.
-            Some(serving) => std::mem::take(serving),
-        })
+        Some(vec![Expect { object: ObjectId::Spare(self.service), version: 1 }])
     }
 
     /// How many tasks may still be taken down; `None` is any number.
@@ -211,21 +194,15 @@ mod tests {
 
     #[test]
     fn a_task_that_fails_while_a_decision_is_committed_keeps_the_others_up() {
-        // With two to spare one may fail, but older managers keep no count.
-        for (level, min, is_made) in [
-            (BUDGETS_LEVEL, "3", false),
-            (BUDGETS_LEVEL, "2", true),
-            (BUDGETS_LEVEL - 1, "3", false),
-            (BUDGETS_LEVEL - 1, "2", false),
-        ] {
+        // With two to spare, one may fail.
+        for (min, is_made) in [("3", false), ("2", true)] {
             let (mut bench, web, _) = bench(min, |web| web.parallelism(1));
-            bench.edit_cluster(|cluster| cluster.feature_level = level);
             bench.update_image(web, "app:2");
             let (state, now) = (&bench.state, bench.now);
             let late = crate::reconcile::pass(state, now, &mut Others(1 << 100), &bench.liveness);
             bench.fail_one(web);
             let made = bench.state.apply(&late.transactions[0]);
-            assert_eq!(made.is_ok(), is_made, "level {level}, {min} to stay up");
+            assert_eq!(made.is_ok(), is_made, "{min} to stay up");
         }
     }
 

@@ -6,7 +6,7 @@
 //! it is, and certificates are issued later than what voids those before: so a member that lags behind refuses no newcomer.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, LetGo, NodeId, Role, Timestamp, cluster::LET_GO_LEVEL};
+use proto::model::{Cluster, LetGo, NodeId, Role, Timestamp};
 use std::time::Duration;
 
 /// How far the clocks of managers may be apart, of which one issues a certificate and another lets its node go.
@@ -74,7 +74,7 @@ fn let_go_of(state: &State, node: NodeId) -> Option<LetGo> {
     state.cluster()?.let_go.get(&node).copied()
 }
 
-/// Notes that the group has let an incarnation of a node go; `None` if that is known, or not all managers understand it.
+/// Notes that the group has let an incarnation of a node go; `None` if that is known, or there is no cluster yet.
 pub fn let_go(state: &State, node: NodeId, incarnation: u32, now: Timestamp) -> Option<Transaction> {
     check(state, node, Some(incarnation)).ok()?;
     // One that lost its log stays a manager, and enters the group again by the certificate it has.
@@ -84,15 +84,15 @@ pub fn let_go(state: &State, node: NodeId, incarnation: u32, now: Timestamp) -> 
     noted(state, node, LetGo { incarnation: Some(incarnation), at }, now)
 }
 
-/// Notes that a node is to be no manager any more, which never came to be a member of the group; `None` if not all managers
-/// understand it.
+/// Notes that a node is to be no manager any more, which never came to be a member of the group; `None` if there is no
+/// cluster yet.
 pub fn dismissed(state: &State, node: NodeId, now: Timestamp) -> Option<Transaction> {
     let incarnation = let_go_of(state, node).and_then(|last| last.incarnation);
     noted(state, node, LetGo { incarnation, at: Some(now) }, now)
 }
 
 fn noted(state: &State, node: NodeId, let_go: LetGo, now: Timestamp) -> Option<Transaction> {
-    let cluster = state.cluster().filter(|cluster| cluster.feature_level >= LET_GO_LEVEL)?;
+    let cluster = state.cluster()?;
     let mut changed = Cluster::clone(cluster);
     changed.let_go.insert(node, let_go);
     Some(Transaction::of_cluster(changed, now))
@@ -166,13 +166,6 @@ mod tests {
     #[test]
     fn nobody_speaks_under_the_number_of_another_node() {
         assert_eq!(check(&Bench::new().state, ONE, None), Err(Fenced::Foreign(ONE)));
-    }
-
-    #[test]
-    fn nothing_is_written_that_an_older_manager_would_lose() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = LET_GO_LEVEL - 1);
-        assert_eq!(let_go(&bench.state, ONE, 1, bench.now), None);
     }
 
     #[test]

@@ -4,32 +4,24 @@
 //! changed still asks for the one of that time, and takes the new one when it is back.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, ClusterSpec, Lock, Timestamp, cluster::LOCKS_LEVEL};
+use proto::model::{Cluster, ClusterSpec, Lock, Timestamp};
 
-/// Says why managers can't be locked, or have no key.
+/// Error for a request that needs an unlock key.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
-    /// They are not to be.
+    /// Autolock is off.
     #[error("managers are not locked, so there is no key: lock them with `shoal swarm update --autolock`")]
     NotLocked,
-    /// Some would not do it.
-    #[error("--autolock: not every manager of the cluster can be locked: upgrade all of them first")]
-    TooOld,
 }
 
 /// The cluster with other settings, and with an unlock key if these want one: the one there is, or this new one.
-pub fn with_settings(
-    cluster: &Cluster,
-    spec: ClusterSpec,
-    new_key: impl FnOnce() -> String,
-) -> Result<Cluster, LockError> {
+pub fn with_settings(cluster: &Cluster, spec: ClusterSpec, new_key: impl FnOnce() -> String) -> Cluster {
     let lock = match (spec.autolock, cluster.lock.key.is_empty()) {
-        (true, _) if cluster.feature_level < LOCKS_LEVEL => return Err(LockError::TooOld),
         (true, true) => Lock { key: new_key() },
         (true, false) => cluster.lock.clone(),
         (false, _) => Lock::default(),
     };
-    Ok(Cluster { spec, lock, ..cluster.clone() })
+    Cluster { spec, lock, ..cluster.clone() }
 }
 
 /// Puts another key in place of the one there is.
@@ -44,32 +36,25 @@ mod tests {
     use super::*;
     use crate::testing::{Bench, cluster};
 
-    fn set(cluster: &Cluster, autolock: bool, key: &str) -> Result<Cluster, LockError> {
+    fn set(cluster: &Cluster, autolock: bool, key: &str) -> Cluster {
         with_settings(cluster, ClusterSpec { autolock, ..cluster.spec.clone() }, || key.into())
     }
 
     #[test]
     fn a_key_comes_and_goes_with_the_setting_and_stays_while_others_change() {
-        let locked = set(&cluster(), true, "first").unwrap();
+        let locked = set(&cluster(), true, "first");
         assert_eq!((locked.spec.autolock, locked.lock.key.as_str()), (true, "first"));
-        assert_eq!(set(&locked, true, "second").unwrap().lock.key, "first");
-        let open = set(&locked, false, "second").unwrap();
+        assert_eq!(set(&locked, true, "second").lock.key, "first");
+        let open = set(&locked, false, "second");
         assert_eq!((open.spec.autolock, open.lock.key.as_str()), (false, ""));
-        assert_eq!(set(&open, true, "second").unwrap().lock.key, "second");
-    }
-
-    #[test]
-    fn older_managers_are_not_asked_to_lock_themselves() {
-        let old = Cluster { feature_level: LOCKS_LEVEL - 1, ..cluster() };
-        assert_eq!(set(&old, true, "key"), Err(LockError::TooOld));
-        assert!(set(&old, false, "key").is_ok());
+        assert_eq!(set(&open, true, "second").lock.key, "second");
     }
 
     #[test]
     fn only_a_key_that_there_is_can_be_changed() {
         let mut bench = Bench::new();
         assert_eq!(rotate(&bench.state, bench.now, "new".into()), Err(LockError::NotLocked));
-        bench.edit_cluster(|cluster| *cluster = set(cluster, true, "old").unwrap());
+        bench.edit_cluster(|cluster| *cluster = set(cluster, true, "old"));
         let rotated = rotate(&bench.state, bench.now, "new".into()).unwrap();
         bench.apply(&rotated);
         assert_eq!(bench.state.cluster().unwrap().lock.key, "new");

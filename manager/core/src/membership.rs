@@ -9,7 +9,7 @@ use crate::{
     liveness,
     state::{Change, Deed, Expect, ObjectId, State, Transaction},
 };
-use proto::model::{Node, NodeId, NodeState, Role, Timestamp, cluster::PEOPLE_LEVEL};
+use proto::model::{Node, NodeId, NodeState, Role, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// What is said of a node that has left.
@@ -108,11 +108,10 @@ pub fn check_removal(node: &Node, force: bool) -> Result<(), MembershipError> {
     }
 }
 
-/// Writes down that a node leaves, if all managers understand that; once, though it asks again when the lead changes meanwhile.
+/// Returns the audit event for a node that leaves; only once, although the node retries after a leader change.
 pub fn record_of_leaving(state: &State, node: &Node, now: Timestamp) -> Option<Change> {
-    let is_understood = state.cluster().is_some_and(|cluster| cluster.feature_level >= PEOPLE_LEVEL);
     let deed = || Deed::by_root(node, "Leave", format!("node {}", name_of(node)), now);
-    (is_understood && node.status.message != LEFT).then(|| Change::Audit(Box::new(deed())))
+    (state.cluster().is_some() && node.status.message != LEFT).then(|| Change::Audit(Box::new(deed())))
 }
 
 /// Gives up the tasks of a node that left and stops them itself: to be proposed in order.
@@ -261,9 +260,6 @@ mod tests {
         assert_eq!(record(&bench), Some(Change::Audit(Box::new(deed))));
         bench.edit_node(id, |node| node.status.message = LEFT.into());
         assert_eq!(record(&bench), None, "it asks again");
-        bench.edit_node(id, |node| node.status.message.clear());
-        bench.edit_cluster(|cluster| cluster.feature_level = PEOPLE_LEVEL - 1);
-        assert_eq!(record(&bench), None, "an older manager would not understand it");
     }
 
     #[test]

@@ -1,10 +1,10 @@
 //! Whether a node is one that a service's tasks can run on: it satisfies the constraints, is of a platform that the image is
-//! for, has the runtime and the plugins of its volumes, and knows of its limits.
+//! for, and has the runtime and the plugins of its volumes.
 
 use crate::taints;
 use proto::model::{
-    Comparison, Constraint, IoLimits, MountKind, Node, NodeDescription, SwapLimit, TaskSpec,
-    cluster::IO_LIMITS_LEVEL, comparison::number, constraint::NodeKey,
+    Comparison, Constraint, MountKind, Node, NodeDescription, TaskSpec, comparison::number,
+    constraint::NodeKey,
 };
 use std::{borrow::Cow, net::IpAddr};
 
@@ -13,7 +13,6 @@ pub fn suits(node: &Node, spec: &TaskSpec) -> bool {
     may_keep(node, spec)
         && taints::forbidding(node, spec).next().is_none()
         && lacking_plugin(node, spec).is_none()
-        && !overlooks_limits(node, spec)
 }
 
 /// Whether tasks of a spec may stay on the node. They need no plugin once they have their volumes: it may only be restarting.
@@ -50,18 +49,6 @@ pub(crate) fn plugins(spec: &TaskSpec) -> impl Iterator<Item = &str> {
         MountKind::Volume { options, .. } => options.plugin.as_ref().map(|plugin| plugin.name.as_str()),
         MountKind::Bind { .. } | MountKind::Tmpfs { .. } => None,
     })
-}
-
-/// Whether the node's program is too old for the limits on swap and disks that the containers are to have.
-pub fn overlooks_limits(node: &Node, spec: &TaskSpec) -> bool {
-    let is_older = |said: &NodeDescription| said.feature_level < IO_LIMITS_LEVEL;
-    limits_swap_or_disks(spec) && node.description.as_ref().is_some_and(is_older)
-}
-
-/// Whether the containers are to have limits that programs below [`IO_LIMITS_LEVEL`] do not know.
-pub(crate) fn limits_swap_or_disks(spec: &TaskSpec) -> bool {
-    let limits = &spec.limits;
-    limits.swap != SwapLimit::None || limits.swappiness.is_some() || spec.io != IoLimits::default()
 }
 
 /// Why the node takes no new tasks, if its disks or its memory are nearly full.

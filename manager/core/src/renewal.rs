@@ -5,7 +5,7 @@
 //! are over they get nobody another one. That one itself still counts, since the answer may be lost. Of a node that is removed none does.
 
 use crate::state::{Change, Expect, ObjectId, State, Transaction};
-use proto::model::{Node, NodeId, Timestamp, cluster::RENEWALS_LEVEL};
+use proto::model::{Node, NodeId, Timestamp};
 
 /// Says that a certificate that has ended is not the node's last one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -22,9 +22,9 @@ pub fn check(state: &State, node: NodeId, issued: Timestamp) -> Result<(), Outda
 }
 
 /// Notes that a node has shown the certificate issued at one time and is given that of another; `None` if there is nothing to
-/// note, or not all managers understand it.
+/// note, or there is no cluster yet.
 pub fn noted(state: &State, node: NodeId, shown: Timestamp, given: Timestamp) -> Option<Transaction> {
-    state.cluster().filter(|cluster| cluster.feature_level >= RENEWALS_LEVEL)?;
+    state.cluster()?;
     let known = state.node(node)?;
     // One that a leader issued whose clock was ahead is later than the one after it.
     let renewable_from = Some(shown.min(given));
@@ -72,12 +72,5 @@ mod tests {
         let bench = after(&[10, 9_000, 30]);
         assert!(counts(&bench, 30) && !counts(&bench, 10));
         assert!(counts(&after(&[10, 9_000, 30, 40]), 40));
-    }
-
-    #[test]
-    fn nothing_is_written_that_an_older_manager_would_lose() {
-        let mut bench = after(&[10]);
-        bench.edit_cluster(|cluster| cluster.feature_level = RENEWALS_LEVEL - 1);
-        assert_eq!(noted(&bench.state, ONE, Timestamp(10), Timestamp(20)), None);
     }
 }

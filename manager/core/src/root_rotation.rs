@@ -18,9 +18,7 @@ use crate::{
     signers::{self, SignersError},
     state::{Change, State, Transaction},
 };
-use proto::model::{
-    Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp, cluster::ROOT_ROTATION_LEVEL,
-};
+use proto::model::{Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp};
 use std::{sync::Arc, time::Duration};
 
 /// How long nodes that are down are waited for, if nothing else is asked for.
@@ -33,17 +31,6 @@ const LEFT_BEHIND: &str = "it was away while the cluster's root certificate was 
 /// Says why the root can't be rotated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RootRotationError {
-    /// Some manager would lose the new root.
-    #[error(
-        "not every manager of the cluster can rotate the root certificate: bring every manager to this version first"
-    )]
-    OldManagers,
-    /// A worker would never trust the new root.
-    #[error(
-        "node {0} runs a version that does not know of new root certificates, and would be lost: bring every node to this version \
-         first"
-    )]
-    OldNode(String),
     /// There would be nobody who signs.
     #[error(transparent)]
     Signers(#[from] SignersError),
@@ -72,16 +59,6 @@ pub fn begin(
     let cluster = state.cluster().ok_or(RootRotationError::NoCluster)?;
     if cluster.root_rotation.is_some() && !replaces {
         return Ok(None);
-    }
-    if cluster.feature_level < ROOT_ROTATION_LEVEL {
-        return Err(RootRotationError::OldManagers);
-    }
-    // One that has joined and not registered yet has said nothing of its level.
-    let is_old = |node: &&Arc<Node>| {
-        node.description.as_ref().is_some_and(|said| (1..ROOT_ROTATION_LEVEL).contains(&said.feature_level))
-    };
-    if let Some(old) = state.nodes().find(is_old) {
-        return Err(RootRotationError::OldNode(name(old)));
     }
     let now = rotation.began_at;
     let changed = Cluster { root_rotation: Some(rotation), ..Cluster::clone(cluster) };
@@ -255,26 +232,6 @@ mod tests {
         let replaced = begin(&bench.state, other, true).unwrap().unwrap();
         bench.apply(&replaced);
         assert_eq!(bench.state.cluster().unwrap().trusted_roots(), "other root\nold root");
-    }
-
-    #[test]
-    fn programs_that_would_lose_the_new_root_hold_it_up() {
-        let mut bench = Bench::new();
-        let worker = bench.add(node(1));
-        let set = |bench: &mut Bench, level| {
-            bench.edit_node(worker, |node| node.description.as_mut().unwrap().feature_level = level);
-        };
-        set(&mut bench, ROOT_ROTATION_LEVEL - 1);
-        assert_eq!(
-            begin(&bench.state, rotation(bench.now), false),
-            Err(RootRotationError::OldNode("node-1".into()))
-        );
-        for level in [0, ROOT_ROTATION_LEVEL] {
-            set(&mut bench, level);
-            assert!(matches!(begin(&bench.state, rotation(bench.now), false), Ok(Some(_))), "{level}");
-        }
-        bench.edit_cluster(|cluster| cluster.feature_level = ROOT_ROTATION_LEVEL - 1);
-        assert_eq!(begin(&bench.state, rotation(bench.now), false), Err(RootRotationError::OldManagers));
     }
 
     #[test]

@@ -1,15 +1,10 @@
 //! Who signs certificates: the managers with the root's key, or external authorities in their place. Somebody always has to.
 
-use proto::model::{Cluster, ClusterSpec, RootCa, external_ca::EXTERNAL_CAS_LEVEL};
+use proto::model::{Cluster, ClusterSpec, RootCa};
 
 /// Says why certificates can't be signed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SignersError {
-    /// Some managers would go on signing by themselves, or could not.
-    #[error(
-        "--external-ca: not every manager of the cluster knows of external authorities: upgrade all of them first"
-    )]
-    TooOld,
     /// There would be nobody.
     #[error(
         "nobody could sign certificates any more: name an external authority for the root certificate (--external-ca \
@@ -20,13 +15,7 @@ pub enum SignersError {
 
 /// Whether somebody can sign in a cluster with these settings.
 pub fn check(cluster: &Cluster, spec: &ClusterSpec) -> Result<(), SignersError> {
-    let root = cluster.signing_root();
-    let by_others = root.key_pem.is_empty() || !spec.external_cas.is_empty();
-    match () {
-        () if by_others && cluster.feature_level < EXTERNAL_CAS_LEVEL => Err(SignersError::TooOld),
-        () if !spec.can_sign_for(root) => Err(SignersError::Nobody),
-        () => Ok(()),
-    }
+    if spec.can_sign_for(cluster.signing_root()) { Ok(()) } else { Err(SignersError::Nobody) }
 }
 
 /// The cluster as it goes on with a root that it has, while the managers get this key for it or give theirs up. A rotation to
@@ -100,13 +89,5 @@ mod tests {
         assert!(is_called_off(&rotating, &present));
         assert!(!is_called_off(&rotating, &incoming));
         assert!(!is_called_off(&idle, &present));
-    }
-
-    #[test]
-    fn older_managers_hold_external_authorities_up() {
-        let old =
-            Cluster { feature_level: EXTERNAL_CAS_LEVEL - 1, root_ca: root("root", "key"), ..cluster() };
-        assert_eq!(check(&old, &old.spec), Ok(()));
-        assert_eq!(check(&old, &signing_for("root")), Err(SignersError::TooOld));
     }
 }

@@ -1,10 +1,7 @@
 //! What taints do to the tasks of services.
 
-use crate::{
-    requests::{self, node::NodeError, service::ServiceError},
-    testing::{Bench, ServiceBuilder, node, service},
-};
-use proto::model::{Availability, NodeId, ServiceId, Task, TaskState, cluster::PLACEMENT_RULES_LEVEL};
+use crate::testing::{Bench, ServiceBuilder, node, service};
+use proto::model::{Availability, NodeId, ServiceId, Task, TaskState};
 use std::{collections::BTreeSet, time::Duration};
 
 /// Two nodes, of which the first gets a taint once a service runs on both.
@@ -69,27 +66,6 @@ fn a_taint_that_is_gone_in_time_drives_nobody_away() {
     bench.taint(first, &["broken:NoExecute"]);
     bench.run_for(Duration::from_secs(200));
     assert_eq!(running_on(&bench, web, first), 1);
-}
-
-#[test]
-fn rules_that_some_managers_would_overlook_are_refused() {
-    let mut bench = Bench::new();
-    let id = bench.add(node(1));
-    let refusals = |bench: &Bench| {
-        let spec = service("web").toleration("gpu").build();
-        let made = requests::service::create(&bench.state, ServiceId::from_bits(9), spec, bench.now);
-        let mut tainted = bench.state.node(id).unwrap().spec.clone();
-        tainted.taints.insert("gpu:NoSchedule".parse().unwrap());
-        let node = bench.state.node(id).unwrap();
-        let update =
-            requests::node::update(&bench.state, node, node.version, tainted, &BTreeSet::new(), bench.now);
-        (made.err(), update.err())
-    };
-    bench.edit_cluster(|cluster| cluster.feature_level = PLACEMENT_RULES_LEVEL - 1);
-    let expected = (Some(ServiceError::PlacementRulesTooNew), Some(NodeError::TaintsTooNew));
-    assert_eq!(refusals(&bench), expected);
-    bench.edit_cluster(|cluster| cluster.feature_level = PLACEMENT_RULES_LEVEL);
-    assert_eq!(refusals(&bench), (None, None));
 }
 
 #[test]

@@ -47,12 +47,7 @@ impl BackupsService {
         loop {
             let state = self.store.current().await.map_err(of_propose)?;
             match change(&state) {
-                Wish::Fulfilled => return cluster_of(&state),
-                Wish::Change(None) => {
-                    return Err(Status::failed_precondition(
-                        "not every manager of the cluster knows of backups: upgrade all of them first",
-                    ));
-                }
+                Wish::Fulfilled | Wish::Change(None) => return cluster_of(&state),
                 Wish::Change(Some(transaction)) => match self.store.propose(transaction).await {
                     Ok(_) => return cluster_of(&self.store.snapshot()),
                     Err(ProposeError::Refused(Refusal::Stale { .. })) => {}
@@ -76,7 +71,7 @@ impl BackupsService {
 /// What is to be done for a request.
 enum Wish {
     Fulfilled,
-    /// `None`: older managers would not understand it.
+    /// `None`: there is no cluster yet.
     Change(Option<Transaction>),
 }
 

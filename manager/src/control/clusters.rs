@@ -8,15 +8,12 @@ use crate::{
     status::{of_problems, of_propose, of_signers},
 };
 use manager_core::{
-    backups, lock, root_rotation, signers,
+    lock, root_rotation, signers,
     state::{Change, Expect, ObjectId, State, Transaction},
 };
 use pki::{JoinToken, brought::settle_roots};
 use proto::{
-    model::{
-        Cluster, ClusterSpec, PlacementStrategy, Rebalance,
-        cluster::{PLACEMENT_RULES_LEVEL, REBALANCING_LEVEL, REPLACEMENT_LEVEL},
-    },
+    model::Cluster,
     wire::{
         self, GetClusterRequest, GetJoinTokensRequest, JoinTokensResponse, RotateJoinTokenRequest,
         UpdateClusterRequest,
@@ -45,29 +42,7 @@ impl ControlService {
             let with_them = Cluster { spec: spec.clone(), ..Cluster::clone(&cluster) };
             incoming_root::try_out(&with_them, &self.credentials).await?;
         }
-        let backups = |spec: &ClusterSpec| (spec.backup_interval, spec.backups_kept);
-        if backups(&spec) != backups(&cluster.spec) && !backups::is_understood(&cluster) {
-            return Err(Status::failed_precondition(
-                "--backup-interval, --backups-kept: not every manager of the cluster knows of backups: upgrade all of them first",
-            ));
-        }
-        if !spec.replace_managers_after.is_zero() && cluster.feature_level < REPLACEMENT_LEVEL {
-            return Err(Status::failed_precondition(
-                "--replace-managers-after: not every manager of the cluster knows of this: upgrade all of them first",
-            ));
-        }
-        if spec.strategy != PlacementStrategy::default() && cluster.feature_level < PLACEMENT_RULES_LEVEL {
-            return Err(Status::failed_precondition(
-                "--strategy: not every manager of the cluster knows of this: upgrade all of them first",
-            ));
-        }
-        if spec.rebalance != Rebalance::default() && cluster.feature_level < REBALANCING_LEVEL {
-            return Err(Status::failed_precondition(
-                "--rebalance: not every manager of the cluster knows how to move tasks: upgrade all of them first",
-            ));
-        }
-        let changed = lock::with_settings(&cluster, spec, UnlockKey::new_secret)
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let changed = lock::with_settings(&cluster, spec, UnlockKey::new_secret);
         self.put_cluster(version, changed).await?;
         described(&self.store.snapshot())
     }

@@ -56,7 +56,6 @@ impl ControlService {
 fn of_rebalance(error: RebalanceError) -> Status {
     match error {
         RebalanceError::NoCluster => Status::unavailable(error.to_string()),
-        RebalanceError::OldManagers => Status::failed_precondition(error.to_string()),
     }
 }
 

@@ -141,8 +141,7 @@ impl ControlService {
     }
 
     pub(super) async fn start_job(&self, request: Request<StartJobRequest>) -> Result<wire::Service, Status> {
-        let start =
-            |state: &State, found: &Service| cron::start(state, found, self.clock.now()).map_err(of_service);
+        let start = |_: &State, found: &Service| cron::start(found, self.clock.now()).map_err(of_service);
         let id = self.change_service(&request.into_inner().service, start).await?;
         info!(service = %id, "job started");
         self.answer(id)

@@ -10,7 +10,6 @@ mod hub;
 mod loads;
 mod logs;
 mod network_questions;
-mod older_agents;
 mod registration;
 mod reports;
 mod service;

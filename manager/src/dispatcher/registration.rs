@@ -14,7 +14,6 @@ use proto::{
     convert::{WireError, check_description},
     model::{
         DiskCondition, GenericResources, Node, NodeDescription, NodeId, NodeState, NodeStatus, Timestamp,
-        cluster::{DISKS_LEVEL, VOLUME_PLUGINS_LEVEL},
     },
     wire::{Heartbeat, Register},
 };
@@ -106,7 +105,7 @@ async fn change(store: &Store, id: NodeId, change: impl Fn(&State, &Node) -> Nod
         let Some(node) = state.node(id) else {
             return Err(Status::permission_denied("this node was removed from the cluster"));
         };
-        let changed = understood(&state, change(&state, node));
+        let changed = change(&state, node);
         if changed == **node {
             return Ok(());
         }
@@ -123,20 +122,6 @@ async fn change(store: &Store, id: NodeId, change: impl Fn(&State, &Node) -> Nod
             Err(error) => return Err(of_propose(error)),
         }
     }
-}
-
-/// The node without what some manager does not understand yet: all are to keep the same.
-fn understood(state: &State, mut node: Node) -> Node {
-    let is_older = |level| state.cluster().is_none_or(|cluster| cluster.feature_level < level);
-    if let Some(said) = &mut node.description {
-        if is_older(DISKS_LEVEL) {
-            said.disk = DiskCondition::default();
-        }
-        if is_older(VOLUME_PLUGINS_LEVEL) {
-            said.volume_plugins.clear();
-        }
-    }
-    node
 }
 
 fn checked(caller: &Caller, register: Register) -> Result<Said, Status> {
@@ -156,12 +141,8 @@ fn checked(caller: &Caller, register: Register) -> Result<Said, Status> {
 /// those that were there.
 fn registered(node: &Node, said: &Said, now: Timestamp) -> Node {
     let mut changed = node.clone();
-    let volume_plugins = match &node.description {
-        Some(before) if said.description.feature_level >= VOLUME_PLUGINS_LEVEL => {
-            before.volume_plugins.clone()
-        }
-        _ => BTreeSet::new(),
-    };
+    let volume_plugins =
+        node.description.as_ref().map(|before| before.volume_plugins.clone()).unwrap_or_default();
     changed.description = Some(NodeDescription { volume_plugins, ..said.description.clone() });
     if changed.status.state != NodeState::Ready {
         changed.status =
@@ -245,23 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn how_disks_are_is_kept_once_all_managers_understand_it() {
-        let mut bench = Bench::new();
-        let mut node = node(1).build();
-        node.description = Some(said(None).description);
-        let said = |node: &mut Node, pressure: &str| {
-            node.description.as_mut().unwrap().disk.pressure = pressure.to_owned();
-            node.clone()
-        };
-        let full = said(&mut node, "full");
-        assert_eq!(understood(&bench.state, full.clone()), full);
-        bench.edit_cluster(|cluster| cluster.feature_level = DISKS_LEVEL - 1);
-        assert_eq!(understood(&bench.state, full), said(&mut node, ""));
-    }
-
-    #[test]
-    fn plugins_are_those_that_heartbeats_tell_of_and_are_noted_once_all_managers_understand_it() {
-        let mut bench = Bench::new();
+    fn volume_plugins_come_from_heartbeats_and_survive_registration() {
         let plugins = |node: &Node| node.description.as_ref().unwrap().volume_plugins.clone();
         let told = |names: Option<&str>| Told {
             certificate_issuer: String::new(),
@@ -269,17 +234,10 @@ mod tests {
             volume_plugins: names.map(|names| names.split(' ').map(str::to_owned).collect()),
             generic: None,
         };
-        let heard = |bench: &Bench, node: &Node| understood(&bench.state, told(Some("array")).noted(node));
-        let before = node(1).build();
-        bench.edit_cluster(|cluster| cluster.feature_level = VOLUME_PLUGINS_LEVEL - 1);
-        assert_eq!(heard(&bench, &before), before, "nothing is written");
-        bench.edit_cluster(|cluster| cluster.feature_level = VOLUME_PLUGINS_LEVEL);
-        let known = heard(&bench, &before);
+        let known = told(Some("array")).noted(&node(1).build());
         assert_eq!(plugins(&known), ["array".to_owned()].into());
         assert_eq!(plugins(&told(None).noted(&known)), plugins(&known), "they were not asked yet");
-        let mut again = said(None);
-        again.description.feature_level = VOLUME_PLUGINS_LEVEL;
-        assert_eq!(plugins(&registered(&known, &again, Timestamp(5))), plugins(&known));
+        assert_eq!(plugins(&registered(&known, &said(None), Timestamp(5))), plugins(&known));
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::{
     hub::{Outbound, Seat},
-    loads, older_agents, registration, reports,
+    loads, registration, reports,
     service::DispatcherService,
 };
 use manager_core::{
@@ -179,7 +179,7 @@ impl Session {
                     warn!(task = %task.id, ?silent, "nodes have not let go of a task that is stopped now");
                 }
             }
-            let mut message = wire::Assignments {
+            let message = wire::Assignments {
                 full: assignments.full,
                 sequence: assignments.sequence,
                 put: assignments.put.iter().map(|task| told_task(&state, task)).collect(),
@@ -189,7 +189,6 @@ impl Session {
                 payloads: assignments.payloads.iter().map(wire::PayloadDelivery::from).collect(),
                 remove_payloads: assignments.remove_payloads.iter().map(|&key| key.into()).collect(),
             };
-            older_agents::adapt(&mut message, node);
             said.push(Kind::Assignments(message));
         }
         Ok((said, again))

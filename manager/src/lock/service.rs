@@ -36,8 +36,7 @@ pub async fn lock_all(store: &Store, now: Timestamp) -> Result<(), Status> {
         let state = store.current().await.map_err(of_propose)?;
         let cluster = state.cluster().ok_or_else(|| Status::unavailable("there is no cluster yet"))?;
         let spec = ClusterSpec { autolock: true, ..cluster.spec.clone() };
-        let locked = lock::with_settings(cluster, spec, UnlockKey::new_secret)
-            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+        let locked = lock::with_settings(cluster, spec, UnlockKey::new_secret);
         match store.propose(Transaction::of_cluster(locked, now)).await {
             // Somebody else changed the cluster at the same moment.
             Err(ProposeError::Refused(Refusal::Stale { .. })) => {}

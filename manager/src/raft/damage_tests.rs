@@ -43,7 +43,7 @@ fn entries() -> AppendEntriesRequest<TypeConfig> {
     bench.create(service("web"));
     let service = bench.state.services().next().unwrap().as_ref().clone();
     let changes = Transaction::of(vec![Change::PutService(Box::new(service))]);
-    let batch = [true, false].map(|as_bytes| Written::new(changes.clone(), as_bytes).0);
+    let batch = [Written::new(changes.clone()).0, Written::from(changes)];
     let payloads = [
         EntryPayload::Normal(Entry { batches: vec![Vec::from(batch)].into() }),
         EntryPayload::Membership(membership()),

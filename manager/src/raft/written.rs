@@ -19,20 +19,17 @@ use zeroize::Zeroizing;
 #[derive(Clone, PartialEq)]
 pub struct Written {
     transaction: Transaction,
-    /// `None` if managers that are to read it know of no bytes: then it is written out wherever it goes. There may be secrets in them.
+    /// `None` for an entry in the plain encoding of older logs, which is passed on unchanged. May contain secrets.
     bytes: Option<Zeroizing<Vec<u8>>>,
 }
 
 impl Written {
-    /// Writes a transaction, as bytes from [`ENTRY_BYTES_LEVEL`](proto::model::cluster::ENTRY_BYTES_LEVEL) on; also says how many
-    /// there are in any case.
-    pub fn new(transaction: Transaction, as_bytes: bool) -> (Self, usize) {
+    /// Encodes a transaction; also returns its size in bytes.
+    pub fn new(transaction: Transaction) -> (Self, usize) {
         // What can't be written is found out when the log is; it has no size that would matter.
-        let bytes =
-            if as_bytes { packed::write(&transaction) } else { rmp_serde::to_vec_named(&transaction) };
-        let bytes = bytes.ok().map(Zeroizing::new);
+        let bytes = packed::write(&transaction).ok().map(Zeroizing::new);
         let size = bytes.as_ref().map_or(0, |bytes| bytes.len());
-        (Self { transaction, bytes: bytes.filter(|_| as_bytes) }, size)
+        (Self { transaction, bytes }, size)
     }
 }
 
@@ -104,15 +101,16 @@ mod tests {
     #[test]
     fn a_transaction_is_read_in_both_forms_and_written_as_it_came() {
         let transaction = Transaction::of(vec![Change::DeleteTask(TaskId::from_bits(7))]);
-        for as_bytes in [true, false] {
-            let (written, size) = Written::new(transaction.clone(), as_bytes);
+        let plain = rmp_serde::to_vec_named(&transaction).unwrap();
+        let (encoded, size) = Written::new(transaction.clone());
+        assert_eq!(size, plain.len());
+        // The byte string has a header of two bytes; the plain encoding has none.
+        for (written, header) in [(encoded, 2), (Written::from(transaction.clone()), 0)] {
             let bytes = rmp_serde::to_vec_named(&written).unwrap();
             let read: Written = rmp_serde::from_slice(&bytes).unwrap();
             assert_eq!((&read, &*read), (&written, &transaction));
             assert_eq!(rmp_serde::to_vec_named(&read).unwrap(), bytes);
-            // Two bytes say that there are bytes, and how many. Older programs read a plain transaction.
-            let plain = rmp_serde::to_vec_named(&transaction).unwrap();
-            assert_eq!((plain.len(), &bytes[if as_bytes { 2 } else { 0 }..]), (size, &plain[..]));
+            assert_eq!(&bytes[header..], &plain[..]);
         }
     }
 }

@@ -26,90 +26,55 @@ use std::{
 /// | 7 | updates of services without what the state has already, changes that are put into bytes once for all logs and messages, with a short form for those of most tasks, certificates that others sign, managers that are replaced, where managers were before a founding, where slots have the data of their volumes, how nodes' disks are, limits of tasks on swap and disks, volumes of plugins, single containers in networks, logins of registries for all services, log drivers that send output elsewhere, affinities of services, taints of nodes, strategies of placement, jobs on a schedule, services whose number of tasks follows their load, down to none while nobody connects, services that read standard input, services that follow their image's tag, priorities of services and tasks that made room, tasks that are moved to nodes with fewer, devices by name, decisions that rest on what services can spare, which certificates of a node still count after their end |
 pub const FEATURE_LEVEL: u32 = 7;
 
-/// The level from which on there are secrets and configs.
-pub const PAYLOADS_LEVEL: u32 = 3;
-
-/// The level from which on an alias in a network may have dots.
-pub const DOTTED_ALIASES_LEVEL: u32 = 5;
-
-/// The level from which on a service may name the runtime of its containers.
-pub const RUNTIMES_LEVEL: u32 = 5;
-
-/// The level from which on the cluster keeps which managers the group has let go.
-pub const LET_GO_LEVEL: u32 = 6;
-
-/// The level from which on there are people, and a record of who did what.
-pub const PEOPLE_LEVEL: u32 = 6;
-
-/// The level from which on there are join tokens with bounds.
-pub const TRUST_LEVEL: u32 = 6;
-
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
-/// The level from which on the root certificate can be rotated.
-pub const ROOT_ROTATION_LEVEL: u32 = 6;
-/// The level from which on managers can be locked.
-pub const LOCKS_LEVEL: u32 = 6;
-/// The level from which on the cluster keeps the key of its backups, and when they were made.
-pub const BACKUPS_LEVEL: u32 = 6;
-/// The level from which on the number of a service's tasks may follow its load.
-pub const AUTOSCALE_LEVEL: u32 = 7;
-/// The level from which on managers that are down can be replaced.
-pub const REPLACEMENT_LEVEL: u32 = 7;
 
-/// The level from which on the cluster keeps where slots have the data of their volumes.
+/// First level at which the state records the volume bindings of slots. Replay of older logs depends on it.
 pub const HOMES_LEVEL: u32 = 7;
 
-/// The level from which on there are affinities, taints, tolerations and strategies of placement.
-pub const PLACEMENT_RULES_LEVEL: u32 = 7;
+pub use unreleased_levels::*;
 
-/// The level from which on containers beside the services can be in networks of the cluster.
-pub const ATTACHED_LEVEL: u32 = 7;
+/// Levels of features that predate the first release, which has level 7.
+mod unreleased_levels {
+    macro_rules! levels {
+        ($($name:ident = $level:literal,)*) => {$(
+            /// Feature level that introduced the feature of this name.
+            #[deprecated(note = "every released version has this feature")]
+            pub const $name: u32 = $level;
+        )*};
+    }
 
-/// The level from which on managers refuse what a service can't spare by its disruption budget any more.
-pub const BUDGETS_LEVEL: u32 = 7;
-
-/// The level from which on services have priorities.
-pub const PRIORITIES_LEVEL: u32 = 7;
-
-/// The level from which on nodes tell how their disks are.
-pub const DISKS_LEVEL: u32 = 7;
-
-/// The level from which on tasks have limits on swap and on the use of disks.
-pub const IO_LIMITS_LEVEL: u32 = 7;
-
-/// The level from which on volumes may be those of plugins.
-pub const VOLUME_PLUGINS_LEVEL: u32 = 7;
-
-/// The level from which on services may have their standard input open.
-pub const STDIN_LEVEL: u32 = 7;
-
-/// The level from which on the cluster keeps logins of registries for all services.
-pub const REGISTRY_LOGINS_LEVEL: u32 = 7;
-
-/// The level from which on tasks are moved to nodes that have fewer.
-pub const REBALANCING_LEVEL: u32 = 7;
-
-/// The level from which on updates of services leave out what the state has already.
-pub const BRIEF_UPDATES_LEVEL: u32 = 7;
-
-/// The level from which on entries of the managers' log have transactions as bytes.
-pub const ENTRY_BYTES_LEVEL: u32 = 7;
-
-/// The level from which on jobs may have a schedule, and people may start them.
-pub const SCHEDULES_LEVEL: u32 = 7;
-
-/// The level from which on services may have their output sent elsewhere, and their log drivers have options.
-pub const LOG_DRIVERS_LEVEL: u32 = 7;
-
-/// The level from which on services may follow their image's tag.
-pub const IMAGE_UPDATES_LEVEL: u32 = 7;
-
-/// The level from which on the cluster keeps which certificates of a node still count after their end.
-pub const RENEWALS_LEVEL: u32 = 7;
-
-/// The level of nodes that take in what is new of single tasks in networks, and need not be told the service anew.
-pub const ENDPOINTS_LEVEL: u32 = 7;
+    levels! {
+        PAYLOADS_LEVEL = 3,
+        DOTTED_ALIASES_LEVEL = 5,
+        RUNTIMES_LEVEL = 5,
+        BACKUPS_LEVEL = 6,
+        LET_GO_LEVEL = 6,
+        LOCKS_LEVEL = 6,
+        PEOPLE_LEVEL = 6,
+        ROOT_ROTATION_LEVEL = 6,
+        TRUST_LEVEL = 6,
+        ATTACHED_LEVEL = 7,
+        AUTOSCALE_LEVEL = 7,
+        BRIEF_UPDATES_LEVEL = 7,
+        BUDGETS_LEVEL = 7,
+        DISKS_LEVEL = 7,
+        ENDPOINTS_LEVEL = 7,
+        ENTRY_BYTES_LEVEL = 7,
+        IMAGE_UPDATES_LEVEL = 7,
+        IO_LIMITS_LEVEL = 7,
+        LOG_DRIVERS_LEVEL = 7,
+        PLACEMENT_RULES_LEVEL = 7,
+        PRIORITIES_LEVEL = 7,
+        REBALANCING_LEVEL = 7,
+        REGISTRY_LOGINS_LEVEL = 7,
+        RENEWALS_LEVEL = 7,
+        REPLACEMENT_LEVEL = 7,
+        SCHEDULES_LEVEL = 7,
+        STDIN_LEVEL = 7,
+        VOLUME_PLUGINS_LEVEL = 7,
+    }
+}
 
 /// The cluster object; there is exactly one, made at init.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

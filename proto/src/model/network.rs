@@ -98,8 +98,7 @@ pub struct Network {
     pub ipv6: Option<Ipv6Pool>,
     /// What each node holds of it; nothing where nodes have no routers.
     pub nodes: BTreeMap<NodeId, NodeLease>,
-    /// The containers beside the services that are in it. Only from
-    /// [`ATTACHED_LEVEL`](super::cluster::ATTACHED_LEVEL) on.
+    /// The containers beside the services that are in it.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub containers: BTreeMap<TaskId, AttachedContainer>,
 }

@@ -135,7 +135,7 @@ pub struct NodeDescription {
     /// The key identifier, in hex, of the root that has signed its certificate; empty if it does not trust that root.
     #[serde(default)]
     pub certificate_issuer: String,
-    /// How its disks are. Only from [`DISKS_LEVEL`](super::cluster::DISKS_LEVEL) on.
+    /// How its disks are.
     #[serde(default)]
     pub disk: DiskCondition,
     /// Names of the programs beside it that have volumes.

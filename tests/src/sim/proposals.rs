@@ -43,7 +43,7 @@ pub(super) fn transactions(
         Request::Control(id, control) => service_requests::control(state, service(id)?, *control, now)
             .map(one)
             .map_err(|error| text(&error)),
-        Request::Start(id) => cron::start(state, service(id)?, now).map(one).map_err(|error| text(&error)),
+        Request::Start(id) => cron::start(service(id)?, now).map(one).map_err(|error| text(&error)),
         Request::Rebalance(true) => rebalancer::begin(state, now)
             .map(|(_, begun)| Vec::from_iter(begun))
             .map_err(|error| text(&error)),

@@ -46,7 +46,7 @@ pub(super) fn of(
 }
 
 /// The nodes that balance connections to a service, but for those that are down.
-pub(super) fn balancers<'a>(state: &'a State, service: &'a Service) -> impl Iterator<Item = &'a Arc<Node>> {
+fn balancers<'a>(state: &'a State, service: &'a Service) -> impl Iterator<Item = &'a Arc<Node>> {
     let nodes: BTreeSet<NodeId> =
         balanced_in(state, service).flat_map(|network| network.nodes.keys().copied()).collect();
     let nodes = nodes.into_iter().filter_map(move |id| state.node(id));

@@ -11,9 +11,9 @@
 //! Nodes tell for how long nobody has been connected to each of their tasks that serve. What they do not tell counts as a
 //! connection, and so does the time until the first task serves: whoever it is started for waits.
 
-use super::{Usage, connections, readings};
+use super::{Usage, readings};
 use crate::state::State;
-use proto::model::{Service, Task, TaskState, Timestamp, cluster::AUTOSCALE_LEVEL};
+use proto::model::{Service, Task, TaskState, Timestamp};
 use std::{fmt, sync::Arc, time::Duration};
 
 /// What is known of who is connected to a service.
@@ -27,8 +27,6 @@ pub(super) enum Contacts {
     NotYet,
     /// Nodes do not say it of so many tasks.
     Unknown(usize),
-    /// Nobody has been for long enough, and this node would refuse who comes next.
-    TooOld(String),
 }
 
 impl Contacts {
@@ -55,11 +53,7 @@ impl Contacts {
         if quiet < idle {
             return Self::Quiet(quiet);
         }
-        let hostname = connections::balancers(state, service).find_map(|node| {
-            let said = node.description.as_ref()?;
-            (said.feature_level < AUTOSCALE_LEVEL).then(|| said.hostname.clone())
-        });
-        hostname.map_or(Self::Over(quiet), Self::TooOld)
+        Self::Over(quiet)
     }
 }
 
@@ -72,12 +66,6 @@ impl fmt::Display for Contacts {
             Self::NotYet => f.write_str("nobody can connect yet, as no task serves"),
             Self::Unknown(tasks) => {
                 write!(f, "nodes do not say whether anybody is connected to {tasks} tasks")
-            }
-            Self::TooOld(hostname) => {
-                write!(
-                    f,
-                    "there are tasks though nobody connects: node {hostname} is too old to have one start, upgrade it"
-                )
             }
         }
     }

@@ -8,7 +8,7 @@ use crate::{
 use proptest::{collection::vec, prelude::*, sample::select};
 use proto::model::{
     FailureAction, MetricQuery, NetworkKind, NetworkSpec, NodeId, RolloutState, ScheduledBounds, ServiceId,
-    ServiceMode, TaskId, Timestamp, ZoneName, cluster::AUTOSCALE_LEVEL,
+    ServiceMode, TaskId, Timestamp, ZoneName,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -164,21 +164,6 @@ fn a_service_that_takes_long_to_start_is_not_stopped_meanwhile() {
         .edit_node(NodeId::from_bits(1), |node| drop(node.spec.labels.insert("disk".into(), "ssd".into())));
     (0..20).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
-}
-
-#[test]
-fn a_service_keeps_its_tasks_while_a_node_would_refuse_its_clients() {
-    let mut web = Scene::new();
-    let upgrade = |web: &mut Scene, level| {
-        web.bench
-            .edit_node(NodeId::from_bits(1), |node| node.description.as_mut().unwrap().feature_level = level);
-        (0..20).for_each(|_| web.learn(News::Quiet));
-        (web.tasks(), web.autoscaler.findings()[&web.web].join("; "))
-    };
-    let (tasks, findings) = upgrade(&mut web, AUTOSCALE_LEVEL - 1);
-    assert_eq!(tasks, 2);
-    assert!(findings.contains("node node-1 is too old"), "{findings}");
-    assert_eq!(upgrade(&mut web, AUTOSCALE_LEVEL).0, 0);
 }
 
 #[test]

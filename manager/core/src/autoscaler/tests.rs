@@ -7,7 +7,7 @@ use crate::{
 };
 use proto::model::{
     Autoscale, MetricQuery, ScalingPace, ScalingStep, ScheduledBounds, ServiceId, ServiceMode, ServiceSpec,
-    StepSize, ZoneName, cluster::AUTOSCALE_LEVEL,
+    StepSize, ZoneName,
 };
 use std::time::Duration;
 
@@ -185,14 +185,4 @@ fn people_change_the_bounds_and_not_the_number_which_stays_when_they_end_it() {
     let known = web.bench.service(web.web);
     assert_eq!((known.spec.mode, &known.autoscaling), (ServiceMode::Replicated { replicas: 6 }, &None));
     assert_eq!(web.bench.live(web.web).len(), 6);
-}
-
-#[test]
-fn it_waits_until_all_managers_know_of_it() {
-    let mut web = Loaded::new(half());
-    web.bench.edit_cluster(|cluster| cluster.feature_level = AUTOSCALE_LEVEL - 1);
-    let spec = service("other").cpus(1000).autoscale(half()).build();
-    let refused =
-        crate::requests::service::create(&web.bench.state, ServiceId::from_bits(99), spec, web.bench.now);
-    assert!(refused.unwrap_err().to_string().contains("upgrade all of them first"));
 }

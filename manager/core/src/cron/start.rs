@@ -1,16 +1,16 @@
 //! Starting a job by hand.
 
-use super::{begin, is_under_way, set, update::check_known};
+use super::{begin, is_under_way, set};
 use crate::{
     orchestrator::job,
     requests::service::ServiceError,
-    state::{Expect, ObjectId, State, Transaction},
+    state::{Expect, ObjectId, Transaction},
 };
 use proto::model::{Overlap, Service, Timestamp};
 
 /// Begins a run of a job now, whether it has a schedule or not. While another one is under way, its schedule says what becomes of
 /// the two; without one that is refused, and so it is with one that is suspended, as nothing would begin the run that waits.
-pub fn start(state: &State, service: &Service, now: Timestamp) -> Result<Transaction, ServiceError> {
+pub fn start(service: &Service, now: Timestamp) -> Result<Transaction, ServiceError> {
     let name = || service.spec.name.to_string();
     if service.removing {
         return Err(ServiceError::BeingRemoved(name()));
@@ -18,7 +18,6 @@ pub fn start(state: &State, service: &Service, now: Timestamp) -> Result<Transac
     if !service.spec.mode.is_job() {
         return Err(ServiceError::NoJob(name()));
     }
-    check_known(state)?;
     let schedule = service.spec.schedule.as_ref();
     let mut cron = service.cron.clone();
     let overlap = schedule.map_or(Overlap::Skip, |schedule| schedule.overlap);

@@ -92,8 +92,7 @@ fn a_run_that_is_under_way_is_replaced_only_if_that_is_asked_for() {
 fn a_person_starts_a_job_unless_it_is_under_way() {
     let (mut bench, id) = hourly(|job| job);
     let begin = |bench: &mut Bench| {
-        let started =
-            start(&bench.state, &bench.service(id), bench.now).map_err(|error| error.to_string())?;
+        let started = start(&bench.service(id), bench.now).map_err(|error| error.to_string())?;
         bench.apply(&started);
         bench.run_for(Duration::ZERO);
         Ok::<_, String>(())
@@ -108,9 +107,7 @@ fn a_person_starts_a_job_unless_it_is_under_way() {
     begin(&mut bench).unwrap();
     assert_eq!(iteration(&bench, id), Some(3));
     let web = bench.create(service("web"));
-    assert!(
-        start(&bench.state, &bench.service(web), bench.now).unwrap_err().to_string().contains("not a job")
-    );
+    assert!(start(&bench.service(web), bench.now).unwrap_err().to_string().contains("not a job"));
 }
 
 #[test]
@@ -123,7 +120,7 @@ fn a_run_that_a_person_asked_for_waits_however_long_or_is_refused() {
             })
         });
         for _ in 0..2 {
-            let started = start(&bench.state, &bench.service(id), bench.now);
+            let started = start(&bench.service(id), bench.now);
             bench.apply(&started.map_err(|error| error.to_string())?);
             bench.run_for(Duration::ZERO);
         }
@@ -202,13 +199,4 @@ fn a_leader_notices_with_its_next_pass_that_its_clock_was_set() {
         bench.decide(|state, now, ids| leader.pass(state, now, ids, &liveness));
         assert_eq!(iteration(&bench, id), expected);
     }
-}
-
-#[test]
-fn a_schedule_is_refused_until_all_managers_know_of_schedules() {
-    let mut bench = Bench::new();
-    bench.edit_cluster(|cluster| cluster.feature_level = proto::model::cluster::SCHEDULES_LEVEL - 1);
-    let spec = service("report").job(1, 1).at("@daily").build();
-    let refused = crate::requests::service::create(&bench.state, ServiceId::from_bits(9), spec, bench.now);
-    assert!(refused.unwrap_err().to_string().contains("upgrade all of them first"));
 }

@@ -1,31 +1,22 @@
 //! What becomes of a job and its runs when a person changes its spec.
 
 use super::{archive, run_spec};
-use crate::{orchestrator::job, requests::service::ServiceError, state::State};
+use crate::orchestrator::job;
 use proto::{
     convert::cron_labels::{ENABLE, is_enabled},
-    model::{
-        Cron, CronOutcome, CronRun, RolloutState, Schedule, Service, ServiceSpec, Timestamp,
-        cluster::SCHEDULES_LEVEL,
-    },
+    model::{Cron, CronOutcome, CronRun, RolloutState, Schedule, Service, ServiceSpec, Timestamp},
 };
 use std::collections::BTreeMap;
 
 /// A service as it is after a person asked for something. A job runs anew with each change, but not one with a schedule: that
 /// runs at its times, and at once only if it is forced to, which going back to a spec that was forced is not. A run that is under way
 /// goes on as it was begun.
-pub(crate) fn updated(
-    state: &State,
-    before: Option<&Service>,
-    after: Service,
-    now: Timestamp,
-) -> Result<Service, ServiceError> {
+pub(crate) fn updated(before: Option<&Service>, after: Service, now: Timestamp) -> Service {
     let Some(schedule) = after.spec.schedule.clone() else {
-        return Ok(job::begin(Service { cron: None, ..after }, now));
+        return job::begin(Service { cron: None, ..after }, now);
     };
-    check_known(state)?;
     let Some(before) = before else {
-        return Ok(Service { job: None, cron: Some(Cron::default()), ..after });
+        return Service { job: None, cron: Some(Cron::default()), ..after };
     };
     let mut cron = before.cron.clone().unwrap_or_default();
     if !before.spec.schedule.as_ref().is_some_and(|known| means_the_same(known, &schedule)) {
@@ -46,7 +37,7 @@ pub(crate) fn updated(
         ..after
     };
     if goes_back || kept.spec.task.force_update <= before.spec.task.force_update {
-        return Ok(Service { cron: Some(cron), ..kept });
+        return Service { cron: Some(cron), ..kept };
     }
     archive(before, &mut cron);
     let begun = job::begin(Service { restarts: BTreeMap::new(), ..kept }, now);
@@ -54,7 +45,7 @@ pub(crate) fn updated(
         let outcome = CronOutcome::Begun(run.clone());
         super::rule::remember(&mut cron, &schedule, CronRun { due: None, last_due: None, at: now, outcome });
     }
-    Ok(Service { cron: Some(cron), ..begun })
+    Service { cron: Some(cron), ..begun }
 }
 
 /// Leaves a schedule suspended, or not, as it is at present: people say that from day to day, and an older spec does not know of it.
@@ -76,14 +67,6 @@ pub(crate) fn resumed(present: &ServiceSpec, mut spec: ServiceSpec) -> ServiceSp
         schedule.suspended = false;
     }
     spec
-}
-
-/// Refuses what some managers would not write down.
-pub(super) fn check_known(state: &State) -> Result<(), ServiceError> {
-    match state.cluster().is_some_and(|cluster| cluster.feature_level < SCHEDULES_LEVEL) {
-        true => Err(ServiceError::SchedulesTooNew),
-        false => Ok(()),
-    }
 }
 
 /// Whether the same times are meant, and none that passed while nobody wanted a run.

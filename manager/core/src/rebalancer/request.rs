@@ -1,7 +1,7 @@
 //! Moving tasks because a person asks for it.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, Timestamp, cluster::REBALANCING_LEVEL};
+use proto::model::{Cluster, Timestamp};
 
 /// Says why tasks can't be moved.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -9,17 +9,11 @@ pub enum RebalanceError {
     /// It is being made.
     #[error("the cluster is being made; try again")]
     NoCluster,
-    /// Some managers would overlook that.
-    #[error("not every manager of the cluster knows how to move tasks: upgrade all of them first")]
-    OldManagers,
 }
 
 /// Has tasks moved until nothing is left to move. Answers since when that is so, with what makes it so if it is not yet.
 pub fn begin(state: &State, now: Timestamp) -> Result<(Timestamp, Option<Transaction>), RebalanceError> {
     let cluster = state.cluster().ok_or(RebalanceError::NoCluster)?;
-    if cluster.feature_level < REBALANCING_LEVEL {
-        return Err(RebalanceError::OldManagers);
-    }
     if let Some(since) = cluster.rebalancing_since {
         return Ok((since, None));
     }

@@ -5,10 +5,7 @@
 
 use super::network::connected;
 use crate::{networks, state::State};
-use proto::model::{
-    Alias, Name, Network, NetworkAttachment, NetworkId, Service, SlotKey, TaskId,
-    cluster::DOTTED_ALIASES_LEVEL,
-};
+use proto::model::{Alias, Name, Network, NetworkAttachment, NetworkId, Service, SlotKey, TaskId};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// Says which name is another's.
@@ -50,11 +47,6 @@ pub enum AliasError {
         /// The network.
         network: Name,
     },
-    /// Some managers could not read it.
-    #[error(
-        "alias `{0}` has dots, and not every manager of the cluster knows such aliases: upgrade all of them first"
-    )]
-    TooOld(Alias),
     /// A service that comes would share its lookups with who has the alias.
     #[error(
         "name `{name}` is an alias of {holder} in network `{network}`, and a service alone is to be found by its name: \
@@ -105,11 +97,7 @@ pub(super) fn check_aliases(
     aliases: &BTreeSet<Alias>,
 ) -> Result<(), AliasError> {
     let network_name = || network.spec.name.clone();
-    let knows_dots = state.cluster().is_none_or(|cluster| cluster.feature_level >= DOTTED_ALIASES_LEVEL);
     for alias in aliases.iter().filter(|alias| alias.has_dots()) {
-        if !knows_dots {
-            return Err(AliasError::TooOld(alias.clone()));
-        }
         if let Some(form) = form_of_tasks(within(alias, network)) {
             return Err(AliasError::NameOfTasks { alias: alias.clone(), form, network: network_name() });
         }
@@ -249,9 +237,5 @@ mod tests {
         bench.update(web, |spec| spec.task.attachments = vec![attachment(front, "www.front")]);
         let refused = said(&bench, "www", attachment(front, "x"));
         assert!(refused.starts_with("name `www` is an alias of service `web`"), "{refused}");
-        bench.edit_cluster(|cluster| cluster.feature_level = DOTTED_ALIASES_LEVEL - 1);
-        let refused = said(&bench, "other", attachment(front, "a.b"));
-        assert!(refused.contains("upgrade all of them first"), "{refused}");
-        assert_eq!(said(&bench, "other", attachment(front, "a")), "");
     }
 }

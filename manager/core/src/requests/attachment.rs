@@ -15,7 +15,7 @@ use crate::{
 };
 use proto::model::{
     Alias, AttachedContainer, Name, Network, NetworkAddress, NetworkId, Node, NodeId, NodeState, TaskId,
-    Timestamp, cluster::ATTACHED_LEVEL,
+    Timestamp,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -25,11 +25,6 @@ use std::{
 /// Says why a container can't be in a network.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttachmentError {
-    /// Some managers could not follow.
-    #[error(
-        "not every manager of the cluster knows containers in its networks that are of no service: upgrade all of them first"
-    )]
-    TooOld,
     /// The network is for services only.
     #[error(
         "network `{0}` is not attachable, so that no single container can be in it: run a service there, or create the network \
@@ -112,9 +107,6 @@ pub fn attach(
     name: &Name,
     wanted: &[Wanted],
 ) -> Result<Attached, AttachmentError> {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < ATTACHED_LEVEL) {
-        return Err(AttachmentError::TooOld);
-    }
     let node = state.node(node).ok_or(AttachmentError::Gone("the node"))?;
     if state.task(container).is_some() || state.service(Table::service_of(container)).is_some() {
         return Err(AttachmentError::OfService(container));

@@ -91,8 +91,6 @@ fn what_a_container_can_not_have_is_said_with_what_to_do() {
         let refused = asked(&bench, network, node, (CONTAINER, name), None).unwrap_err().to_string();
         assert!(refused.contains(says), "{refused}");
     }
-    bench.edit_cluster(|cluster| cluster.feature_level = ATTACHED_LEVEL - 1);
-    assert_eq!(asked(&bench, back, node, (CONTAINER, "shell"), None), Err(AttachmentError::TooOld));
 }
 
 #[test]

@@ -2,7 +2,7 @@
 
 use super::{metric_login, service::ServiceError};
 use crate::{networks, state::State};
-use proto::model::{EndpointMode, Network, Service, ServiceMode, ServiceSpec, cluster::AUTOSCALE_LEVEL};
+use proto::model::{EndpointMode, Network, Service, ServiceMode, ServiceSpec};
 
 /// Looks at what a person asks for. A number is refused while it follows the load; if there are all tasks or none, it says how many
 /// all are.
@@ -11,10 +11,6 @@ pub(super) fn settled(
     present: Option<&Service>,
     mut spec: ServiceSpec,
 ) -> Result<ServiceSpec, ServiceError> {
-    let is_older = state.cluster().is_some_and(|cluster| cluster.feature_level < AUTOSCALE_LEVEL);
-    if is_older && spec.autoscale.is_some() {
-        return Err(ServiceError::AutoscaleTooNew);
-    }
     metric_login::keep(present, &mut spec)?;
     if spec.autoscale.as_ref().is_some_and(|by| by.connections.is_some()) && !is_balanced(state, &spec) {
         return Err(ServiceError::NoConnections);

@@ -1,7 +1,7 @@
 //! Making and revoking join tokens with bounds.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, Grant, Timestamp, cluster::TRUST_LEVEL};
+use proto::model::{Cluster, Grant, Timestamp};
 
 /// The most such tokens that a cluster has: all of them are written whenever one is used.
 pub const GRANTS_MAX: usize = 1_000;
@@ -15,11 +15,6 @@ pub enum GrantError {
     /// There is no room.
     #[error("the cluster has {GRANTS_MAX} such tokens, which is the most it can have: revoke some")]
     TooMany,
-    /// Some manager would lose it.
-    #[error(
-        "not all managers know of join tokens with --expires or --uses yet: bring every manager to this version first"
-    )]
-    TooOld,
     /// It is being made.
     #[error("the cluster is being made; try again")]
     NoCluster,
@@ -28,9 +23,6 @@ pub enum GrantError {
 /// Adds a token. Those whose time is over are forgotten.
 pub fn add(state: &State, grant: Grant, now: Timestamp) -> Result<Transaction, GrantError> {
     let cluster = state.cluster().ok_or(GrantError::NoCluster)?;
-    if cluster.feature_level < TRUST_LEVEL {
-        return Err(GrantError::TooOld);
-    }
     let mut changed = Cluster::clone(cluster);
     changed.grants.retain(|grant| !grant.has_expired(now));
     if changed.grants.len() >= GRANTS_MAX {
@@ -77,12 +69,5 @@ mod tests {
         let adding = add(&bench.state, grant("c", None), bench.now).unwrap();
         bench.apply(&adding);
         assert_eq!(bench.state.cluster().unwrap().grants, [grant("c", None)]);
-    }
-
-    #[test]
-    fn none_is_made_that_an_older_manager_would_lose() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = TRUST_LEVEL - 1);
-        assert_eq!(add(&bench.state, grant("a", None), bench.now), Err(GrantError::TooOld));
     }
 }

@@ -7,10 +7,8 @@ use crate::{
     state::{Change, Expect, ObjectId, State, Transaction},
     taints,
 };
-use proto::model::{
-    Availability, Cluster, Node, NodeId, NodeSpec, Role, Timestamp, cluster::PLACEMENT_RULES_LEVEL,
-};
-use std::{collections::BTreeSet, net::IpAddr, sync::Arc};
+use proto::model::{Availability, Node, NodeId, NodeSpec, Role, Timestamp};
+use std::{collections::BTreeSet, net::IpAddr};
 
 /// Says why a node can't be changed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,9 +36,6 @@ pub enum NodeError {
         /// The network.
         network: String,
     },
-    /// Some managers would overlook them.
-    #[error("--taint-add: not every manager of the cluster knows of taints: upgrade all of them first")]
-    TaintsTooNew,
     /// Its place in the cluster forbids it.
     #[error(transparent)]
     Membership(#[from] MembershipError),
@@ -70,10 +65,6 @@ pub fn update(
 ) -> Result<Transaction, NodeError> {
     if !(node.spec_version.max(1)..=node.version).contains(&version) {
         return Err(NodeError::OutOfSequence { node: node.id, given: version });
-    }
-    let is_older = |cluster: &&Arc<Cluster>| cluster.feature_level < PLACEMENT_RULES_LEVEL;
-    if !spec.taints.is_empty() && state.cluster().filter(is_older).is_some() {
-        return Err(NodeError::TaintsTooNew);
     }
     let mut expect = match (node.spec.role, spec.role) {
         (Role::Worker, Role::Manager) => membership::check_promotion(state, node).map(|()| Vec::new())?,

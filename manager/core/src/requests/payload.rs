@@ -7,7 +7,6 @@ use crate::{
 };
 use proto::model::{
     Content, Payload, PayloadId, PayloadKind, PayloadSpec, Roll, Service, ServiceSpec, Timestamp,
-    cluster::PAYLOADS_LEVEL,
 };
 use std::{collections::BTreeMap, sync::Arc};
 
@@ -65,11 +64,9 @@ pub enum PayloadError {
         /// Its name.
         name: String,
     },
-    /// Some managers would not understand it.
-    #[error(
-        "a manager runs a version of shoal that knows no secrets and configs: upgrade all managers first"
-    )]
-    TooOld,
+    /// The cluster is not initialized yet.
+    #[error("the cluster is being made; try again")]
+    NoCluster,
 }
 
 /// The first few services by name.
@@ -90,8 +87,8 @@ pub fn create(
     content: Content,
     now: Timestamp,
 ) -> Result<Transaction, PayloadError> {
-    if state.cluster().is_none_or(|cluster| cluster.feature_level < PAYLOADS_LEVEL) {
-        return Err(PayloadError::TooOld);
+    if state.cluster().is_none() {
+        return Err(PayloadError::NoCluster);
     }
     if state.payload_named(spec.kind, &spec.name).is_some() {
         return Err(PayloadError::NameTaken { kind: spec.kind, name: spec.name.to_string() });

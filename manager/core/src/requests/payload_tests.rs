@@ -109,12 +109,3 @@ fn labels_are_changed_and_nothing_else_that_people_said() {
     let refused = update(&bench.state, &bench.payload(key), edit(renamed, 0), bench.now);
     assert!(matches!(refused, Err(PayloadError::Fixed { .. })));
 }
-
-#[test]
-fn managers_that_would_not_understand_it_are_not_told() {
-    let mut bench = Bench::new();
-    let known = bench.add_secret("key", "one");
-    let spec = PayloadSpec { name: "other".parse().unwrap(), ..bench.payload(known).spec.clone() };
-    bench.edit_cluster(|cluster| cluster.feature_level = PAYLOADS_LEVEL - 1);
-    assert_eq!(create(&bench.state, NEW, spec, content("x"), bench.now), Err(PayloadError::TooOld));
-}

@@ -1,7 +1,7 @@
 //! Adding and removing people.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, Person, PersonId, Timestamp, cluster::PEOPLE_LEVEL};
+use proto::model::{Cluster, Person, PersonId, Timestamp};
 
 /// The most people a cluster has: all of them are written with each change of one.
 pub const PEOPLE_MAX: usize = 1_000;
@@ -18,9 +18,6 @@ pub enum PersonError {
     /// There is no room.
     #[error("the cluster has {PEOPLE_MAX} users, which is the most it can have")]
     TooMany,
-    /// Some manager would lose them.
-    #[error("not all managers know of users yet: bring every manager to this version first")]
-    TooOld,
     /// It is being made.
     #[error("the cluster is being made; try again")]
     NoCluster,
@@ -29,9 +26,6 @@ pub enum PersonError {
 /// Adds a person.
 pub fn add(state: &State, person: Person, now: Timestamp) -> Result<Transaction, PersonError> {
     let cluster = state.cluster().ok_or(PersonError::NoCluster)?;
-    if cluster.feature_level < PEOPLE_LEVEL {
-        return Err(PersonError::TooOld);
-    }
     if cluster.people.values().any(|other| other.name == person.name) {
         return Err(PersonError::NameTaken(person.name.to_string()));
     }
@@ -82,12 +76,5 @@ mod tests {
         bench.apply(&removing);
         assert!(remove(&bench.state, "eve", bench.now).is_err());
         assert!(add(&bench.state, person(2, "eve"), bench.now).is_ok());
-    }
-
-    #[test]
-    fn nobody_is_added_whom_an_older_manager_would_lose() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = PEOPLE_LEVEL - 1);
-        assert_eq!(add(&bench.state, person(1, "eve"), bench.now), Err(PersonError::TooOld));
     }
 }

@@ -4,9 +4,7 @@
 use crate::state::{Change, Expect, ObjectId, State, Transaction};
 use proto::{
     convert::{ImageReferenceError, check_image_reference, registry_of},
-    model::{
-        Cluster, Name, RegistryLogin, Service, SharedLogin, Task, Timestamp, cluster::REGISTRY_LOGINS_LEVEL,
-    },
+    model::{Cluster, Name, RegistryLogin, Service, SharedLogin, Task, Timestamp},
 };
 use std::collections::BTreeMap;
 
@@ -28,9 +26,6 @@ pub enum SharedLoginError {
     /// There is no room.
     #[error("the cluster has logins for {SHARED_MAX} registries, which is the most it can have: remove some")]
     TooMany,
-    /// Some manager would lose it.
-    #[error("not every manager of the cluster knows of logins for all services: upgrade all of them first")]
-    TooOld,
     /// It is being made.
     #[error("the cluster is being made; try again")]
     NoCluster,
@@ -39,9 +34,6 @@ pub enum SharedLoginError {
 /// Gives all services a login, in place of the one that there was for its registry.
 pub fn share(state: &State, login: RegistryLogin, now: Timestamp) -> Result<Transaction, SharedLoginError> {
     let cluster = state.cluster().ok_or(SharedLoginError::NoCluster)?;
-    if cluster.feature_level < REGISTRY_LOGINS_LEVEL {
-        return Err(SharedLoginError::TooOld);
-    }
     let image = format!("{}/any", login.registry);
     check_image_reference(&image)?;
     if registry_of(&image) != login.registry {
@@ -179,15 +171,13 @@ mod tests {
 
     #[test]
     fn what_is_no_login_is_refused() {
-        let mut bench = Bench::new();
+        let bench = Bench::new();
         let refused = |bench: &Bench, login| share(&bench.state, login, bench.now).unwrap_err();
         for registry in ["", "example", "r.example/team", "index.docker.io", "https://r.example"] {
             let named = RegistryLogin { registry: registry.to_owned(), ..login("one") };
             assert!(matches!(refused(&bench, named), SharedLoginError::Registry(_)), "{registry}");
         }
         assert_eq!(refused(&bench, login("")), SharedLoginError::Empty);
-        bench.edit_cluster(|cluster| cluster.feature_level = REGISTRY_LOGINS_LEVEL - 1);
-        assert_eq!(refused(&bench, login("one")), SharedLoginError::TooOld);
     }
 
     #[test]

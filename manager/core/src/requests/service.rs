@@ -18,7 +18,6 @@ use crate::{
 };
 use proto::model::{
     MinAvailable, NetworkId, PayloadKind, PublishedPort, Service, ServiceId, ServiceSpec, Timestamp,
-    log::LogDriver,
 };
 use std::mem::discriminant;
 
@@ -146,54 +145,6 @@ pub enum ServiceError {
     /// It would confine its containers less than the cluster lets services do.
     #[error(transparent)]
     NotAllowed(#[from] NotAllowed),
-    /// Some managers would overlook it.
-    #[error(
-        "--runtime: not every manager of the cluster knows of runtimes: upgrade all of them first, or leave it out"
-    )]
-    RuntimeTooNew,
-    /// Some managers would overlook it.
-    #[error(
-        "--priority: not every manager of the cluster knows of priorities: upgrade all of them first, or leave it out"
-    )]
-    PrioritiesTooNew,
-    /// Some managers would overlook it.
-    #[error(
-        "--rebalance: not every manager of the cluster knows how to move tasks: upgrade all of them first, or leave it out"
-    )]
-    RebalancingTooNew,
-    /// Some managers would overlook them.
-    #[error(
-        "--memory-swap, --memory-swappiness, --blkio-weight, --device-read-bps and the like: not every manager of the cluster \
-         knows of these limits: upgrade all of them first, or leave them out"
-    )]
-    IoLimitsTooNew,
-    /// Some managers would place its tasks without them.
-    #[error(
-        "--affinity, --anti-affinity, --max-replicas-per, --toleration, --strategy, --device KIND=NAME, --placement-pref \
-         without labels: not every manager of the cluster knows of these rules: upgrade all of them first, or leave them out"
-    )]
-    PlacementRulesTooNew,
-    /// Some managers would overlook it.
-    #[error(
-        "--interactive: not every manager of the cluster knows of services that read standard input: upgrade all of them first, or \
-         leave it out"
-    )]
-    StdinTooNew,
-    /// Some managers would take the plugin's volume for a folder of the node's own.
-    #[error(
-        "volume-driver: not every manager of the cluster knows of volume plugins: upgrade all of them first, or leave it out"
-    )]
-    VolumePluginsTooNew,
-    /// Some managers would overlook it.
-    #[error(
-        "--log-driver: not every manager of the cluster knows of {0} and of options of drivers: upgrade all of them first, or leave it out"
-    )]
-    LogDriverTooNew(LogDriver),
-    /// Some managers would overlook it.
-    #[error(
-        "--schedule: not every manager of the cluster knows of jobs on a schedule, and of starting jobs: upgrade all of them first"
-    )]
-    SchedulesTooNew,
     /// Its tasks are to run for ever.
     #[error("{0} is not a job, so it has no runs: `shoal service update --force {0}` replaces its tasks")]
     NoJob(String),
@@ -202,12 +153,6 @@ pub enum ServiceError {
         "the present run of {0} has not ended: wait for it, or run `shoal service update --force {0}` to begin anew"
     )]
     UnderWay(String),
-    /// Some managers would leave the number as it is.
-    #[error(
-        "--autoscale: not every manager of the cluster knows of services that are scaled by their load: upgrade all of them first, or \
-         leave it out"
-    )]
-    AutoscaleTooNew,
     /// Only the managers know what it stands for.
     #[error(
         "--autoscale: login=*** stands for the login that a service has already for the same url, and this one has none: give \
@@ -239,11 +184,6 @@ pub enum ServiceError {
         /// The most.
         max: u32,
     },
-    /// Some managers would forget it.
-    #[error(
-        "--follow-image: not every manager of the cluster knows of it: upgrade all of them first, or leave it out"
-    )]
-    ImageUpdatesTooNew,
     /// It has nothing that it could leave.
     #[error("{0} has no data on any node, so nothing keeps its tasks from starting anywhere")]
     NoData(String),
@@ -276,7 +216,7 @@ pub fn create(
     if state.service_named(&spec.name).is_some() {
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
-    let spec = autoscale::settled(state, None, policy::known_to_all(state, spec))?;
+    let spec = autoscale::settled(state, None, spec)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
     policy::check(state, None, &spec)?;
@@ -284,7 +224,7 @@ pub fn create(
     needs::check(state, None, &spec)?;
     aliases::check(state, &spec.name, &spec.task.attachments)?;
     let rests_on = needs::rests_on(state, None, &spec);
-    let new = cron::updated(state, None, updater::new_service(id, spec, now), now)?;
+    let new = cron::updated(None, updater::new_service(id, spec, now), now);
     Ok(put(0, ports::claim(state, None, new)?).resting_on(rests_on))
 }
 
@@ -319,7 +259,7 @@ pub(super) fn update_to(
     if discriminant(&spec.mode) != discriminant(&service.spec.mode) {
         return Err(ServiceError::ModeChange(name()));
     }
-    let spec = cron::resumed(&service.spec, policy::known_to_all(state, spec));
+    let spec = cron::resumed(&service.spec, spec);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
     check_budget(&spec)?;
@@ -333,7 +273,7 @@ pub(super) fn update_to(
         aliases::check(state, &spec.name, &spec.task.attachments)?;
     }
     let rests_on = needs::rests_on(state, Some(&service.spec), &spec);
-    let updated = cron::updated(state, Some(service), updater::begin_update(service, spec, now), now)?;
+    let updated = cron::updated(Some(service), updater::begin_update(service, spec, now), now);
     let updated = autoscale::forgotten(updated);
     Ok(put(service.version, ports::claim(state, Some(service), updated)?).resting_on(rests_on))
 }
@@ -347,7 +287,7 @@ pub fn rollback(
 ) -> Result<Transaction, ServiceError> {
     check_present(service)?;
     let restored = updater::begin_rollback(service, back, now)?;
-    come_back(state, service, cron::updated(state, Some(service), restored, now)?)
+    come_back(state, service, cron::updated(Some(service), restored, now))
 }
 
 /// What a person does to a rollout that has begun.

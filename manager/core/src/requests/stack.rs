@@ -19,9 +19,6 @@ use std::{
     sync::Arc,
 };
 
-/// The feature level from which on every manager knows stacks.
-const FEATURE_LEVEL: u32 = 4;
-
 /// Ids for whatever of a stack is not there yet, drawn by the caller.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct NewIds {
@@ -126,10 +123,6 @@ pub fn apply(
     let known = state.stack_named(&spec.name);
     if let Some(stack) = known.filter(|stack| stack.removing) {
         problems.add("STACK", format!("stack `{}` is being removed: try again in a moment", stack.spec.name));
-        return Err(problems);
-    }
-    if state.cluster().is_some_and(|cluster| cluster.feature_level < FEATURE_LEVEL) {
-        problems.add("STACK", "not every manager of the cluster knows stacks: upgrade all of them first");
         return Err(problems);
     }
     let mut work = Work {

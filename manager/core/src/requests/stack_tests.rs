@@ -233,14 +233,6 @@ fn who_depends_on_a_job_on_a_schedule_waits_for_no_run_of_it() {
 }
 
 #[test]
-fn managers_that_do_not_know_stacks_are_given_none() {
-    let mut bench = Bench::new();
-    bench.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL - 1);
-    let refused = bench.deploy(stack("shop").service(service("shop_web")), false).unwrap_err();
-    assert_eq!(refused, "STACK: not every manager of the cluster knows stacks: upgrade all of them first");
-}
-
-#[test]
 fn started_is_less_than_healthy() {
     let mut bench = Bench::new();
     bench.add(node(1));

@@ -64,7 +64,6 @@ pub(super) fn reads_alike(was: &Room<'_>, is: &Room<'_>, unfit: &Unfit<'_>, larg
         | Unfit::Platform
         | Unfit::Runtime(_)
         | Unfit::VolumePlugin(_)
-        | Unfit::OlderProgram
         | Unfit::Constraint(_)
         | Unfit::Port(_)
         | Unfit::Devices(..)
@@ -151,10 +150,6 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&Room<'_>], need: &Need<'_>) 
         }
         Unfit::VolumePlugin(name) => {
             format!("{} volume plugin {name}, which would have to run there", one_or_more("lacks", "lack"))
-        }
-        Unfit::OlderProgram => {
-            let runs = one_or_more("runs", "run");
-            format!("{runs} an older program, which does not know limits on swap and disks")
         }
         Unfit::Tainted => {
             let taints =

@@ -65,8 +65,6 @@ pub(super) enum Unfit<'a> {
     Platform,
     Runtime(&'a str),
     VolumePlugin(&'a str),
-    /// Its program would overlook limits of the task.
-    OlderProgram,
     Tainted,
     Constraint(&'a Constraint),
     Cpus,
@@ -154,7 +152,6 @@ pub(super) fn reasons<'a>(room: &Room<'_>, need: &Need<'a>) -> Vec<Unfit<'a>> {
         .chain(platform(room, need))
         .chain(runtime(room, need))
         .chain(volume_plugin(room, need))
-        .chain(older_program(room, need))
         .chain(tainted(room, need))
         .chain(constraints)
         .chain(hidden(room, need));
@@ -174,7 +171,6 @@ pub(super) fn check_node<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unf
         .or_else(|| platform(room, need))
         .or_else(|| runtime(room, need))
         .or_else(|| volume_plugin(room, need))
-        .or_else(|| older_program(room, need))
         .or_else(|| tainted(room, need))
         .or_else(unmet)
         .or_else(|| hidden(room, need))
@@ -246,10 +242,6 @@ fn runtime<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
 
 fn volume_plugin<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     placement::lacking_plugin(room.node, &need.spec.task).map(Unfit::VolumePlugin)
-}
-
-fn older_program<'a>(room: &Room<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
-    placement::overlooks_limits(room.node, &need.spec.task).then_some(Unfit::OlderProgram)
 }
 
 fn tainted<'a>(room: &Room<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {

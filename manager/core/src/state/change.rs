@@ -48,8 +48,7 @@ pub enum ObjectId {
     Payload(PayloadId),
     /// A stack.
     Stack(StackId),
-    /// How many slots a service can spare by its disruption budget. Only to be expected, and only from
-    /// [`BUDGETS_LEVEL`](proto::model::cluster::BUDGETS_LEVEL) on.
+    /// How many slots a service can spare by its disruption budget. Only to be expected.
     Spare(ServiceId),
 }
 
@@ -177,8 +176,7 @@ pub enum Change {
         /// The wish.
         desired: DesiredState,
     },
-    /// Has a task stopped to make room for a more important one; ignored if it is on its way out already. Only from
-    /// [`PRIORITIES_LEVEL`](proto::model::cluster::PRIORITIES_LEVEL) on.
+    /// Has a task stopped to make room for a more important one; ignored if it is on its way out already.
     PreemptTask {
         /// The task.
         task: TaskId,
@@ -276,8 +274,7 @@ pub enum Change {
         /// The run.
         run: JobRun,
     },
-    /// Records what became of a job's schedule, and begins a run if it is time for one; ignored if the service is gone. Only
-    /// from [`SCHEDULES_LEVEL`](proto::model::cluster::SCHEDULES_LEVEL) on.
+    /// Records what became of a job's schedule, and begins a run if it is time for one; ignored if the service is gone.
     SetCron {
         /// The service.
         service: ServiceId,
@@ -286,16 +283,14 @@ pub enum Change {
         /// The run that begins in place of the one before.
         run: Option<NewRun>,
     },
-    /// Records how many tasks a service is to have by its load; ignored if it is gone or does not follow that any more. Only
-    /// from [`AUTOSCALE_LEVEL`](proto::model::cluster::AUTOSCALE_LEVEL) on.
+    /// Records how many tasks a service is to have by its load; ignored if it is gone or does not follow that any more.
     SetAutoscaling {
         /// The service.
         service: ServiceId,
         /// What was decided.
         autoscaling: Autoscaling,
     },
-    /// Records what has come of following the service's image; ignored if it is gone. Only from
-    /// [`IMAGE_UPDATES_LEVEL`](proto::model::cluster::IMAGE_UPDATES_LEVEL) on.
+    /// Records what has come of following the service's image; ignored if it is gone.
     SetImageWatch {
         /// The service.
         service: ServiceId,
@@ -306,13 +301,12 @@ pub enum Change {
     PutStack(Box<Stack>),
     /// Removes a stack. What belongs to it stays.
     DeleteStack(StackId),
-    /// Writes down who made the changes beside it. Only from [`PEOPLE_LEVEL`](proto::model::cluster::PEOPLE_LEVEL) on.
+    /// Writes down who made the changes beside it.
     Audit(Box<Deed>),
-    /// The same as `PutService` for one that is there. Only from
-    /// [`BRIEF_UPDATES_LEVEL`](proto::model::cluster::BRIEF_UPDATES_LEVEL) on, and only made by [`Transaction::in_brief`].
+    /// The same as `PutService` for one that is there. Only made by [`Transaction::in_brief`].
     UpdateService(Box<ServiceUpdate>),
     /// Has a container that people run on a node be in a network. The node must take part there, and nobody else may hold the
-    /// number. Only from [`ATTACHED_LEVEL`](proto::model::cluster::ATTACHED_LEVEL) on.
+    /// number.
     AttachContainer {
         /// The network.
         network: NetworkId,
@@ -321,8 +315,7 @@ pub enum Change {
         /// What it has there.
         attached: Box<AttachedContainer>,
     },
-    /// Takes it out again; ignored if it is not there in this edition. Only from
-    /// [`ATTACHED_LEVEL`](proto::model::cluster::ATTACHED_LEVEL) on.
+    /// Takes it out again; ignored if it is not there in this edition.
     DetachContainer {
         /// The network.
         network: NetworkId,
@@ -332,8 +325,7 @@ pub enum Change {
         #[serde(default)]
         edition: u64,
     },
-    /// Lets the next task of a slot run without the data that the slot has on a node; ignored if it has none. Only from
-    /// [`HOMES_LEVEL`](proto::model::cluster::HOMES_LEVEL) on.
+    /// Lets the next task of a slot run without the data that the slot has on a node; ignored if it has none.
     LeaveData {
         /// The service.
         service: ServiceId,

@@ -7,7 +7,6 @@ use super::{
 };
 use proto::model::{
     PreviousSpec, RegistryLogin, Revision, RevisionMark, Rollout, Service, ServiceId, ServiceSpec,
-    cluster::BRIEF_UPDATES_LEVEL,
 };
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -142,9 +141,6 @@ impl Transaction {
     /// to expect, and nothing before it in the transaction may change it.
     #[must_use]
     pub fn in_brief(mut self, state: &State) -> Self {
-        if state.cluster().is_none_or(|cluster| cluster.feature_level < BRIEF_UPDATES_LEVEL) {
-            return self;
-        }
         for place in 0..self.changes.len() {
             let (before, rest) = self.changes.split_at_mut(place);
             let Some(change @ Change::PutService(_)) = rest.first_mut() else { continue };
@@ -228,14 +224,11 @@ mod tests {
     }
 
     #[test]
-    fn a_service_that_is_not_expected_or_that_older_managers_have_to_read_is_written_whole() {
+    fn a_service_that_is_not_expected_is_written_whole() {
         let mut bench = Bench::new();
         let id = bench.create(service("web"));
         let mut removal = remove(&bench.service(id), bench.now);
         assert_ne!(removal.clone().in_brief(&bench.state), removal);
-        bench.edit_cluster(|cluster| cluster.feature_level = BRIEF_UPDATES_LEVEL - 1);
-        assert_eq!(removal.clone().in_brief(&bench.state), removal);
-        bench.edit_cluster(|cluster| cluster.feature_level = BRIEF_UPDATES_LEVEL);
         removal.expect.clear();
         assert_eq!(removal.clone().in_brief(&bench.state), removal);
     }

@@ -115,11 +115,11 @@ impl Table {
     /// All of it, for a node that knows nothing of the network.
     pub fn in_full(&self, node: NodeId) -> NetworkUpdate {
         let nothing = Self::new(self.info.clone());
-        NetworkUpdate { full: true, ..self.since(&nothing, node, false) }
+        NetworkUpdate { full: true, ..self.since(&nothing, node) }
     }
 
-    /// What is different for a node that knows the table before, and may know of updates of single tasks.
-    pub fn since(&self, before: &Table, node: NodeId, knows_endpoints: bool) -> NetworkUpdate {
+    /// Returns the delta for a node that has the table `before`.
+    pub fn since(&self, before: &Table, node: NodeId) -> NetworkUpdate {
         let mut update = NetworkUpdate {
             full: false,
             info: self.info.clone(),
@@ -138,7 +138,7 @@ impl Table {
         }
         for (was, is) in self.services.since(&before.services) {
             match (was, is) {
-                (Some(was), Some(is)) if knows_endpoints && is_same_but_for_endpoints(was, is) => {
+                (Some(was), Some(is)) if is_same_but_for_endpoints(was, is) => {
                     update.change_services.push(changed_endpoints(was, is));
                 }
                 (_, Some(service)) => update.put_services.push(NetworkService::clone(service)),

@@ -181,7 +181,7 @@ fn of_a_network_that_each_node_has_for_itself_a_node_knows_its_own_tasks_only() 
         assert_eq!((told.put_peers.len(), told.put_peers[0].lease.number), (1, 1));
         let nodes: Vec<NodeId> = told.put_services[0].endpoints.values().map(|it| it.node).collect();
         assert_eq!(nodes, [id]);
-        assert_eq!(table.since(table, id, true).put_services.len(), 0);
+        assert_eq!(table.since(table, id).put_services.len(), 0);
     }
 }
 
@@ -218,8 +218,7 @@ fn of_a_service_that_is_known_only_the_tasks_are_told_that_are_news() {
     let ended = bench.live(web)[0].clone();
     bench.report(&ended, proto::model::TaskState::Failed);
     let next = tables.next(&bench.state);
-    let update = |knows| next.networks[&front].since(&tables.networks[&front], ended.node.unwrap(), knows);
+    let update = next.networks[&front].since(&tables.networks[&front], ended.node.unwrap());
     let gone = EndpointsUpdate { service: web, put: Default::default(), remove: vec![ended.id] };
-    assert_eq!((update(true).change_services, update(true).put_services), (vec![gone], vec![]));
-    assert_eq!(update(false).put_services[0].endpoints.len(), 1, "older nodes are told all of it");
+    assert_eq!((update.change_services, update.put_services), (vec![gone], vec![]));
 }

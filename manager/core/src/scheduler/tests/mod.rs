@@ -17,7 +17,7 @@ use crate::{
 };
 use proto::model::{
     Availability, ClusterSpec, Confinement, MountKind, Node, NodeId, NodeState, ServiceId, TaskState,
-    VolumeOptions, VolumePlugin, cluster::IO_LIMITS_LEVEL,
+    VolumeOptions, VolumePlugin,
 };
 use std::{collections::BTreeMap, time::Duration};
 
@@ -356,28 +356,6 @@ fn a_task_goes_where_the_plugin_of_its_volume_is() {
     let expected =
         "no suitable node (0 of 3 nodes: 3 lack volume plugin rexray, which would have to run there)";
     assert_eq!(said(&bench, "db"), expected);
-}
-
-#[test]
-fn a_task_goes_where_its_limits_are_known() {
-    let mut bench = bench([node(1), node(2)]);
-    let older = |bench: &mut Bench, id: u128| {
-        let of_node =
-            |node: &mut Node| node.description.as_mut().unwrap().feature_level = IO_LIMITS_LEVEL - 1;
-        bench.edit_node(NodeId::from_bits(id), of_node);
-    };
-    older(&mut bench, 1);
-    let web = bench.create(service("web").replicas(0));
-    bench.update(web, |spec| spec.task.io.weight = Some(100));
-    bench.scale(web, 2);
-    bench.settle();
-    assert_eq!(per_node(&bench, web), [(2, 2)].into());
-    older(&mut bench, 2);
-    bench.scale(web, 3);
-    bench.settle();
-    let expected = "no suitable node (0 of 2 nodes: 2 run an older program, which does not know limits on swap \
-                    and disks)";
-    assert_eq!(said(&bench, "web"), expected);
 }
 
 #[test]
