@@ -13,7 +13,7 @@ fn sources(folder: &Path) -> Result<Vec<PathBuf>> {
         let path = entry?.path();
         if path.is_dir() {
             found.extend(sources(&path)?);
-        } else if path.to_string_lossy().contains("/e2e_") {
+        } else if path.to_string_lossy().contains("/tests/e2e") {
             found.push(path);
         }
     }

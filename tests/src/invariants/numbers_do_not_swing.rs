@@ -1,6 +1,6 @@
 //! The number of a service's tasks does not go up and down again and again while the load stays what it is but for a few percent.
 //!
-//! Seen red in `sim_scenarios`, each time, with a service whose number follows each percent.
+//! Seen red in `sim/scenarios.rs`, each time, with a service whose number follows each percent.
 
 use super::{Broken, Kept, Step, converged};
 use manager_core::state::Change;

@@ -47,7 +47,7 @@ impl fmt::Display for Failure {
         writeln!(f, "to see it again (SHOAL_TRACE=1 prints every event):")?;
         write!(
             f,
-            "    SHOAL_SEED={} cargo test -p tests --test sim_histories -- replay --nocapture",
+            "    SHOAL_SEED={} cargo test -p tests --test sim histories::replay -- --nocapture",
             self.seed
         )
     }

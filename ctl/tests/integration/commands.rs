@@ -1,9 +1,7 @@
 //! The program itself against a daemon that follows a script: what it sends, what it prints where,
 //! and how it exits.
 
-mod fake;
-
-use fake::{Fake, Ran, Script};
+use crate::fake::{Fake, Ran, Script};
 use proto::wire::{
     ContainerSpec, InfoResponse, JobStatus, RegistryLogin, ResolveImageResponse, Role, RolloutState,
     RolloutStatus, Service, ServiceSpec, ServiceView, Task, TaskSpec, TaskState, TaskStatus,

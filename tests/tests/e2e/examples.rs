@@ -5,7 +5,7 @@ use std::process::Command;
 use tests::cluster::{TestCluster, program};
 
 /// The examples in the order in which they can be run.
-const STORY: &str = include_str!("../../ctl/src/args/examples.txt");
+const STORY: &str = include_str!("../../../ctl/src/args/examples.txt");
 
 const COMPOSE: &str = "\
 services:

@@ -2,10 +2,10 @@
 //! everything converges.
 //!
 //! ```text
-//! cargo test -p tests --test sim_histories                                  the usual seeds, and a fresh one
-//! SHOAL_SEEDS=5000 cargo test --release -p tests --test sim_histories       thousands of seeds
-//! SHOAL_FIRST=100 SHOAL_SEEDS=50 cargo test -p tests --test sim_histories   seeds 100 to 149
-//! SHOAL_SEED=42 cargo test -p tests --test sim_histories -- replay --nocapture
+//! cargo test -p tests --test sim histories::                                  the usual seeds, and a fresh one
+//! SHOAL_SEEDS=5000 cargo test --release -p tests --test sim histories::       thousands of seeds
+//! SHOAL_FIRST=100 SHOAL_SEEDS=50 cargo test -p tests --test sim histories::   seeds 100 to 149
+//! SHOAL_SEED=42 cargo test -p tests --test sim histories::replay -- --nocapture
 //! ```
 
 use std::{

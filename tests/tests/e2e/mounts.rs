@@ -1,17 +1,13 @@
 //! What is said of a mount is so in the container: every option of `--mount`, and of Compose's volumes.
 
+use crate::volume_plugin::Plugin;
 use anyhow::{Context, Result, ensure};
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
-use plugin::Plugin;
 use std::{
     fs,
     path::{Path, PathBuf},
 };
 use tests::cluster::{SOON, TestCluster};
-
-#[allow(clippy::unwrap_used, reason = "in tests a panic is the failure")]
-#[path = "../../worker/src/volume_plugins/testing.rs"]
-mod plugin;
 
 /// Memory mounted on the node, which shares what is mounted below it; taken off again whatever happens.
 struct Mounted(PathBuf);

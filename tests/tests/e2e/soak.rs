@@ -5,7 +5,7 @@
 //! and the like grow in number; memory and disks take some ten minutes. Prints what was used:
 //!
 //! ```text
-//! SHOAL_SOAK=1800 cargo test -p tests --test e2e_soak -- --nocapture
+//! SHOAL_SOAK=1800 cargo test -p tests --test e2e soak:: -- --nocapture
 //! ```
 
 use anyhow::{Context, Result, ensure};

@@ -10,9 +10,21 @@ mod frames;
 mod isolation;
 mod lifetime;
 mod macvlan;
+mod moves;
 mod overlay;
 mod published;
 mod repair;
 mod restart;
 mod sockets;
 mod world;
+
+// Fixtures of the `scale` benchmark, of which `moves` uses a part.
+#[allow(dead_code)]
+#[path = "../../benches/scale/entries.rs"]
+mod entries;
+#[allow(dead_code)]
+#[path = "../../benches/scale/host.rs"]
+mod host;
+#[allow(dead_code)]
+#[path = "../../benches/scale/model.rs"]
+mod model;

@@ -3,7 +3,7 @@
 //! `tests/docker/commands.txt` has the commands, `tests/docker/recorded/VERSION.txt` what a real engine answered to that version of the
 //! client. To record anew, start an engine that is in no cluster and has no objects, and name its socket, host name and address:
 //!
-//!     DOCKER_RECORD=/run/docker.sock,n1,10.0.0.1 cargo test -p tests --test e2e_docker_recorded
+//!     DOCKER_RECORD=/run/docker.sock,n1,10.0.0.1 cargo test -p tests --test e2e docker_recorded::
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -15,8 +15,8 @@ use tests::{
     transcript::{Player, Step, differences, parse, write},
 };
 
-const COMMANDS: &str = include_str!("../docker/commands.txt");
-const STACK: &str = include_str!("../docker/stacks/small.yml");
+const COMMANDS: &str = include_str!("../../docker/commands.txt");
+const STACK: &str = include_str!("../../docker/stacks/small.yml");
 
 #[test]
 fn dockers_client_gets_the_answers_it_gets_from_a_real_engine() -> Result<()> {

@@ -1,8 +1,6 @@
 //! `shoal stack` as a process: files from disk and standard input, what is printed, and how it ends.
 
-mod fake;
-
-use fake::{Fake, Ran, Script};
+use crate::fake::{Fake, Ran, Script};
 use proto::wire::{
     DesiredState, ResolveImageResponse, Service, ServiceSpec, ServiceView, Task, TaskState, TaskStatus,
     service_spec::{Mode, Replicated},

@@ -149,7 +149,7 @@ fn prometheus_finds_nodes_services_and_tasks() -> Result<()> {
     cluster.shoal(&[&create[..], &args[..], &["test:1"]].concat())?;
 
     let socket = cluster.node("m1").docker_socket().display().to_string();
-    let config = include_str!("../docker/libraries/prometheus.yml").replace("SOCKET", &socket);
+    let config = include_str!("../../docker/libraries/prometheus.yml").replace("SOCKET", &socket);
     let prometheus = Prometheus::start(&program, &cluster, "m1", &config)?;
     let targets =
         format!("curl -sf --noproxy '*' -u {LOGIN} 'http://127.0.0.1:9090/api/v1/targets?state=any'");

@@ -3,11 +3,11 @@
 //! `SHOAL_HISTORY=SECONDS` has it last longer, `SHOAL_SEED` repeats the faults of another run, `SHOAL_FAULTS` names some:
 //!
 //! ```text
-//! SHOAL_HISTORY=3600 SHOAL_FAULTS=Paused,AllPowerLost cargo test -p tests --test e2e_histories -- whatever --nocapture
+//! SHOAL_HISTORY=3600 SHOAL_FAULTS=Paused,AllPowerLost cargo test -p tests --test e2e histories::whatever -- --nocapture
 //! ```
 //!
 //! Seen red: in each run with managers that acknowledge what is not synced, and with `SHOAL_SABOTAGE=stale-reads`, which needs some luck:
-//! `e2e_failover` finds that each time.
+//! `e2e/failover.rs` finds that each time.
 
 use anyhow::{Context, Result, bail, ensure};
 use std::{
@@ -103,7 +103,7 @@ fn whatever_befalls_the_managers_every_answer_is_right() -> Result<()> {
 /// Runs the test above with managers that are broken on purpose, which has to be found.
 fn is_found(sabotage: &str, faults: &str) -> Result<()> {
     let test = Command::new(std::env::current_exe()?)
-        .args(["--exact", "whatever_befalls_the_managers_every_answer_is_right", "--nocapture"])
+        .args(["--exact", "histories::whatever_befalls_the_managers_every_answer_is_right", "--nocapture"])
         .envs([("SHOAL_SABOTAGE", sabotage), ("SHOAL_FAULTS", faults), ("SHOAL_HISTORY", "40")])
         .output()?;
     let said = String::from_utf8_lossy(&test.stdout) + String::from_utf8_lossy(&test.stderr);

@@ -3,7 +3,7 @@
 //! There are a hundred unless `SHOAL_MANY` says otherwise. Prints what they take:
 //!
 //! ```text
-//! SHOAL_MANY=500 cargo test -p tests --test e2e_many -- --nocapture
+//! SHOAL_MANY=500 cargo test -p tests --test e2e many:: -- --nocapture
 //! ```
 
 use anyhow::{Context, Result, ensure};

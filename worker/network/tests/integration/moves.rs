@@ -1,18 +1,8 @@
 //! Nothing is stale or missing in the kernel after tasks have moved: a short form of `cargo bench -p worker-network -- moves`.
 
-// What a test asks for is made in few ways only; the benchmark uses the rest.
-#![allow(dead_code)]
-
-#[path = "../benches/scale/entries.rs"]
-mod entries;
-#[path = "../benches/scale/host.rs"]
-mod host;
-#[path = "../benches/scale/model.rs"]
-mod model;
-
-use entries::{found, wanted};
-use host::{Fault, Hosts};
-use model::{Model, NETWORK};
+use crate::entries::{found, wanted};
+use crate::host::{Fault, Hosts};
+use crate::model::{Model, NETWORK};
 use worker_network::Traffic;
 
 #[tokio::test(flavor = "multi_thread")]

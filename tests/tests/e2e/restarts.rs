@@ -1,6 +1,6 @@
 //! Daemons that are killed or ended again and again, and replaced by another copy of their program, while containers write and end.
 //!
-//! Ten times as a rule; `SHOAL_RESTARTS=100 cargo test -p tests --test e2e_restarts` takes minutes.
+//! Ten times as a rule; `SHOAL_RESTARTS=100 cargo test -p tests --test e2e restarts::` takes minutes.
 
 use anyhow::{Context, Result, ensure};
 use std::{env, fs, path::Path};

@@ -1,6 +1,7 @@
 //! Plugins for volumes: they come from a registry, and run in containers of the node's own.
 
 use super::{busybox, names, registry::Registry, says};
+use crate::volume_plugin;
 use anyhow::{Context, Result, ensure};
 use nix::mount::{MsFlags, mount};
 use serde_json::json;
@@ -10,10 +11,6 @@ use tests::{
     docker_clients::{docker, docker_clients},
     images,
 };
-
-#[allow(clippy::unwrap_used, dead_code, reason = "in tests a panic is the failure; others use the rest")]
-#[path = "../../../worker/src/volume_plugins/testing.rs"]
-mod plugin;
 
 /// What tells this program that it is to be the plugin.
 const SERVE: &str = "SERVE_VOLUMES";
@@ -31,7 +28,7 @@ fn serve() -> Result<()> {
         mount(Some("none"), disk, Some("tmpfs"), MsFlags::empty(), None::<&str>)?;
         fs::write(disk.join("mounted"), "")?;
     }
-    let _plugin = plugin::Plugin::listen(Path::new("/run/docker/plugins/array.sock"), disk);
+    let _plugin = volume_plugin::Plugin::listen(Path::new("/run/docker/plugins/array.sock"), disk);
     loop {
         thread::park();
     }
@@ -61,7 +58,7 @@ fn push(cluster: &TestCluster, registry: &Registry) -> Result<String> {
     let config = json!({
         "Description": "The volumes of a test",
         "Interface": { "Types": ["docker.volumedriver/1.0"], "Socket": "array.sock" },
-        "Entrypoint": [format!("/program/{}", name.to_string_lossy()), "--exact", "plugins::serve", "--nocapture"],
+        "Entrypoint": [format!("/program/{}", name.to_string_lossy()), "--exact", "images::plugins::serve", "--nocapture"],
         "WorkDir": "",
         "Network": { "Type": "" },
         "Linux": { "Capabilities": ["CAP_SYS_ADMIN"], "AllowAllDevices": false, "Devices": null },

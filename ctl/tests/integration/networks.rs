@@ -1,8 +1,6 @@
 //! `shoal network`, and the networks of services, against a daemon that follows a script.
 
-mod fake;
-
-use fake::{Fake, Ran, Script};
+use crate::fake::{Fake, Ran, Script};
 use proto::wire::{
     CheckedNode, Network, NetworkAttachment, NetworkFinding, NetworkSpec, Service, ServiceSpec, TaskSpec,
 };

@@ -1,9 +1,7 @@
 //! What shells offer once they have read the scripts of `shoal completion`.
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-mod fake;
-
-use fake::{Fake, Script};
+use crate::fake::{Fake, Script};
 use proto::wire::{Service, ServiceSpec};
 use std::{env, fs, io::ErrorKind, path::Path};
 use tokio::process::Command;

@@ -1,0 +1,7 @@
+//! Tests of the `shoal` binary against a fake daemon.
+
+mod commands;
+mod completion;
+mod fake;
+mod networks;
+mod stacks;

@@ -1,0 +1,9 @@
+//! Deterministic simulation of whole clusters: scripted scenarios and seeded random runs.
+
+mod cron;
+mod drains;
+mod histories;
+mod idle;
+mod placement;
+mod replay;
+mod scenarios;
