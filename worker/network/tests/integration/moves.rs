@@ -3,7 +3,11 @@
 use crate::entries::{found, wanted};
 use crate::host::{Fault, Hosts};
 use crate::model::{Model, NETWORK};
+use std::{env, process::Command};
 use worker_network::Traffic;
+
+/// Set in a child process that runs a single test.
+const ALONE: &str = "SHOAL_TEST_ALONE";
 
 #[tokio::test(flavor = "multi_thread")]
 async fn nothing_is_stale_or_missing_after_many_tasks_have_moved() -> Result<(), Fault> {
@@ -27,6 +31,13 @@ async fn nothing_is_stale_or_missing_after_many_tasks_have_moved() -> Result<(),
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_change_sends_the_kernel_as_much_in_a_large_network_as_in_a_small_one() -> Result<(), Fault> {
+    // `Traffic` counts for the whole process, which `cargo test` shares among all tests.
+    if env::var_os(ALONE).is_none() {
+        let name = "moves::a_change_sends_the_kernel_as_much_in_a_large_network_as_in_a_small_one";
+        let output = Command::new(env::current_exe()?).args(["--exact", name]).env(ALONE, "1").output()?;
+        assert!(String::from_utf8_lossy(&output.stdout).contains("ok. 1 passed"), "{output:?}");
+        return Ok(());
+    }
     let mut sent = Vec::new();
     for services in [10, 500] {
         let mut model = Model::new(20, services, 5);
