@@ -19,15 +19,12 @@ use std::{
         atomic::{AtomicU64, Ordering},
     },
     thread,
-    time::{Duration, Instant},
+    time::Instant,
 };
 
-/// Seeds that every run goes through, a batch at a time.
-const SEEDS: u64 = 200;
-const BATCH: u64 = 20;
-/// On a slow machine no further batch is begun after so long, unless a number of seeds was asked for.
-const TIME_MAX: Duration = Duration::from_secs(240);
-/// The same of histories in which the group changes.
+/// Default number of seeds; `deploy/check long` runs 200.
+const SEEDS: u64 = 20;
+/// Default number of seeds for runs with membership changes.
 const REGROUPING_SEEDS: u64 = 12;
 
 /// What a process said of its history.
@@ -117,13 +114,7 @@ fn judge(outcomes: &[Outcome], least: &[(&str, u64)]) {
 #[test]
 fn whatever_fails_what_was_acknowledged_is_kept_and_all_managers_converge() {
     let (first, begun) = (number("SHOAL_FIRST").unwrap_or(1), Instant::now());
-    let outcomes = match number("SHOAL_SEEDS") {
-        Some(seeds) => histories(first, seeds, ""),
-        None => {
-            let batches = (0..SEEDS / BATCH).take_while(|_| begun.elapsed() < TIME_MAX);
-            batches.flat_map(|batch| histories(first + batch * BATCH, BATCH, "")).collect()
-        }
-    };
+    let outcomes = histories(first, number("SHOAL_SEEDS").unwrap_or(SEEDS), "");
     println!("{} histories in {:.0?}", outcomes.len(), begun.elapsed());
     let least =
         [("leaders", 20), ("writes", 500), ("reads", 500), ("snapshots", 1), ("deaths", 20), ("cuts", 20)];

@@ -14,8 +14,8 @@ use tokio::{
     net::{TcpListener, UnixStream},
 };
 
-/// How many calls are made up for each endpoint, unless `DOCKER_SCHEMA_EXAMPLES` says otherwise.
-const EXAMPLES: &str = "8";
+/// Default for `DOCKER_SCHEMA_EXAMPLES`, the number of generated requests per endpoint. `deploy/check long` sets 8.
+const EXAMPLES: &str = "2";
 
 /// What a variable names, if that is there.
 fn named(variable: &str) -> Option<PathBuf> {

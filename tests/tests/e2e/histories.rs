@@ -20,8 +20,8 @@ use tests::{
     nemesis::{Fault, Nemesis},
 };
 
-/// How long it lasts if nobody says otherwise.
-const SECONDS: u64 = 120;
+/// Default minimum duration; a run always lasts until every kind of fault has occurred. `deploy/check long` sets 120.
+const SECONDS: u64 = 20;
 const REGISTERS: usize = 8;
 const CLIENTS: usize = 9;
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];

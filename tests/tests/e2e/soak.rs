@@ -1,8 +1,8 @@
 //! A cluster in which services come and go, nodes are lost and leaders change, for long: what its nodes use of their machines
 //! does not grow.
 //!
-//! Runs only where `SHOAL_SOAK=SECONDS` says how long. `deploy/check` gives it a minute, which tells whether processes, mounts, files
-//! and the like grow in number; memory and disks take some ten minutes. Prints what was used:
+//! By default it runs the fewest rounds that show a growing number of processes, mounts or files. `SHOAL_SOAK=SECONDS` sets a minimum
+//! duration: `deploy/check long` sets 60, and growth of memory and disk usage takes about ten minutes to show. Prints the usage:
 //!
 //! ```text
 //! SHOAL_SOAK=1800 cargo test -p tests --test e2e soak:: -- --nocapture
@@ -142,11 +142,8 @@ fn rest(cluster: &TestCluster) -> Result<()> {
 
 #[test]
 fn what_nodes_use_does_not_grow() -> Result<()> {
-    let Ok(seconds) = std::env::var("SHOAL_SOAK") else {
-        println!("SHOAL_SOAK does not say for how many seconds: nothing is tried");
-        return Ok(());
-    };
-    let seconds = seconds.parse().context("SHOAL_SOAK")?;
+    let seconds =
+        std::env::var("SHOAL_SOAK").map_or(Ok(0), |seconds| seconds.parse()).context("SHOAL_SOAK")?;
     let cluster = TestCluster::start(3, 2)?;
     cluster.load_example("1")?;
     cluster.load_example("2")?;
