@@ -29,8 +29,8 @@ impl TestCluster {
         Ok(String::from_utf8(output.stdout)?)
     }
 
-    /// Ends a test: switches on what it left off, removes every service and network, and checks that the nodes keep nothing
-    /// of them, whether they are still members or not: no namespace, link, route, rule or lease.
+    /// Ends a test: starts stopped nodes, removes every service and network, and checks that no node, member or not, keeps a
+    /// namespace, link, route, rule or address lease of them. A shared cluster then returns to the pool.
     pub fn finish(self) -> Result<()> {
         for node in self.names() {
             self.on(self.node(&node).start())?;
@@ -57,7 +57,7 @@ impl TestCluster {
                 Ok(true)
             })?;
         }
-        Ok(())
+        self.release()
     }
 
     /// A manager that answers.

@@ -9,6 +9,7 @@ mod http;
 mod lan;
 mod leftovers;
 mod load;
+mod pool;
 mod program;
 mod reach;
 mod usage;
@@ -21,6 +22,7 @@ pub use http::get;
 pub use lan::Lan;
 pub(crate) use leftovers::await_gone;
 pub use load::{Load, Manner, Tally};
+pub use pool::remove_pool;
 pub use program::{program, program_before};
 pub use reach::{answerers, namespace_of};
 pub use waiter::Waiter;
@@ -49,13 +51,14 @@ const LOOK_MAX: Duration = Duration::from_millis(400);
 /// However full the machine's disk is, the nodes take tasks and keep their images.
 pub const ANY_DISK: [&str; 2] = ["--image-gc-high-threshold=100", "--disk-pressure-threshold=100"];
 
-/// A cluster that lives as long as its test.
+/// A cluster that one test has to itself: its own, or one leased from the pool.
 pub struct TestCluster {
     cluster: Cluster,
     roots: Roots,
     runtime: Runtime,
-    /// Holds the cluster's folders and the test's files.
+    /// Holds the test's files, and the cluster's directories unless it is pooled.
     dir: tempfile::TempDir,
+    lease: Option<pool::Lease>,
 }
 
 impl TestCluster {
@@ -90,11 +93,22 @@ impl TestCluster {
     ) -> Result<Self> {
         static COUNT: AtomicU32 = AtomicU32::new(0);
         let number = COUNT.fetch_add(1, Ordering::Relaxed);
-        // Short, since a socket's path has at most 107 characters.
-        let dir = tempfile::Builder::new().prefix("shoal-t").tempdir()?;
+        let dir = test_dir()?;
         let name = format!("t{:x}{number}", std::process::id());
-        let roots = Roots::new(dir.path().join("run"), dir.path().join("data"));
-        let runtime = tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?;
+        let program = program(dir.path())?;
+        Self::up(&name, roots_in(dir.path()), dir, (managers, workers), daemon_args, program)
+    }
+
+    /// Starts the daemons in `roots` and waits until every node is ready.
+    fn up(
+        name: &str,
+        roots: Roots,
+        dir: tempfile::TempDir,
+        (managers, workers): (u8, u8),
+        daemon_args: &[&str],
+        program: PathBuf,
+    ) -> Result<Self> {
+        let runtime = runtime()?;
         let options = UpOptions {
             managers: Some(managers),
             workers: Some(workers),
@@ -102,13 +116,13 @@ impl TestCluster {
             host_link: false,
             daemon_args: daemon_args.iter().map(ToString::to_string).collect(),
             patience: SOON,
-            ..UpOptions::new(&name, program(dir.path())?)
+            ..UpOptions::new(name, program)
         };
-        let guard = Guard { name: name.clone(), roots: roots.clone(), armed: true };
+        let guard = Guard { name: name.to_owned(), roots: roots.clone(), armed: true };
         let up = runtime.block_on(dev_cluster::up(options, &|line| eprintln!("up: {line}")));
         let up = up.map_err(|error| anyhow!("{} {}", chain(&error), logs(&roots)))?;
         guard.disarm();
-        Ok(Self { cluster: up.cluster, roots, runtime, dir })
+        Ok(Self { cluster: up.cluster, roots, runtime, dir, lease: None })
     }
 
     /// Brings the cluster up once more, as people do to have more workers.
@@ -300,6 +314,9 @@ impl TestCluster {
 
 impl Drop for TestCluster {
     fn drop(&mut self) {
+        if self.lease.as_ref().is_some_and(|lease| lease.released) {
+            return;
+        }
         let name = self.cluster.name().to_owned();
         drop(Guard { name, roots: self.roots.clone(), armed: true });
         let gone = await_gone(self.dir.path());
@@ -339,6 +356,19 @@ impl Drop for Guard {
             Err(error) => eprintln!("the test's cluster could not be removed: {error}"),
         }
     }
+}
+
+/// Creates a directory with a short path: a socket's path has at most 107 bytes.
+fn test_dir() -> Result<tempfile::TempDir> {
+    Ok(tempfile::Builder::new().prefix("shoal-t").tempdir()?)
+}
+
+fn roots_in(dir: &Path) -> Roots {
+    Roots::new(dir.join("run"), dir.join("data"))
+}
+
+fn runtime() -> Result<Runtime> {
+    Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?)
 }
 
 fn chain(error: &dyn std::error::Error) -> String {

@@ -6,8 +6,7 @@ use std::{net::SocketAddr, path::PathBuf};
 use tests::cluster::{Load, SOON, Tally, TestCluster, Waiter};
 
 /// A published service of three tasks in a network, and a container in that network that asks it.
-fn start(order: &str) -> Result<TestCluster> {
-    let cluster = TestCluster::start(1, 2)?;
+fn prepare(cluster: TestCluster, order: &str) -> Result<TestCluster> {
     cluster.load_example("1")?;
     cluster.load_example("2")?;
     cluster.load_busybox()?;
@@ -56,7 +55,7 @@ fn all_answered(load: [Load; 2]) -> Result<()> {
 
 #[test]
 fn an_update_that_starts_first_loses_no_request() -> Result<()> {
-    let cluster = start("start-first")?;
+    let cluster = prepare(TestCluster::shared(1, 2)?, "start-first")?;
     let load = load(&cluster)?;
     cluster.shoal(&["service", "update", "-q", "--image", "example:2", "web"])?;
     all_answered(load)?;
@@ -69,7 +68,7 @@ fn an_update_that_starts_first_loses_no_request() -> Result<()> {
 
 #[test]
 fn an_update_that_stops_first_loses_no_request() -> Result<()> {
-    let cluster = start("stop-first")?;
+    let cluster = prepare(TestCluster::shared(1, 2)?, "stop-first")?;
     let load = load(&cluster)?;
     cluster.shoal(&["service", "update", "-q", "--image", "example:2", "web"])?;
     all_answered(load)?;
@@ -78,7 +77,7 @@ fn an_update_that_stops_first_loses_no_request() -> Result<()> {
 
 #[test]
 fn scaling_down_and_up_loses_no_request() -> Result<()> {
-    let cluster = start("stop-first")?;
+    let cluster = prepare(TestCluster::shared(1, 2)?, "stop-first")?;
     let load = load(&cluster)?;
     for count in ["1", "4", "2"] {
         cluster.shoal(&["service", "scale", &format!("web={count}")])?;
@@ -95,7 +94,7 @@ fn scaling_down_and_up_loses_no_request() -> Result<()> {
 
 #[test]
 fn draining_a_node_loses_no_request() -> Result<()> {
-    let cluster = start("stop-first")?;
+    let cluster = prepare(TestCluster::start(1, 2)?, "stop-first")?;
     let tasks = cluster.running("web")?;
     let (_, busy, _) = tasks.iter().find(|(_, node, _)| node != "m1").context("a worker has a task")?;
     let load = load(&cluster)?;
@@ -111,7 +110,7 @@ fn draining_a_node_loses_no_request() -> Result<()> {
 
 #[test]
 fn connections_that_are_kept_open_between_requests_hold_no_stop_up() -> Result<()> {
-    let cluster = start("stop-first")?;
+    let cluster = prepare(TestCluster::shared(1, 2)?, "stop-first")?;
     // Much longer than the test waits.
     cluster.shoal(&["service", "update", "-q", "--stop-grace-period", "1h", "web"])?;
     let node = cluster.node("m1");

@@ -3,9 +3,8 @@
 use anyhow::{Result, ensure};
 use tests::cluster::{Container, SOON, TestCluster};
 
-/// A cluster with an attachable network in which `web` answers on a worker, and a task `shell` outside of it.
-fn start() -> Result<(TestCluster, Container)> {
-    let cluster = TestCluster::start(1, 2)?;
+/// Creates an attachable network with `web` on a worker, and a task `shell` outside of it.
+fn prepare(cluster: TestCluster) -> Result<(TestCluster, Container)> {
     cluster.load_busybox()?;
     cluster.load_example("1")?;
     cluster.shoal(&["network", "create", "--attachable", "--subnet", "10.79.0.0/24", "back"])?;
@@ -33,7 +32,7 @@ fn links(container: &Container) -> Result<usize> {
 
 #[test]
 fn a_task_reaches_another_networks_service_while_it_is_connected_and_not_after() -> Result<()> {
-    let (cluster, shell) = start()?;
+    let (cluster, shell) = prepare(TestCluster::shared(1, 2)?)?;
     ensure!(shell.resolve("web").is_err(), "the name is known outside of the network");
     let before = links(&shell)?;
 
@@ -65,7 +64,7 @@ fn a_task_reaches_another_networks_service_while_it_is_connected_and_not_after()
 
 #[test]
 fn a_connection_lasts_over_restarts_of_the_daemon_and_ends_with_the_task() -> Result<()> {
-    let (cluster, shell) = start()?;
+    let (cluster, shell) = prepare(TestCluster::start(1, 2)?)?;
     cluster.shoal(&["network", "connect", "back", "shell.1"])?;
     cluster.on(cluster.node("w2").kill())?;
     cluster.on(cluster.node("w2").start())?;
@@ -90,7 +89,7 @@ fn a_connection_lasts_over_restarts_of_the_daemon_and_ends_with_the_task() -> Re
 
 #[test]
 fn a_service_is_connected_with_all_its_tasks_and_disconnected_again() -> Result<()> {
-    let (cluster, _) = start()?;
+    let (cluster, _) = prepare(TestCluster::shared(1, 2)?)?;
     cluster.shoal(&["network", "connect", "-q", "--alias", "desk", "back", "shell"])?;
     let shell = cluster.container("shell")?;
     ensure!(shell.http("http://web:8080/")?.starts_with("shoal example 1"));
@@ -104,7 +103,7 @@ fn a_service_is_connected_with_all_its_tasks_and_disconnected_again() -> Result<
 
 #[test]
 fn what_can_not_be_connected_is_refused_with_the_reason() -> Result<()> {
-    let (cluster, _) = start()?;
+    let (cluster, _) = prepare(TestCluster::shared(1, 2)?)?;
     cluster.shoal(&["network", "create", "closed"])?;
     for (args, says) in [
         (["closed", "shell.1"], "create the network with --attachable"),

@@ -10,7 +10,7 @@ fn told(cluster: &TestCluster, options: &[&str], script: &str) -> Result<String>
 
 #[test]
 fn an_init_collects_what_has_ended_and_ends_as_the_program_does() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     // The first process, whoever that is, inherits a child that ends later.
     let orphan = "(busybox sleep 0.2 &) ; busybox sleep 1; busybox ps -o stat | busybox grep -c Z; \
@@ -33,7 +33,7 @@ fn an_init_collects_what_has_ended_and_ends_as_the_program_does() -> Result<()> 
 
 #[test]
 fn a_program_that_knows_no_signals_is_stopped_at_once_behind_an_init() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     // As the first process it would not hear of the signal, and be killed after an hour.
     let options = "service create -q --name web --init --stop-signal SIGTERM --stop-grace-period 1h test:1 sleep 1000000";
@@ -45,7 +45,7 @@ fn a_program_that_knows_no_signals_is_stopped_at_once_behind_an_init() -> Result
 
 #[test]
 fn a_container_has_a_terminal_whose_output_is_its_log() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     let tell =
         "test -t 0 && test -t 2 && echo $TERM; busybox tty; echo aside >&2; echo console >/dev/console";
@@ -58,7 +58,7 @@ fn a_container_has_a_terminal_whose_output_is_its_log() -> Result<()> {
 
 #[test]
 fn output_that_is_not_kept_is_said_to_be_so() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     let create = ["service", "create", "-q", "--name", "quiet", "--log-driver", "none", "test:1", "sh", "-c"];
     cluster.shoal(&[&create[..], &["while echo noise; do sleep 0; done"]].concat())?;

@@ -10,9 +10,8 @@ use tests::{
 /// More than all that could be on its way somewhere in between.
 const MUCH: usize = 24 << 20;
 
-/// A cluster with a service `app` of one task on the worker, and a folder of the test's own.
-fn cluster(managers: u8, options: &[&str]) -> Result<(TestCluster, String)> {
-    let cluster = TestCluster::start(managers, 1)?;
+/// Creates a service `app` with one task on the worker, and a directory for the test's files.
+fn prepare(cluster: TestCluster, options: &[&str]) -> Result<(TestCluster, String)> {
     cluster.load_busybox()?;
     let create = ["service", "create", "-q", "--name", "app", "--constraint", "node.role==worker"];
     cluster.shoal(&[&create[..], options, &["test:1"]].concat())?;
@@ -24,7 +23,7 @@ fn cluster(managers: u8, options: &[&str]) -> Result<(TestCluster, String)> {
 
 #[test]
 fn files_are_copied_both_ways_through_every_node() -> Result<()> {
-    let (cluster, folder) = cluster(2, &[])?;
+    let (cluster, folder) = prepare(TestCluster::start(2, 1)?, &[])?;
     let content: Vec<u8> = (0..MUCH).map(|place| (place * 7 / 3) as u8).collect();
     fs::create_dir_all(format!("{folder}/tree/inner"))?;
     fs::write(format!("{folder}/tree/inner/much"), &content)?;
@@ -84,7 +83,7 @@ fn files_are_copied_both_ways_through_every_node() -> Result<()> {
 
 #[test]
 fn no_link_of_a_container_leads_to_the_node_or_to_who_copies() -> Result<()> {
-    let (cluster, folder) = cluster(1, &[])?;
+    let (cluster, folder) = prepare(TestCluster::shared(1, 1)?, &[])?;
     fs::write(format!("{folder}/secret"), "of the node")?;
     let links = format!(
         "cd /tmp; busybox ln -s {folder} out; busybox ln -s /proc/1/root root; busybox ln -s ../../../..{folder} up"
@@ -106,7 +105,7 @@ fn no_link_of_a_container_leads_to_the_node_or_to_who_copies() -> Result<()> {
 
 #[test]
 fn what_can_not_be_copied_is_told() -> Result<()> {
-    let (cluster, folder) = cluster(1, &["--read-only"])?;
+    let (cluster, folder) = prepare(TestCluster::shared(1, 1)?, &["--read-only"])?;
     fs::write(format!("{folder}/file"), "")?;
     let (file, new) = (format!("{folder}/file"), format!("{folder}/new"));
     for (from, to, expected) in [
@@ -133,7 +132,7 @@ fn dockers_client_copies_too() -> Result<()> {
     if clients.is_empty() {
         return Ok(());
     }
-    let (cluster, folder) = cluster(1, &[])?;
+    let (cluster, folder) = prepare(TestCluster::shared(1, 1)?, &[])?;
     fs::write(format!("{folder}/file"), vec![7; 3 << 20])?;
     for client in clients {
         for node in ["m1", "w1"] {

@@ -21,9 +21,8 @@ const MUCH: usize = 24 << 20;
 /// capabilities(7).
 const CAP_SYS_ADMIN: u64 = 1 << 21;
 
-/// A cluster with a service `app` of one task on the worker.
-fn cluster(managers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(managers, 1)?;
+/// Creates a service `app` with one task on the worker.
+fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_busybox()?;
     cluster.shoal(&[
         "service",
@@ -40,7 +39,7 @@ fn cluster(managers: u8) -> Result<TestCluster> {
 
 #[test]
 fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<()> {
-    let cluster = cluster(2)?;
+    let cluster = prepare(TestCluster::start(2, 1)?)?;
     let (_, _, task) = cluster.running("app")?.pop().context("a task")?;
     // Both managers, one of which passes it on; and the node itself, which is none.
     for node in ["m1", "m2", "w1"] {
@@ -97,7 +96,7 @@ fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<
 
 #[test]
 fn much_input_and_output_get_through_whole_and_who_does_not_read_holds_up_nobody() -> Result<()> {
-    let cluster = cluster(2)?;
+    let cluster = prepare(TestCluster::start(2, 1)?)?;
     let input: Vec<u8> = (0..MUCH).map(|place| (place * 7 / 3) as u8).collect();
     let echoed = with_input(cluster.spawn_with_input("m2", &["exec", "-i", "app", "cat"])?, input.clone())?;
     ensure!(echoed.status.success() && echoed.stdout == input, "{} bytes came back", echoed.stdout.len());
@@ -119,7 +118,7 @@ fn much_input_and_output_get_through_whole_and_who_does_not_read_holds_up_nobody
 
 #[test]
 fn a_command_goes_on_when_who_ran_it_has_gone() -> Result<()> {
-    let cluster = cluster(1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     let script = "while [ ! -e /tmp/go ]; do echo waiting; sleep 0.1; done; touch /tmp/done";
     let mut gone = cluster.spawn("m1", &["exec", "app", "sh", "-c", script])?;
     gone.stdout.as_mut().context("its output")?.read_exact(&mut [0; 8])?;
@@ -136,7 +135,7 @@ fn a_command_goes_on_when_who_ran_it_has_gone() -> Result<()> {
 
 #[test]
 fn a_command_gets_the_signals_of_who_runs_it_and_is_left_if_it_does_not_heed_them() -> Result<()> {
-    let cluster = cluster(2)?;
+    let cluster = prepare(TestCluster::start(2, 1)?)?;
     let script = "trap 'echo interrupted' INT; trap 'exit 6' TERM; echo ready; while :; do sleep 0.05; done";
     for (node, last, code) in
         [("m2", Signal::SIGTERM, 6), ("w1", Signal::SIGTERM, 6), ("m1", Signal::SIGINT, 1)]
@@ -167,7 +166,7 @@ fn shell(cluster: &TestCluster) -> Result<Child> {
 
 #[test]
 fn a_shell_in_a_container_has_a_terminal_and_can_be_left() -> Result<()> {
-    let cluster = cluster(1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     let ended = with_input(shell(&cluster)?, "echo $((6 * 7)); tty; exit 5\n".into())?;
     let shown = String::from_utf8_lossy(&ended.stdout);
     ensure!(shown.contains("42\r\n") && shown.contains("/dev/pts/"), "{shown}");
@@ -196,7 +195,7 @@ fn a_shell_in_a_container_has_a_terminal_and_can_be_left() -> Result<()> {
 
 #[test]
 fn a_node_that_can_not_be_reached_is_named() -> Result<()> {
-    let cluster = cluster(1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     cluster.on(cluster.node("w1").kill())?;
     cluster.wait_until("the node is named", SOON, || {
         let refused = cluster.refused(&["exec", "app.1", "id"])?;

@@ -11,9 +11,8 @@ use tests::{
 /// Serves its own number on port 8080.
 const SERVE: &str = "mkdir -p /www; echo $SLOT >/www/index.html; exec httpd -f -p 8080 -h /www";
 
-/// A cluster, and a folder that all its containers see as `/state`.
-fn start() -> Result<(TestCluster, PathBuf)> {
-    let cluster = TestCluster::start(1, 1)?;
+/// Loads the image and creates the directory that the containers mount at `/state`.
+fn prepare(cluster: TestCluster) -> Result<(TestCluster, PathBuf)> {
     cluster.load_busybox()?;
     let state = cluster.dir().join("state");
     fs::create_dir(&state)?;
@@ -36,7 +35,7 @@ fn answering(cluster: &TestCluster) -> BTreeSet<String> {
 
 #[test]
 fn a_task_that_is_not_ready_gets_no_connections_and_runs_on() -> Result<()> {
-    let (cluster, state) = start()?;
+    let (cluster, state) = prepare(TestCluster::start(1, 1)?)?;
     let options = "--replicas 2 --publish 8080:8080 --readiness-probe";
     let probe = "cmd=test ! -e /state/$SLOT || { echo busy; false; },interval=200ms,retries=1";
     let options: Vec<&str> = options.split(' ').chain([probe]).collect();
@@ -68,7 +67,7 @@ fn a_task_that_is_not_ready_gets_no_connections_and_runs_on() -> Result<()> {
 
 #[test]
 fn a_task_that_is_unhealthy_is_replaced_and_its_end_explained() -> Result<()> {
-    let (cluster, state) = start()?;
+    let (cluster, state) = prepare(TestCluster::shared(1, 1)?)?;
     let options = "--health-interval 200ms --health-retries 2 --health-timeout 5s --health-cmd";
     let options: Vec<&str> = options.split(' ').chain(["cat /state/answer; test ! -e /state/sick"]).collect();
     fs::write(state.join("answer"), "so it is\n")?;
@@ -89,7 +88,7 @@ fn a_task_that_is_unhealthy_is_replaced_and_its_end_explained() -> Result<()> {
 
 #[test]
 fn probes_by_network_see_what_clients_would() -> Result<()> {
-    let (cluster, state) = start()?;
+    let (cluster, state) = prepare(TestCluster::shared(1, 1)?)?;
     for (probe, is_good) in
         [("tcp=8080", true), ("http=8080/", true), ("http=8080/nothing", false), ("tcp=8081", false)]
     {
@@ -115,7 +114,7 @@ fn probes_by_network_see_what_clients_would() -> Result<()> {
 
 #[test]
 fn an_update_that_never_gets_ready_is_rolled_back_and_loses_nobody() -> Result<()> {
-    let (cluster, state) = start()?;
+    let (cluster, state) = prepare(TestCluster::shared(1, 1)?)?;
     let options = "--replicas 2 --publish 8080:8080 --update-order start-first --update-failure-action rollback \
         --startup-probe cmd=true --readiness-probe http=8080/,interval=200ms --update-progress-deadline 4s";
     let options: Vec<&str> = options.split_whitespace().collect();
@@ -131,7 +130,7 @@ fn an_update_that_never_gets_ready_is_rolled_back_and_loses_nobody() -> Result<(
 
 #[test]
 fn what_the_image_says_counts_unless_the_service_says_otherwise() -> Result<()> {
-    let (cluster, state) = start()?;
+    let (cluster, state) = prepare(TestCluster::shared(1, 1)?)?;
     let path = cluster.dir().join("checked.tar");
     let second = 1_000_000_000u64;
     let check = json!({ "Test": ["CMD", "ls", "/state/fine"], "Interval": second, "Retries": 1 });
@@ -166,7 +165,7 @@ fn what_the_image_says_counts_unless_the_service_says_otherwise() -> Result<()> 
 
 #[test]
 fn wrong_options_are_named_together() -> Result<()> {
-    let (cluster, _) = start()?;
+    let (cluster, _) = prepare(TestCluster::shared(1, 1)?)?;
     let options = "--health-interval x --health-retries 0 --startup-probe tcp=0 --readiness-probe every=5s";
     let options: Vec<&str> = options.split(' ').collect();
     let refused = cluster.refused(&[&["service", "create"], &options[..], &["test:1"]].concat())?;

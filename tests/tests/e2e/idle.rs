@@ -61,7 +61,7 @@ fn a_service_stops_while_nobody_is_connected_and_the_first_client_gets_its_answe
 
 #[test]
 fn a_client_in_a_network_of_its_own_node_has_a_task_start_as_well() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     cluster.load_example("1")?;
     cluster.shoal(&["network", "create", "front"])?;
@@ -84,7 +84,7 @@ fn a_client_in_a_network_of_its_own_node_has_a_task_start_as_well() -> Result<()
 
 #[test]
 fn services_whose_clients_could_not_wait_are_refused() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     cluster.shoal(&["network", "create", "front"])?;
     for (options, says) in [

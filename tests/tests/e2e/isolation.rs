@@ -10,8 +10,7 @@ use tests::cluster::{Container, SOON, TestCluster};
 
 const PORT: u16 = 7000;
 
-fn start(managers: u8, workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(managers, workers)?;
+fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_busybox()?;
     cluster.load_example("1")?;
     Ok(cluster)
@@ -57,7 +56,7 @@ fn addresses(container: &Container) -> Result<Vec<String>> {
 
 #[test]
 fn a_container_reaches_its_node_only_if_its_service_asks_for_it() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     cluster.shoal(&["network", "create", "--ipv6", "front"])?;
     serve(&cluster, "w1")?;
     let host = ["--host", "host.docker.internal:host-gateway", "test:1"];
@@ -95,7 +94,7 @@ fn a_container_reaches_its_node_only_if_its_service_asks_for_it() -> Result<()> 
 
 #[test]
 fn networks_of_one_node_are_apart_whatever_address_is_guessed() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     for network in ["front", "back"] {
         cluster.shoal(&["network", "create", "--ipv6", network])?;
     }
@@ -116,7 +115,7 @@ fn networks_of_one_node_are_apart_whatever_address_is_guessed() -> Result<()> {
 
 #[test]
 fn an_internal_network_has_no_way_out_and_another_one_beside_it_has_its_own() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     cluster.shoal(&["network", "create", "--ipv6", "--internal", "lab"])?;
     cluster.shoal(&["network", "create", "--ipv6", "front"])?;
     serve(&cluster, "m1")?;
@@ -152,7 +151,7 @@ fn an_internal_network_has_no_way_out_and_another_one_beside_it_has_its_own() ->
 
 #[test]
 fn ports_published_on_every_node_are_reached_by_containers_too() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     let web = run(&cluster, "web", &["--publish", "8080:8080", "example:1"])?;
     let other = run(&cluster, "other", &["test:1"])?;
     for (from, container) in [("web", &web), ("other", &other)] {

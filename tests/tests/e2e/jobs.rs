@@ -85,7 +85,7 @@ fn a_job_completes_in_each_slot_and_runs_anew_with_each_update() -> Result<()> {
 
 #[test]
 fn a_job_that_fails_too_often_or_takes_too_long_is_stopped_and_says_why() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     let quick = "--restart-delay 100ms";
     create(&cluster, "often", &format!("--mode replicated-job --job-backoff-limit 1 {quick}"), "exit 3")?;
@@ -117,7 +117,7 @@ fn a_job_that_fails_too_often_or_takes_too_long_is_stopped_and_says_why() -> Res
 
 #[test]
 fn a_command_is_run_to_its_end_with_its_output_and_its_code() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     let run = |wait: &str, script: &str| {
         cluster.run("m1", &["job", "run", wait, "--rm", "test:1", "sh", "-c", script])

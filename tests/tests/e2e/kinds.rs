@@ -23,8 +23,7 @@ const LAN: [&str; 15] = [
     "2001:db8:7::/64",
 ];
 
-fn start(workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(1, workers)?;
+fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_busybox()?;
     cluster.load_example("1")?;
     Ok(cluster)
@@ -36,7 +35,7 @@ fn create(cluster: &TestCluster, name: &str, args: &[&str]) -> Result<String> {
 
 #[test]
 fn tasks_of_two_nodes_and_a_machine_outside_meet_on_a_link_of_the_nodes() -> Result<()> {
-    let cluster = start(2)?;
+    let cluster = prepare(TestCluster::start(1, 2)?)?;
     let lan = cluster.lan(&["w1", "w2"], &["192.0.2.1/24", "2001:db8:7::1/64"])?;
     cluster.shoal(&[&LAN[..], &["lan"]].concat())?;
     let listed = cluster.shoal(&["network", "ls", "--filter", "driver=macvlan", "--format", "{{.Name}}"])?;
@@ -83,7 +82,7 @@ fn tasks_of_two_nodes_and_a_machine_outside_meet_on_a_link_of_the_nodes() -> Res
 
 #[test]
 fn a_node_without_the_link_says_so() -> Result<()> {
-    let cluster = start(1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     cluster.shoal(&[&LAN[..], &["lan"]].concat())?;
     create(&cluster, "web", &["-d", "--network", "lan", "--constraint", "node.hostname==w1", "test:1"])?;
     cluster.wait_until("the task is rejected with the reason", SOON, || {
@@ -98,7 +97,7 @@ fn a_node_without_the_link_says_so() -> Result<()> {
 
 #[test]
 fn a_network_of_each_node_for_itself_has_names_that_end_at_the_node() -> Result<()> {
-    let cluster = start(1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     cluster.shoal(&["network", "create", "-d", "bridge", "local"])?;
     create(&cluster, "web", &["--network", "local", "--constraint", "node.hostname==w1", "example:1"])?;
     create(&cluster, "here", &["--mode", "global", "--network", "local", "test:1"])?;
@@ -115,7 +114,7 @@ fn a_network_of_each_node_for_itself_has_names_that_end_at_the_node() -> Result<
 
 #[test]
 fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
-    let cluster = start(0)?;
+    let cluster = prepare(TestCluster::shared(1, 0)?)?;
     for network in ["host", "none", "bridge"] {
         create(&cluster, network, &["--network", network, "test:1"])?;
         let refused = cluster.refused(&["network", "create", network])?;

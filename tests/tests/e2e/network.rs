@@ -15,8 +15,7 @@ fn client(cluster: &TestCluster, name: &str, args: &[&str]) -> Result<String> {
     cluster.shoal(&[&["service", "create", "-q", "--name", name], args, &["test:1"]].concat())
 }
 
-fn start(managers: u8, workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(managers, workers)?;
+fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_busybox()?;
     cluster.load_example("1")?;
     Ok(cluster)
@@ -24,7 +23,7 @@ fn start(managers: u8, workers: u8) -> Result<TestCluster> {
 
 #[test]
 fn a_service_is_reached_by_its_name_on_every_node_and_balanced_over_its_tasks() -> Result<()> {
-    let cluster = start(1, 2)?;
+    let cluster = prepare(TestCluster::shared(1, 2)?)?;
     cluster.shoal(&["network", "create", "--subnet", "10.77.0.0/24", "--ipv6", "front"])?;
     let front = "name=front,alias=www,alias=static.example.com";
     web(&cluster, &["--name", "web", "--replicas", "3", "--network", front])?;
@@ -55,7 +54,7 @@ fn a_service_is_reached_by_its_name_on_every_node_and_balanced_over_its_tasks() 
 
 #[test]
 fn a_virtual_address_follows_the_tasks_and_goes_with_the_service() -> Result<()> {
-    let cluster = start(1, 2)?;
+    let cluster = prepare(TestCluster::shared(1, 2)?)?;
     cluster.shoal(&["network", "create", "front"])?;
     web(&cluster, &["--name", "web", "--replicas", "2", "--network", "front"])?;
     client(&cluster, "here", &["--network", "front", "--constraint", "node.hostname==w2"])?;
@@ -83,7 +82,7 @@ fn a_virtual_address_follows_the_tasks_and_goes_with_the_service() -> Result<()>
 
 #[test]
 fn networks_do_not_see_each_other() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     for network in ["front", "back"] {
         cluster.shoal(&["network", "create", network])?;
     }
@@ -108,7 +107,7 @@ fn networks_do_not_see_each_other() -> Result<()> {
 
 #[test]
 fn a_service_is_reached_while_no_daemon_runs_and_after_they_are_back() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     cluster.shoal(&["network", "create", "front"])?;
     web(&cluster, &["--name", "web", "--network", "front", "--constraint", "node.hostname==w1"])?;
     client(&cluster, "here", &["--network", "front", "--constraint", "node.hostname==m1"])?;
@@ -140,7 +139,7 @@ fn a_service_is_reached_while_no_daemon_runs_and_after_they_are_back() -> Result
 
 #[test]
 fn a_node_that_starts_while_all_managers_are_away_knows_the_names_it_knew() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     let here = ["--network", "front", "--constraint", "node.hostname==w1"];
     cluster.shoal(&["network", "create", "--ipv6", "front"])?;
     web(&cluster, &[&["--name", "web", "--replicas", "2"], &here[..]].concat())?;
@@ -168,7 +167,7 @@ fn a_node_that_starts_while_all_managers_are_away_knows_the_names_it_knew() -> R
 
 #[test]
 fn a_network_that_is_removed_can_be_made_again_with_the_same_name_and_subnet() -> Result<()> {
-    let cluster = start(1, 1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     for _ in 0..2 {
         cluster.shoal(&["network", "create", "--subnet", "10.78.0.0/24", "--internal", "front"])?;
         web(&cluster, &["--name", "web", "--network", "front", "--constraint", "node.hostname==w1"])?;

@@ -28,7 +28,7 @@ fn a_disk() -> Result<(String, String)> {
 
 #[test]
 fn limits_settings_and_name_servers_are_those_that_were_asked_for() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     cluster.shoal(&["network", "create", "front"])?;
     // The newest task of the slot alone: lines of several tasks have no order among them.
@@ -100,7 +100,7 @@ fn limits_settings_and_name_servers_are_those_that_were_asked_for() -> Result<()
 
 #[test]
 fn what_the_kernel_would_not_take_is_refused_before_anything_is_made() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     for (options, says) in [
         ("--ulimit files=1", "there is no limit `files`: use one of core, cpu"),

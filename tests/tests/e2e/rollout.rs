@@ -22,7 +22,7 @@ fn expect(cluster: &TestCluster, wanted: &[(&str, usize)]) -> Result<()> {
 }
 
 fn start(options: &[&str]) -> Result<TestCluster> {
-    let cluster = TestCluster::start(1, 1)?;
+    let cluster = TestCluster::shared(1, 1)?;
     cluster.load_example("1")?;
     cluster.load_example("2")?;
     let fixed = ["service", "create", "-q", "--name", "web", "--update-monitor", "500ms"];

@@ -1,6 +1,6 @@
 //! Ports that are published in another way than usual: chosen by the cluster, at one address, local tasks first.
 
-use super::{answers, start};
+use super::{answers, prepare};
 use anyhow::{Context, Result, ensure};
 use std::collections::BTreeSet;
 use tests::cluster::{SOON, TestCluster};
@@ -16,7 +16,7 @@ fn ports(cluster: &TestCluster, name: &str) -> Result<String> {
 
 #[test]
 fn a_port_that_nobody_named_is_chosen_shown_and_kept() -> Result<()> {
-    let cluster = start(1)?;
+    let cluster = prepare(TestCluster::start(1, 1)?)?;
     create(&cluster, "web", &["target=8080"])?;
     create(&cluster, "other", &["8080"])?;
     ensure!(
@@ -36,7 +36,7 @@ fn a_port_that_nobody_named_is_chosen_shown_and_kept() -> Result<()> {
 
 #[test]
 fn of_two_services_that_are_made_at_once_one_gets_the_port() -> Result<()> {
-    let cluster = start(0)?;
+    let cluster = prepare(TestCluster::shared(1, 0)?)?;
     let names = ["one", "two", "three"];
     let args = |name| {
         ["service", "create", "-d", "--name", name, "--publish", "8080:8080", "--replicas", "0", "example:1"]
@@ -58,7 +58,7 @@ fn of_two_services_that_are_made_at_once_one_gets_the_port() -> Result<()> {
 
 #[test]
 fn a_node_sends_to_its_own_tasks_first_if_asked() -> Result<()> {
-    let cluster = start(2)?;
+    let cluster = prepare(TestCluster::shared(1, 2)?)?;
     create(&cluster, "web", &["published=8080,target=8080", "--mode", "global"])?;
     let by_all = |cluster: &TestCluster| -> Result<Vec<BTreeSet<String>>> {
         cluster.names().iter().map(|node| answers(cluster, node)).collect()
@@ -89,7 +89,7 @@ fn a_node_sends_to_its_own_tasks_first_if_asked() -> Result<()> {
 
 #[test]
 fn only_nodes_that_have_the_address_answer_there() -> Result<()> {
-    let cluster = start(1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     let w1 = cluster.node("w1").addr();
     create(&cluster, "web", &[&format!("{w1}:8080:8080"), "--constraint", "node.hostname==m1"])?;
     ensure!(ports(&cluster, "web")? == format!("{w1}:8080->8080/tcp"));

@@ -1,6 +1,6 @@
 //! Whom a task sees: the client itself, over TCP and UDP, IPv4 and IPv6, through every node.
 
-use super::start;
+use super::prepare;
 use anyhow::{Context, Result, ensure};
 use std::{
     io::{Read, Write},
@@ -107,7 +107,7 @@ fn publish(cluster: &TestCluster, mode: &str, via: &str) -> Result<(Container, S
 
 #[test]
 fn a_task_sees_the_client_itself_through_every_node() -> Result<()> {
-    let cluster = start(2)?;
+    let cluster = prepare(TestCluster::start(1, 2)?)?;
     let (container, server) = publish(&cluster, "ingress", "w2")?;
     for node in cluster.names() {
         for client in cluster.names() {
@@ -131,7 +131,7 @@ fn a_task_sees_the_client_itself_through_every_node() -> Result<()> {
 
 #[test]
 fn a_task_sees_the_client_itself_at_the_ports_of_its_own_node() -> Result<()> {
-    let cluster = start(2)?;
+    let cluster = prepare(TestCluster::start(1, 2)?)?;
     let (container, server) = publish(&cluster, "host", "w1")?;
     for client in ["m1", "w2", "w1"] {
         let from_client =

@@ -9,8 +9,7 @@ use tests::cluster::{SOON, TestCluster};
 
 const WEB: [&str; 6] = ["service", "create", "-q", "--name", "web", "--publish"];
 
-fn start(workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(1, workers)?;
+fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     cluster.load_example("1")?;
     cluster.load_example("2")?;
     Ok(cluster)
@@ -24,7 +23,7 @@ fn answers(cluster: &TestCluster, node: &str) -> Result<BTreeSet<String>> {
 
 #[test]
 fn every_node_answers_for_a_published_port_and_follows_the_tasks() -> Result<()> {
-    let cluster = start(2)?;
+    let cluster = prepare(TestCluster::shared(1, 2)?)?;
     cluster.shoal(&[&WEB[..], &["8080:8080", "--replicas", "2", "example:1"]].concat())?;
     let all_nodes_answer = |count: usize, start: &str| {
         cluster.wait_until("every node answers", SOON, || {
@@ -59,7 +58,7 @@ fn every_node_answers_for_a_published_port_and_follows_the_tasks() -> Result<()>
 
 #[test]
 fn a_service_of_other_networks_publishes_too_and_keeps_its_names() -> Result<()> {
-    let cluster = start(1)?;
+    let cluster = prepare(TestCluster::shared(1, 1)?)?;
     for network in [&["front"][..], &["--internal", "back"]] {
         cluster.shoal(&[&["network", "create"], network].concat())?;
         let name = network[network.len() - 1];

@@ -6,7 +6,7 @@ use tests::cluster::TestCluster;
 
 #[test]
 fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     let before = made(&cluster)?;
     let create = [
         "service",
@@ -94,7 +94,7 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
 
 #[test]
 fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     let global = ["service", "create", "-q", "--name", "proxy", "--mode", "global", "--publish"];
     cluster.shoal(&[&global[..], &["published=9000,target=80,mode=host", "test:1"]].concat())?;
@@ -137,7 +137,7 @@ fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> 
 
 #[test]
 fn a_misspelt_command_or_option_is_told_what_was_meant() -> Result<()> {
-    let cluster = TestCluster::start(1, 0)?;
+    let cluster = TestCluster::shared(1, 0)?;
     cluster.shoal(&["service", "create", "-d", "--replicas", "0", "test:1"])?;
     misused(&cluster, &["service", "create", "--replica", "3", "test:1"], &["'--replica'", "'--replicas'"])?;
     misused(&cluster, &["servic", "ls"], &["'servic'", "'service'"])?;
