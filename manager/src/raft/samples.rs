@@ -42,7 +42,7 @@ fn entries() -> AppendEntriesRequest<TypeConfig> {
     let task = TaskId::from_bits(5);
     let expect = vec![Expect { object: ObjectId::Task(task), version: 4 }];
     let transaction = Transaction { expect, changes: vec![Change::DeleteTask(task)] };
-    let batch = vec![Written::new(transaction, true).0];
+    let batch = vec![Written::new(transaction).0];
     let payloads = [
         EntryPayload::Blank,
         EntryPayload::Normal(Entry { batches: vec![batch].into() }),

@@ -30,7 +30,10 @@ pub use waiter::Waiter;
 use crate::images;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use dev_cluster::{Cluster, DownOptions, Node, Roots, UpOptions};
-use proto::wire::{DesiredState, InfoRequest, ListTasksRequest, TaskState};
+use proto::{
+    error_chain::full_chain,
+    wire::{DesiredState, InfoRequest, ListTasksRequest, TaskState},
+};
 use serde_json::json;
 use std::{
     collections::BTreeMap,
@@ -120,7 +123,7 @@ impl TestCluster {
         };
         let guard = Guard { name: name.to_owned(), roots: roots.clone(), armed: true };
         let up = runtime.block_on(dev_cluster::up(options, &|line| eprintln!("up: {line}")));
-        let up = up.map_err(|error| anyhow!("{} {}", chain(&error), logs(&roots)))?;
+        let up = up.map_err(|error| anyhow!("{} {}", full_chain(&error), logs(&roots)))?;
         guard.disarm();
         Ok(Self { cluster: up.cluster, roots, runtime, dir, lease: None })
     }
@@ -156,7 +159,7 @@ impl TestCluster {
 
     /// Does something with a node that takes a runtime.
     pub fn on<T>(&self, work: impl Future<Output = Result<T, dev_cluster::Error>>) -> Result<T> {
-        self.runtime.block_on(work).map_err(|error| anyhow!(chain(&error)))
+        self.runtime.block_on(work).map_err(|error| anyhow!(full_chain(&error)))
     }
 
     /// Makes calls that no command makes.
@@ -352,7 +355,7 @@ impl Drop for Guard {
         let down = runtime.map(|runtime| runtime.block_on(dev_cluster::down(options, &|_| {})));
         match down {
             Ok(Ok(_)) => {}
-            Ok(Err(error)) => eprintln!("the test's cluster could not be removed: {}", chain(&error)),
+            Ok(Err(error)) => eprintln!("the test's cluster could not be removed: {}", full_chain(&error)),
             Err(error) => eprintln!("the test's cluster could not be removed: {error}"),
         }
     }
@@ -369,16 +372,6 @@ fn roots_in(dir: &Path) -> Roots {
 
 fn runtime() -> Result<Runtime> {
     Ok(tokio::runtime::Builder::new_multi_thread().worker_threads(1).enable_all().build()?)
-}
-
-fn chain(error: &dyn std::error::Error) -> String {
-    let mut line = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        line.push_str(&format!(": {error}"));
-        cause = error.source();
-    }
-    line
 }
 
 /// The end of every daemon's log, for the message of a test that fails.

@@ -25,7 +25,7 @@ impl TestCluster {
         Ok(kib.with_context(|| format!("no {name} in {status}"))?.parse::<u64>()?.div_ceil(1024))
     }
 
-    /// The share of memory (PSS) of all other processes in a node's own network, in KiB: the shims, and the one that forks them.
+    /// Private memory (anonymous PSS) of the shims and their fork server on a node, in KiB.
     pub fn shims_kib(&self, node: &str) -> Result<u64> {
         let daemon = self.process(node)?;
         let network = fs::read_link(daemon.join("ns/net"))?;
@@ -33,9 +33,9 @@ impl TestCluster {
         let share = |process: PathBuf| {
             fs::read_link(process.join("ns/net")).ok().filter(|its| *its == network && process != daemon)?;
             let rollup = fs::read_to_string(process.join("smaps_rollup")).ok()?;
-            rollup
-                .lines()
-                .find_map(|line| line.strip_prefix("Pss:")?.split_whitespace().next()?.parse::<u64>().ok())
+            rollup.lines().find_map(|line| {
+                line.strip_prefix("Pss_Anon:")?.split_whitespace().next()?.parse::<u64>().ok()
+            })
         };
         Ok(fs::read_dir("/proc")?.filter_map(|entry| share(entry.ok()?.path())).sum())
     }

@@ -62,7 +62,7 @@ fn many_containers_run_beside_each_other_and_leave_nothing_behind() -> Result<()
         "{count} containers run after {:.1} s; each takes {} KiB of the machine's memory; their daemon has {} MiB",
         took.as_secs_f64(),
         taken / i64::from(count),
-        cluster.memory_mib("m1", "VmRSS")?
+        cluster.memory_mib("m1", "RssAnon")?
     );
     let tasks = cluster.shoal(&["service", "ps", "--format", "{{.Name}} {{.CurrentState}}", "many"])?;
     let others: Vec<&str> = tasks.lines().filter(|task| !task.contains(" Running ")).collect();
