@@ -1,9 +1,9 @@
 //! Letting nodes in, and renewing their certificates.
 
 use crate::{
-    access::{Caller, CallerKind},
+    access::caller::{Caller, CallerKind, caller_of},
     clock::{Clock, new_id, system_time, timestamp},
-    status::{author_of, caller_of, of_node, of_propose, of_sign},
+    status::{author_of, of_node, of_propose, of_sign},
     store::{ProposeError, Store},
 };
 use manager_core::{

@@ -7,7 +7,10 @@
 //! the leader came about, or if who was taken for the leader answers that it is not.
 
 use crate::{
-    access::{Body as Kind, Caller, CallerKind, Rule, Shown},
+    access::{
+        Body as Kind, Rule,
+        caller::{Caller, CallerKind, Shown},
+    },
     bodies::{Held, Room, read_whole},
 };
 use bytes::Bytes;

@@ -2,7 +2,11 @@
 //! on to the leader (`forward`) if it is to be answered there.
 
 use crate::{
-    access::{Body as Kind, Caller, CallerKind, Place, Rule, Shown, Who, check_person, may, rule_of},
+    access::{
+        Body as Kind, Place, Rule, Who,
+        caller::{Caller, CallerKind, Shown},
+        check_person, may, rule_of,
+    },
     author::Author,
     bodies::{Room, read_whole},
     clock::Clock,

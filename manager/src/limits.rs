@@ -2,7 +2,7 @@
 //! grows with the cluster, and they are let in by its people. Who was removed and comes with a certificate that has ended is a stranger.
 
 use crate::{
-    access::{Caller, CallerKind},
+    access::caller::{Caller, CallerKind},
     bodies::Room,
 };
 use manager_core::people::Proof;

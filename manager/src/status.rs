@@ -1,6 +1,6 @@
 //! Turning failures into gRPC statuses, with sentences that say what to do.
 
-use crate::{access::Caller, author::Author, store::ProposeError};
+use crate::{author::Author, store::ProposeError};
 use manager_core::{
     membership::MembershipError,
     requests::{
@@ -13,7 +13,7 @@ use manager_core::{
     state::Refusal,
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};
-use proto::model::{NodeId, Problems};
+use proto::model::Problems;
 use std::sync::Arc;
 use tonic::{Request, Status};
 
@@ -190,22 +190,8 @@ pub fn of_membership(error: MembershipError) -> Status {
     Status::failed_precondition(error.to_string())
 }
 
-/// Who makes a call; the gate has found out.
-pub fn caller_of<T>(request: &Request<T>) -> Result<Caller, Status> {
-    request
-        .extensions()
-        .get::<Caller>()
-        .copied()
-        .ok_or_else(|| Status::internal("a call that did not come through the gate"))
-}
-
 /// In whose name a call is made.
 pub fn author_of<T>(request: &Request<T>) -> Result<Arc<Author>, Status> {
     let author = request.extensions().get::<Arc<Author>>().cloned();
     author.ok_or_else(|| Status::internal("a call in nobody's name"))
-}
-
-/// The node that makes a call.
-pub fn caller_node<T>(request: &Request<T>) -> Result<NodeId, Status> {
-    caller_of(request)?.node().ok_or_else(|| Status::unauthenticated("this call is for nodes only"))
 }

@@ -2,7 +2,7 @@
 //! locked, and the worker may have failed.
 
 use crate::{
-    executor::blocking, payload_files::PayloadFiles, task_files::TaskFiles, volumes::Volumes,
+    blocking::blocking, payload_files::PayloadFiles, task_files::TaskFiles, volumes::Volumes,
     worker::WorkerError,
 };
 use proto::error_chain::Chain;

@@ -1,7 +1,7 @@
 //! The devices of a node that are described for containers (Container Device Interface), as its files have them at the moment.
 
 use crate::{
-    executor::blocking,
+    blocking::blocking,
     ledger::{Holding, Ledger, LedgerError},
 };
 use proto::{

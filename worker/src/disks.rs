@@ -2,7 +2,7 @@
 //!
 //! What is decided is in [`worker_core::disk`] and [`worker_core::memory`]. What runs is left alone.
 
-use crate::{config::WorkerConfig, executor::blocking};
+use crate::{blocking::blocking, config::WorkerConfig};
 use nix::sys::statvfs::statvfs;
 use proto::{
     error_chain::Chain,

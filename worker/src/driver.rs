@@ -1,23 +1,22 @@
 //! Drives the agent: tells it what happens, and does what it wants, in the order it needs.
 
 use crate::{
+    blocking::blocking,
     board::Board,
-    executor::{Executor, blocking},
+    clock::Clock,
+    executor::Executor,
     ledger::{Ledger, LedgerError, Noted},
     own::{OwnEvents, Wished},
     session::{Incoming, Line},
 };
-use proto::model::{TaskId, Timestamp};
-use std::{
-    future::Future,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use proto::model::TaskId;
+use std::{future::Future, time::Duration};
 use tokio::{
     sync::mpsc,
-    time::{Instant, sleep, sleep_until},
+    time::{sleep, sleep_until},
 };
 use tracing::{info, warn};
-use worker_core::agent::{Action, Agent, Event, LedgerChange, Now, Outcome};
+use worker_core::agent::{Action, Agent, Event, LedgerChange, Outcome};
 
 /// Events taken together at most: what they change is written to the ledger at once.
 const EVENTS_MAX: usize = 256;
@@ -52,29 +51,6 @@ pub(crate) struct Driver {
     pub clear: mpsc::Receiver<()>,
     /// The way to the managers, while there is one.
     pub line: Option<Line>,
-}
-
-/// Time as the agent wants it.
-#[derive(Debug, Clone, Copy)]
-pub(crate) struct Clock(Instant);
-
-impl Clock {
-    /// Begins to count now.
-    pub(crate) fn start() -> Self {
-        Self(Instant::now())
-    }
-
-    pub(crate) fn now(self) -> Now {
-        // A clock before 1970 is wrong anyway.
-        let wall = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-        let millis = i64::try_from(wall.as_millis()).unwrap_or(i64::MAX);
-        Now { wall: Timestamp(millis), elapsed: self.0.elapsed() }
-    }
-
-    fn at(self, elapsed: Duration) -> Instant {
-        // Far enough for a wait that has no end.
-        self.0.checked_add(elapsed).unwrap_or_else(|| Instant::now() + Duration::from_secs(3600))
-    }
 }
 
 impl Driver {

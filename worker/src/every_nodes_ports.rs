@@ -1,7 +1,8 @@
 //! The ports that every node answers for: not taken from programs of this node that listened there before.
 
 use crate::{
-    executor::{Listeners, blocking},
+    blocking::blocking,
+    executor::ports::Listeners,
     ledger::{AnsweredPorts, Ledger},
 };
 use proto::{

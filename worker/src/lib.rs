@@ -35,8 +35,10 @@
 
 mod apparmor;
 mod beginnings;
+mod blocking;
 mod board;
 mod clearing;
+mod clock;
 mod config;
 mod connect;
 mod containers;
@@ -70,6 +72,7 @@ mod volume_plugins;
 mod volumes;
 mod worker;
 
+pub use ::storage::sealed::DataKey;
 pub use board::Board;
 pub use clearing::clear_machine;
 pub use config::{Facilities, WorkerConfig};
@@ -79,11 +82,11 @@ pub use description::describe;
 pub use devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use own::{Join, OwnContainers, OwnError, OwnEvents, PlaceError, Removal};
 pub use own_network::own_network;
-pub use plugins::{InstalledPlugin, InstalledPlugins, PluginsError, RunningPlugins};
+pub use plugins::running::RunningPlugins;
+pub use plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 pub use recover::RecoverError;
 pub use remapping::{RemapError, users_in};
 pub use session::Jitter;
-pub use storage::sealed::DataKey;
 pub use surroundings::surrounded;
 pub use volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub use worker::{Handle, Worker, WorkerError, ledger_dir};

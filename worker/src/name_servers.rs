@@ -1,7 +1,7 @@
 //! The name servers of containers: one for each container that is in a network of the cluster.
 
 use crate::{
-    executor::blocking,
+    blocking::blocking,
     host_servers::{HostServers, at_port},
     networks::Networks,
 };

@@ -1,6 +1,6 @@
 //! What networks of the cluster are carried out in: this node's kernel, beside programs of its own.
 
-use crate::{every_nodes_ports::EveryNodesPorts, executor::Node};
+use crate::{every_nodes_ports::EveryNodesPorts, ledger::Ledger};
 use proto::model::{NetworkId, NetworkKind, NetworkTable};
 use tokio::sync::Mutex;
 use worker_network::{MacvlanError, Network, OverlayError};
@@ -39,8 +39,8 @@ pub(crate) struct NodeKernel<'a> {
 }
 
 impl<'a> NodeKernel<'a> {
-    pub(crate) fn new(node: &'a Node) -> Self {
-        Self { network: &node.network, ports: Mutex::new(EveryNodesPorts::kept_in(node.ledger.clone())) }
+    pub(crate) fn new(network: &'a Network, ledger: Ledger) -> Self {
+        Self { network, ports: Mutex::new(EveryNodesPorts::kept_in(ledger)) }
     }
 }
 

@@ -7,7 +7,7 @@
 //! ```
 
 use crate::{
-    executor::blocking,
+    blocking::blocking,
     ledger::Ledger,
     network_kernel::Kernel,
     network_states::{NetworkStates, Progress, Usable},

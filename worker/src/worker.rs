@@ -2,17 +2,19 @@
 
 use crate::{
     apparmor,
+    blocking::blocking,
     board::Board,
+    clock::Clock,
     config::{Facilities, WorkerConfig},
     containers::Containers,
-    driver::{Clock, Driver, Ended},
-    executor::{Executor, Node, blocking, networks_of, remove, reopen_name_server},
+    driver::{Driver, Ended},
+    executor::{Executor, Node, networks_of, remove, reopen_name_server},
     ledger::{Ledger, LedgerError, copy_ledger},
     network_checks::NetworkChecks,
     network_kernel::NodeKernel,
     networks::Networks,
     own::{OwnContainers, OwnEvents, Wished},
-    plugins::RunningPlugins,
+    plugins::running::RunningPlugins,
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::Sessions,
     surroundings::surrounded,
@@ -291,7 +293,9 @@ impl Worker {
         let mut following = JoinSet::new();
         let stop_following = CancellationToken::new();
         let (node, stopped) = (self.node.clone(), stop_following.clone());
-        following.spawn(async move { node.networks.follow(&NodeKernel::new(&node), &stopped).await });
+        following.spawn(async move {
+            node.networks.follow(&NodeKernel::new(&node.network, node.ledger.clone()), &stopped).await
+        });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.networks.keep(&node.ledger, &stopped).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());

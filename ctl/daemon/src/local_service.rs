@@ -3,9 +3,7 @@
 use crate::{
     containers, image_archives, image_push, images,
     node::{Initialized, Node, NodeError, Snapshot, Standing},
-    own_containers,
-    registries::Registries,
-    resolve, volumes,
+    own_containers, resolve, volumes,
 };
 use manager::{
     StartError,
@@ -206,7 +204,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<PullImageRequest>,
     ) -> Result<Response<Self::PullImageStream>, Status> {
-        let registries = Registries::of(&self.node);
+        let registries = self.node.registries();
         let steps = images::pull(self.store.clone(), &registries, request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
@@ -229,7 +227,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<ResolveImageRequest>,
     ) -> Result<Response<ResolveImageResponse>, Status> {
-        let registries = Registries::of(&self.node);
+        let registries = self.node.registries();
         resolve::resolve(&self.store, &registries, request.into_inner()).await.map(Response::new)
     }
 
@@ -268,7 +266,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<PushImageRequest>,
     ) -> Result<Response<Self::PushImageStream>, Status> {
-        let registries = Registries::of(&self.node);
+        let registries = self.node.registries();
         let steps = image_push::push(self.store.clone(), &registries, request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
@@ -277,7 +275,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<CheckLoginRequest>,
     ) -> Result<Response<CheckLoginResponse>, Status> {
-        let registries = Registries::of(&self.node);
+        let registries = self.node.registries();
         resolve::check_login(&registries, request.into_inner()).await.map(Response::new)
     }
 

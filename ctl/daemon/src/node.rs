@@ -29,6 +29,7 @@ use crate::{
     identity::{IdentityStore, Membership},
     image_lookup::ImageLookup,
     managers::Managers,
+    registries::Registries,
 };
 pub use error::NodeError;
 pub use init::Initialized;
@@ -242,6 +243,12 @@ impl Node {
     /// Whether it is in a cluster and its agent has failed.
     pub(crate) fn has_lost_agent(&self) -> bool {
         self.active().as_ref().is_some_and(|active| active.parts.agent.has_failed())
+    }
+
+    /// The settings and credentials with which this node accesses registries.
+    pub fn registries(&self) -> Registries {
+        let manager = self.snapshot().and_then(|snapshot| snapshot.manager);
+        Registries::new(&self.config, manager.as_deref())
     }
 
     /// Its manager, if that runs and nothing is wrong: then a call to the cluster needs to know no more of the node.

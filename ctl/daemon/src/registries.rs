@@ -1,6 +1,7 @@
 //! How people on this node speak to registries: as its settings say, and with whose login.
 
-use crate::{config::DaemonConfig, node::Node};
+use crate::config::DaemonConfig;
+use manager::Manager;
 use proto::{model::RegistryLogin, wire};
 use std::collections::BTreeMap;
 use worker_images::{BasicAuth, PullOptions, Reference};
@@ -21,10 +22,9 @@ pub fn settings(config: &DaemonConfig) -> PullOptions {
 }
 
 impl Registries {
-    /// Those of a node, as they are now.
-    pub fn of(node: &Node) -> Self {
-        let options = settings(&node.config);
-        let manager = node.snapshot().and_then(|snapshot| snapshot.manager);
+    /// The node's registry settings, plus the cluster's current credentials if the node is a manager.
+    pub fn new(config: &DaemonConfig, manager: Option<&Manager>) -> Self {
+        let options = settings(config);
         let state = manager.map(|manager| manager.store().snapshot());
         let cluster = state.as_ref().and_then(|state| state.cluster());
         let shared = cluster.into_iter().flat_map(|cluster| &cluster.registry_logins);

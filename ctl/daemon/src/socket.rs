@@ -8,7 +8,7 @@ use crate::{
 use docker_api::Guest;
 use http::{Request, Response};
 use manager::{
-    access::{Caller, Shown},
+    access::caller::{Caller, Shown},
     local_calls::{self, Answering},
 };
 use nix::unistd::{Gid, chown};

@@ -6,7 +6,7 @@ use manager_core::people::Proof;
 use pki::{ApiToken, Identity, NodeIdentity, PeerInfo};
 use proto::model::{NodeId, Role, Timestamp};
 use std::net::IpAddr;
-use tonic::Status;
+use tonic::{Request, Status};
 
 /// The one call for which a certificate is good that has ended.
 const RENEW: &str = "/shoal.v1.Ca/Renew";
@@ -92,6 +92,20 @@ fn token(headers: &HeaderMap) -> Result<Option<ApiToken>, Status> {
     text.parse()
         .map(Some)
         .map_err(|error: pki::token::ApiTokenError| Status::unauthenticated(error.to_string()))
+}
+
+/// The caller of a request, as the auth layer identified it.
+pub fn caller_of<T>(request: &Request<T>) -> Result<Caller, Status> {
+    request
+        .extensions()
+        .get::<Caller>()
+        .copied()
+        .ok_or_else(|| Status::internal("a call that did not come through the gate"))
+}
+
+/// The calling node; other callers are rejected.
+pub fn caller_node<T>(request: &Request<T>) -> Result<NodeId, Status> {
+    caller_of(request)?.node().ok_or_else(|| Status::unauthenticated("this call is for nodes only"))
 }
 
 #[cfg(test)]

@@ -2,7 +2,7 @@
 
 mod backup;
 mod ca;
-mod caller;
+pub mod caller;
 mod containers;
 mod control;
 mod dispatcher;
@@ -12,9 +12,9 @@ mod raft;
 mod rule;
 mod trust;
 
-pub use caller::{Caller, CallerKind, Shown};
 pub use rule::{Body, Place, Rule, Who};
 
+use crate::access::caller::CallerKind;
 use proto::model::{Level, Name, Person, Role};
 
 /// Every RPC that managers serve, a list a service. A call that is not here is refused.

@@ -1,7 +1,7 @@
 //! Taking down what a node says of itself when its agent opens a session.
 
 use crate::{
-    access::Caller,
+    access::caller::Caller,
     clock::Clock,
     status::of_propose,
     store::{ProposeError, Store},

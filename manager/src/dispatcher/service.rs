@@ -10,10 +10,10 @@ use super::{
     session::Session,
 };
 use crate::{
+    access::caller::{caller_node, caller_of},
     clock::Clock,
     forward::Via,
     leadership::Leadership,
-    status::{caller_node, caller_of},
     store::Store,
 };
 use futures::StreamExt;

@@ -2,8 +2,9 @@
 
 use super::{Membership, MembershipError};
 use crate::{
+    access::caller::caller_node,
     members::{Newcomer, NewcomerError},
-    status::{caller_node, of_membership, of_propose},
+    status::{of_membership, of_propose},
 };
 use manager_core::{
     fence,

@@ -9,9 +9,8 @@ use super::{
     vote_id,
 };
 use crate::{
-    access::{Caller, CallerKind},
+    access::caller::{Caller, CallerKind, caller_of},
     elections::{Voter, take_over},
-    status::caller_of,
     store::Store,
 };
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};

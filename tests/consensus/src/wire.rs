@@ -3,7 +3,7 @@
 
 use hyper_util::rt::TokioIo;
 use manager::{
-    access::{Caller, CallerKind},
+    access::caller::{Caller, CallerKind},
     consensus::{Call, Signs},
     raft::{Dial, Member, RaftId, RaftService},
 };

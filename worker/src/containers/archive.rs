@@ -1,7 +1,7 @@
 //! Files copied out of a container, and into one that runs.
 
 use super::{Containers, refusal, say};
-use crate::executor::{Node, blocking};
+use crate::{blocking::blocking, executor::Node};
 use futures::{Stream, StreamExt};
 use proto::{
     error_chain::Chain,

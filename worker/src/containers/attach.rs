@@ -6,7 +6,7 @@ use super::{
     refusal, say,
 };
 use crate::{
-    executor::blocking,
+    blocking::blocking,
     ledger::{LedgerError, OwnTask},
 };
 use futures::{FutureExt, Stream};

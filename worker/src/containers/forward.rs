@@ -1,7 +1,7 @@
 //! Connections to a container's ports from inside its network, where nothing is in between.
 
 use super::{Containers, refusal, say};
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use futures::{Stream, StreamExt};
 use proto::{
     error_chain::Chain,

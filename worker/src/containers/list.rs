@@ -2,7 +2,8 @@
 
 use super::Containers;
 use crate::{
-    executor::{Node, blocking},
+    blocking::blocking,
+    executor::Node,
     ledger::{LedgerError, OwnTask},
 };
 use proto::{

@@ -1,7 +1,7 @@
 //! Signals for the main process of a container.
 
 use super::{Containers, refusal};
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use proto::{
     error_chain::Chain,
     model::{Signal, TaskId},

@@ -1,7 +1,7 @@
 //! What runs in a container, and what it uses.
 
 use super::{Containers, refusal, say};
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use proto::{
     error_chain::Chain,
     model::TaskId,

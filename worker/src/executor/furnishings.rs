@@ -2,11 +2,11 @@
 
 use super::{
     mounts::{self, Resolved},
-    node::blocking,
     of_node,
     payloads::{self, PayloadsError},
     prepare::{Preparation, PrepareError},
 };
+use crate::blocking::blocking;
 use std::path::PathBuf;
 use worker_core::{
     cdi::{ContainerEdits, HeldDevice},

@@ -1,6 +1,7 @@
 //! The end of what a container wrote, kept with its task's status: its log goes with the node.
 
-use super::node::{Node, blocking};
+use super::node::Node;
+use crate::blocking::blocking;
 use proto::{
     error_chain::Chain,
     model::{TaskId, task::LAST_LINES_MAX},

@@ -3,13 +3,13 @@
 use super::{
     connections::{until_drained, until_listening},
     last_lines::last_lines,
-    node::{Node, blocking},
+    node::Node,
     oom, payloads, ports,
     prepare::{Preparation, PrepareError, Prepared},
     probes,
     reconnect::{await_connections, reconnect},
 };
-use crate::beginnings::Beginning;
+use crate::{beginnings::Beginning, blocking::blocking};
 use futures::{
     FutureExt,
     future::{BoxFuture, OptionFuture},

@@ -1,6 +1,7 @@
 //! What becomes of a container's output: in its files, and with whoever else is to have it.
 
-use super::node::{Node, blocking};
+use super::node::Node;
+use crate::blocking::blocking;
 use jiff::Timestamp;
 use oci_spec::runtime::Spec;
 use proto::model::{

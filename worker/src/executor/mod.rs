@@ -12,15 +12,14 @@ mod node;
 mod of_node;
 mod oom;
 mod payloads;
-mod ports;
+pub(crate) mod ports;
 mod prepare;
 mod probes;
 mod reconnect;
 
 pub(crate) use connection::{containers_of, networks_of, reopen_name_server};
 pub(crate) use life::remove;
-pub(crate) use node::{Node, blocking};
-pub(crate) use ports::{Listeners, PortError, host_ports};
+pub(crate) use node::Node;
 
 use life::{Life, Order, Place};
 use proto::model::{Task, TaskId};

@@ -2,6 +2,7 @@
 
 use crate::{
     beginnings::Beginnings,
+    blocking::blocking,
     config::WorkerConfig,
     devices::DescribedDevices,
     disks::Disks,
@@ -19,8 +20,7 @@ use proto::{
     error_chain::Chain,
     model::{NodeDescription, TaskId, log::LogConfig},
 };
-use std::{fs, panic, path::Path, sync::Arc};
-use tokio::task::spawn_blocking;
+use std::{fs, path::Path, sync::Arc};
 use tracing::warn;
 use worker_core::{oci_spec::capabilities_from_mask, user_map::UserMap};
 use worker_images::{ImageStore, PullOptions};
@@ -150,15 +150,6 @@ impl Node {
         if let Err(error) = blocking(move || node.ledger.release(task)).await {
             warn!(%task, error = %Chain(&error), "what the container held could not be struck out");
         }
-    }
-}
-
-/// Does something that waits for the disk on a thread of its own.
-pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    match spawn_blocking(work).await {
-        Ok(done) => done,
-        // Never aborted: it can only have panicked.
-        Err(failed) => panic::resume_unwind(failed.into_panic()),
     }
 }
 

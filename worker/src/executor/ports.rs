@@ -73,7 +73,7 @@ impl Listeners {
 
     /// Whether one waits for others than programs beside it, such as the container's name server does. At a port of UDP that the
     /// system has chosen a program waits for an answer.
-    pub(super) fn has_any_for_others(&self) -> bool {
+    pub(crate) fn has_any_for_others(&self) -> bool {
         let mut all =
             self.0.iter().flat_map(|(protocol, found)| found.iter().map(move |one| (*protocol, one.address)));
         all.any(|(protocol, address)| {
@@ -83,7 +83,7 @@ impl Listeners {
     }
 
     /// One that waits at a port, and would lose peers if it were published.
-    pub(super) fn on(&self, Opening { key, host_ip }: Opening) -> Option<&Listener> {
+    pub(crate) fn on(&self, Opening { key, host_ip }: Opening) -> Option<&Listener> {
         let is_there = |listener: &&Listener| {
             listener.address.port() == key.port.get() && listens_at(listener.address.ip(), host_ip)
         };
@@ -112,7 +112,7 @@ fn listeners() -> Result<BTreeMap<Protocol, Vec<Listener>>, PortError> {
 }
 
 /// The TCP sockets of the calling thread's network namespace, as text.
-pub(super) fn tcp_tables() -> Result<Vec<String>, PortError> {
+pub(crate) fn tcp_tables() -> Result<Vec<String>, PortError> {
     tables(["/proc/thread-self/net/tcp", "/proc/thread-self/net/tcp6"])
 }
 

@@ -4,12 +4,13 @@ use super::{
     connection::{ConnectError, Connection, await_networks, connect},
     log::{self, LogPlanError},
     mounts::ResolveError,
-    node::{Node, blocking},
+    node::Node,
     of_node::OfNodeError,
     payloads::PayloadsError,
     ports::{self, PortError},
 };
 use crate::{
+    blocking::blocking,
     devices::GiveError,
     ledger::Holding,
     networks::NetworkFault,

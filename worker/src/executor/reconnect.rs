@@ -2,9 +2,9 @@
 
 use super::{
     connection::{ConnectError, networks_of, open_name_server},
-    node::{Node, blocking},
+    node::Node,
 };
-use crate::{networks::NetworkFault, task_files::NameLookup};
+use crate::{blocking::blocking, networks::NetworkFault, task_files::NameLookup};
 use futures::future::try_join_all;
 use proto::model::{NetworkId, Task, TaskConnection};
 use std::{

@@ -1,7 +1,7 @@
 //! The node's own containers that come into networks of the cluster, or leave them, after they were made.
 
 use super::{Join, OwnContainers, OwnError, PlaceError};
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use proto::model::{NetworkId, Task, TaskConnection, TaskId, TaskNetwork, TaskState};
 use std::time::Duration;
 use tokio::time::timeout;

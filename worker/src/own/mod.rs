@@ -9,8 +9,9 @@ mod settling;
 mod started;
 
 use crate::{
+    blocking::blocking,
     board::Board,
-    executor::{Node, blocking},
+    executor::Node,
     ledger::{LedgerError, OwnTask},
     uplink::Uplink,
     volumes::KeepError,

@@ -1,7 +1,11 @@
 //! The node's ports that lead to its own containers: free ones where people name none, and none that services have.
 
 use crate::{
-    executor::{Listeners, Node, PortError, blocking, host_ports},
+    blocking::blocking,
+    executor::{
+        Node,
+        ports::{Listeners, PortError, host_ports},
+    },
     ledger::LedgerError,
 };
 use proto::{

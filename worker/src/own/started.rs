@@ -1,7 +1,7 @@
 //! A container that is started for somebody who wants to know whether it runs.
 
 use super::{OwnContainers, OwnError, runs};
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use proto::{
     error_chain::Chain,
     model::{Task, TaskState, TaskStatus},

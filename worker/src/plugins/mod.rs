@@ -8,13 +8,12 @@
 //! ```
 
 mod installed;
-mod propagation;
-mod running;
+pub(crate) mod propagation;
+pub(crate) mod running;
 
 pub use installed::{InstalledPlugin, InstalledPlugins};
-pub use running::RunningPlugins;
 
-use crate::{own::OwnError, volume_plugins::PluginError};
+use crate::volume_plugins::PluginError;
 use proto::model::Problems;
 use std::{io, path::PathBuf};
 use worker_core::plugin::{PluginConfigError, SettingError};
@@ -80,7 +79,7 @@ pub enum PluginsError {
         name: String,
         /// Why.
         #[source]
-        source: OwnError,
+        source: Box<dyn std::error::Error + Send + Sync>,
     },
     /// It runs and does not answer as it should.
     #[error(transparent)]

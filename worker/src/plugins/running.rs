@@ -2,8 +2,8 @@
 
 use super::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{
-    driver::Clock,
-    executor::blocking,
+    blocking::blocking,
+    clock::Clock,
     ledger::OwnTask,
     own::{OwnContainers, OwnError, Removal},
     volume_plugins::{VolumePlugins, await_plugin},
@@ -140,7 +140,11 @@ impl RunningPlugins {
             let wait = match self.settle_one(&plugin, &mut made).await {
                 Ok(wait) => wait,
                 // The node leaves its cluster, or the daemon ends.
-                Err(PluginsError::Container { source: OwnError::Ended, .. }) => Some(RETRY),
+                Err(PluginsError::Container { source, .. })
+                    if matches!(source.downcast_ref(), Some(OwnError::Ended)) =>
+                {
+                    Some(RETRY)
+                }
                 Err(error) => {
                     warn!(plugin = plugin.name, error = %Chain(&error), "plugin can't be started or ended; that is tried again");
                     Some(RETRY)
@@ -179,7 +183,7 @@ impl RunningPlugins {
 
     /// Makes a plugin's container and starts it.
     async fn begin(&self, plugin: &InstalledPlugin) -> Result<Task, PluginsError> {
-        let failed = |source| PluginsError::Container { name: plugin.name.clone(), source };
+        let failed = container_error(plugin);
         let (installed, this) = (self.0.installed.clone(), plugin.clone());
         let spec = blocking(move || installed.prepare(&this)).await?;
         let (id, now) = (random_id()?, Clock::start().now().wall);
@@ -218,7 +222,7 @@ impl RunningPlugins {
 
     /// Ends a plugin's container and removes it, if there is one.
     async fn end(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
-        let failed = |source| PluginsError::Container { name: plugin.name.clone(), source };
+        let failed = container_error(plugin);
         if let Some(task) = self.container(plugin).await? {
             self.0.own.stop(&task, None).await.map_err(failed)?;
             let removal = Removal { force: true, volumes: true };
@@ -228,7 +232,7 @@ impl RunningPlugins {
     }
 
     async fn container(&self, plugin: &InstalledPlugin) -> Result<Option<Task>, PluginsError> {
-        let failed = |source| PluginsError::Container { name: plugin.name.clone(), source };
+        let failed = container_error(plugin);
         let tasks = self.0.own.tasks().await.map_err(failed)?;
         Ok(tasks.into_iter().find(|task| task.spec.name.as_str() == plugin.holder()))
     }
@@ -259,4 +263,8 @@ fn random_id() -> Result<TaskId, PluginsError> {
 fn reason(status: &TaskStatus) -> String {
     let reason = status.reason();
     if status.last_lines.is_empty() { reason } else { format!("{reason}: {}", status.last_lines.join("; ")) }
+}
+
+fn container_error(plugin: &InstalledPlugin) -> impl Fn(OwnError) -> PluginsError + Copy {
+    move |source| PluginsError::Container { name: plugin.name.clone(), source: source.into() }
 }

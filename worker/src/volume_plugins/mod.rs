@@ -15,7 +15,7 @@ mod mounts;
 
 pub(crate) use finding::FindError;
 
-use crate::executor::blocking;
+use crate::blocking::blocking;
 use client::Address;
 use finding::Folders;
 use proto::{model::VolumePlugin, nap::nap};
