@@ -1,23 +1,38 @@
-//! Clusters whose nodes run different programs: this one, and that of the feature level before, which `SHOAL_BIN_BEFORE` names
-//! (`deploy/check upgrade` builds it).
+//! Upgrades from the released binary, which `SHOAL_BIN_BEFORE` names (`deploy/check upgrade` builds it), to the current one.
+//!
+//! The current feature level may be the released one or higher. While it is the same, a released binary can be a manager at any
+//! time; once it is higher, only until the cluster's level has risen.
 
-use anyhow::{Context, Result, ensure};
+use anyhow::{Context, Result, anyhow, ensure};
 use proto::{model::cluster::FEATURE_LEVEL, wire::GetClusterRequest};
 use std::{
+    collections::{BTreeMap, BTreeSet},
     fs,
     net::SocketAddr,
     path::{Path, PathBuf},
+    process::Command,
 };
 use tests::{
-    cluster::{Load, SOON, TestCluster, namespace_of, program, program_before},
-    history::{Answer, Call, Clients, Registers, check},
+    cluster::{ANY_DISK, Container, Load, SOON, TestCluster, namespace_of, program, program_before},
+    history::{Answer, Call, Clients, Operation, Registers, check},
 };
 
+/// The feature level of the released binary.
+const RELEASED_LEVEL: u32 = 7;
+/// Whether the current binary raises a cluster's feature level beyond what the released one supports.
+const LEVEL_RISES: bool = FEATURE_LEVEL > RELEASED_LEVEL;
+
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
+const WORKERS: [&str; 2] = ["w1", "w2"];
 const REGISTERS: usize = 6;
 const CLIENTS: usize = 6;
 
-/// The feature level that all managers understand.
+const SECRET: &str = "a secret stored by the released binary";
+const CONFIG: &str = "a config stored by the released binary";
+/// The file in each node's volume, which holds the node's name.
+const VOLUME_FILE: &str = "/data/node";
+
+/// Returns the cluster's feature level.
 fn level(cluster: &TestCluster) -> Result<u32> {
     let client = cluster.on(cluster.node("m1").client())?;
     cluster.call(async move {
@@ -25,11 +40,24 @@ fn level(cluster: &TestCluster) -> Result<u32> {
     })
 }
 
-/// Ends a node's daemon as its service does, and starts another program in its place.
-fn restart(cluster: &TestCluster, name: &str, program: &Path) -> Result<()> {
-    let node = cluster.node(name).with_program(program);
+/// Stops a node's daemon gracefully and starts `binary` in its place. Containers keep running.
+fn restart(cluster: &TestCluster, name: &str, binary: &Path) -> Result<()> {
+    let node = cluster.node(name).with_program(binary);
     cluster.on(node.stop())?;
     cluster.on(node.start())
+}
+
+/// Runs a command line against m1 with `binary` as the CLI, in the test's directory. Returns its standard output.
+fn cli(cluster: &TestCluster, binary: &Path, line: &str) -> Result<String> {
+    let output = Command::new(fs::canonicalize(binary)?)
+        .args(line.split_whitespace())
+        .current_dir(cluster.dir())
+        .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
+        .env("NO_COLOR", "1")
+        .output()?;
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "shoal {line} failed: {stderr}{}", cluster.logs());
+    Ok(String::from_utf8(output.stdout)?)
 }
 
 /// Waits until every node is back.
@@ -44,22 +72,81 @@ fn all_ready(cluster: &TestCluster) -> Result<()> {
     cluster.wait_until("every node is back", SOON, || Ok(via("m1")? && via("m2")? && via("m3")?))
 }
 
-/// A service of which every node has a task, in a network with a client, and what these are started with.
-fn deploy(cluster: &TestCluster) -> Result<()> {
-    cluster.load_example("1")?;
-    cluster.load_example("2")?;
+/// Deploys `web` with a `client` in its network, and `store`, which has a secret, a config and a volume with data on every node.
+fn deploy(cluster: &TestCluster, released: &Path) -> Result<()> {
+    // Version 3 first runs after the upgrade.
+    ["1", "2", "3"].into_iter().try_for_each(|version| cluster.load_example(version))?;
     cluster.load_busybox()?;
-    fs::write(cluster.dir().join("content"), "a content")?;
-    cluster.shoal(&["network", "create", "--ipv6", "front"])?;
-    let web =
-        ["--name", "web", "--mode", "global", "--network", "front", "--publish", "8080:8080", "example:1"];
-    cluster.shoal(&[&["service", "create", "-q"], &web[..]].concat())?;
-    let client = ["--name", "client", "--network", "front", "--constraint", "node.hostname==w1", "test:1"];
-    cluster.shoal(&[&["service", "create", "-q"], &client[..]].concat())?;
+    for (name, content) in [("content", "a content"), ("password", SECRET), ("settings", CONFIG)] {
+        fs::write(cluster.dir().join(name), content)?;
+    }
+    for line in [
+        "network create --ipv6 front",
+        "secret create password password",
+        "config create settings settings",
+        "service create -q --name web --mode global --network front --publish 8080:8080 example:1",
+        "service create -q --name client --network front --constraint node.hostname==w1 test:1",
+        "service create -q --name store --mode global --secret password --config settings \
+         --mount source=data,target=/data test:1",
+    ] {
+        cli(cluster, released, line)?;
+    }
+    for (node, container) in stores(cluster)? {
+        fs::write(path_in(&container, VOLUME_FILE), node)?;
+    }
     Ok(())
 }
 
-/// Requests to the service through every node's port, and by its virtual addresses.
+/// Returns the host's path to a file in a container.
+fn path_in(container: &Container, path: &str) -> PathBuf {
+    PathBuf::from(format!("/proc/{}/root{path}", container.pid))
+}
+
+/// Returns the running containers of `store` by node name.
+fn stores(cluster: &TestCluster) -> Result<BTreeMap<String, Container>> {
+    let pids = cluster.processes("m1", "store")?;
+    let tasks = cluster.running("store")?.into_iter();
+    Ok(tasks.filter_map(|(_, node, task)| Some((node, Container { pid: *pids.get(&task)?, task }))).collect())
+}
+
+/// Waits for a task of `store` on each of `nodes` that is not among `old`, and checks its secret, config and volume.
+fn check_new_stores(cluster: &TestCluster, nodes: &[&str], old: &BTreeMap<String, i32>) -> Result<()> {
+    let mut new = BTreeMap::new();
+    cluster.wait_until("new tasks of store run", SOON, || {
+        new = stores(cluster)?;
+        Ok(nodes.iter().all(|node| new.get(*node).is_some_and(|it| !old.contains_key(&it.task))))
+    })?;
+    for &node in nodes {
+        let files = [("/run/secrets/password", SECRET), ("/settings", CONFIG), (VOLUME_FILE, node)];
+        for (path, expected) in files {
+            let found = fs::read_to_string(path_in(&new[node], path))
+                .with_context(|| format!("cannot read {path} in the new task on {node}"))?;
+            ensure!(found == expected, "{path} on {node} holds {found:?}, not {expected:?}");
+        }
+    }
+    Ok(())
+}
+
+/// Returns the PIDs of the containers that `deploy` started, by task.
+fn deployed_pids(cluster: &TestCluster) -> Result<BTreeMap<String, i32>> {
+    let mut pids = BTreeMap::new();
+    for service in ["web", "client", "store"] {
+        pids.extend(cluster.processes("m1", service)?);
+    }
+    Ok(pids)
+}
+
+/// Returns the kind, ID and name of every service, secret, config and network.
+fn objects(cluster: &TestCluster) -> Result<BTreeSet<String>> {
+    let mut objects = BTreeSet::new();
+    for kind in ["service", "secret", "config", "network"] {
+        let listed = cluster.shoal(&[kind, "ls", "--format", "{{.ID}} {{.Name}}"])?;
+        objects.extend(listed.lines().map(|line| format!("{kind} {line}")));
+    }
+    Ok(objects)
+}
+
+/// Starts sending requests to `web` through every node's ingress port and through its VIPs.
 fn load(cluster: &TestCluster) -> Result<[Load; 2]> {
     let client = cluster.container("client")?;
     let vips: Result<Vec<SocketAddr>> =
@@ -69,7 +156,7 @@ fn load(cluster: &TestCluster) -> Result<[Load; 2]> {
     Ok([Load::start(cluster.node("w2").namespace(), &ports), Load::start(namespace_of(client.pid), &vips?)])
 }
 
-/// Does what people do, with a service of its own, through one manager.
+/// Creates, updates, rolls back and scales a new service through one manager.
 fn work(cluster: &TestCluster, via: &str, turn: usize) -> Result<()> {
     let shoal =
         |args: &[&str]| cluster.shoal_on(via, args).with_context(|| format!("turn {turn} through {via}"));
@@ -85,44 +172,39 @@ fn work(cluster: &TestCluster, via: &str, turn: usize) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn nodes_are_upgraded_one_by_one_and_nobody_notices() -> Result<()> {
-    let Some(before) = program_before() else { return Ok(()) };
-    let after = program()?;
-    let cluster = TestCluster::start_as(&before, 3, 2, &[])?;
-    let old_level = level(&cluster)?;
-    ensure!(old_level < FEATURE_LEVEL, "{} is of this feature level", before.display());
-    deploy(&cluster)?;
-    let containers = [cluster.processes("m1", "web")?, cluster.processes("m1", "client")?];
-    let registers = Registers::create(&cluster, REGISTERS)?;
-    let load = load(&cluster)?;
+/// Upgrades every node under load, and checks that no write is lost, no request fails and no container restarts.
+fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
+    let pids = deployed_pids(cluster)?;
+    let registers = Registers::create(cluster, REGISTERS)?;
+    let load = load(cluster)?;
     let clients =
         Clients::start(MANAGERS.map(|name| cluster.node(name).clone()).to_vec(), &registers, CLIENTS, 1);
 
-    // The first one goes back again: nothing has come up yet that the older program would not know.
-    let steps: [(&str, &PathBuf); 7] = [
-        ("m1", &after),
-        ("m2", &after),
-        ("m1", &before),
-        ("w1", &after),
-        ("m1", &after),
-        ("w2", &after),
-        ("m3", &after),
+    // m1 is rolled back midway, which is allowed because m3 still holds the feature level down.
+    let steps = [
+        ("m1", current),
+        ("m2", current),
+        ("m1", released),
+        ("w1", current),
+        ("m1", current),
+        ("w2", current),
+        ("m3", current),
     ];
-    for (turn, (name, program)) in steps.into_iter().enumerate() {
-        ensure!(level(&cluster)? == old_level, "the level has risen while m3 has the older program");
-        restart(&cluster, name, program)?;
-        all_ready(&cluster)?;
-        work(&cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
+    for (turn, (name, binary)) in steps.into_iter().enumerate() {
+        ensure!(level(cluster)? == RELEASED_LEVEL, "the feature level rose before m3 was upgraded");
+        restart(cluster, name, binary)?;
+        all_ready(cluster)?;
+        work(cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
     }
-    cluster.wait_until("the level rises", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
-    work(&cluster, "m2", steps.len())?;
+    cluster
+        .wait_until("the feature level is the current one", SOON, || Ok(level(cluster)? == FEATURE_LEVEL))?;
+    work(cluster, "m2", steps.len())?;
 
     let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {
-        check(history).map_err(|anomaly| anyhow::anyhow!("a write is lost:\n{anomaly}"))?;
+        check(history).map_err(|anomaly| anyhow!("a write is lost:\n{anomaly}"))?;
     }
-    let is_change = |it: &&tests::history::Operation| it.call != Call::Read && it.answer == Answer::Done;
+    let is_change = |it: &&Operation| it.call != Call::Read && it.answer == Answer::Done;
     let changes = histories.iter().flatten().filter(is_change).count();
     ensure!(changes > 100, "only {changes} changes were made");
     for load in load {
@@ -130,44 +212,146 @@ fn nodes_are_upgraded_one_by_one_and_nobody_notices() -> Result<()> {
         ensure!(tally.failed.is_empty(), "of {} requests these failed: {:#?}", tally.answered, tally.failed);
         ensure!(tally.answered > 100, "only {} requests were answered", tally.answered);
     }
-    let now = [cluster.processes("m1", "web")?, cluster.processes("m1", "client")?];
-    ensure!(now == containers, "containers were restarted: {containers:?} became {now:?}");
-    cluster.check_agreement(&MANAGERS)?;
+    let now = deployed_pids(cluster)?;
+    ensure!(now == pids, "containers were restarted: {pids:?} became {now:?}");
+    cluster.check_agreement(&MANAGERS)
+}
 
-    restart(&cluster, "m2", &before)?;
-    // That of level 6 reads the log first, whose entries it does not know either.
-    let reasons = [format!("features of level {FEATURE_LEVEL}"), "from a newer version".to_owned()];
-    cluster.wait_until("the older program says that it is too old", SOON, || {
-        let log = fs::read_to_string(cluster.node("m2").log())?;
-        Ok(reasons.iter().any(|reason| log.contains(reason)))
-    })?;
-    restart(&cluster, "m2", &after)?;
-    all_ready(&cluster)?;
-    cluster.check_agreement(&MANAGERS)?;
-    cluster.finish()
+/// Rolls m2 back after the upgrade and upgrades it again. The released binary keeps up unless the feature level has risen.
+fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
+    restart(cluster, "m2", released)?;
+    if LEVEL_RISES {
+        // It may fail to decode a newer log entry before it checks the level.
+        let reasons = [format!("features of level {FEATURE_LEVEL}"), "from a newer version".to_owned()];
+        cluster.wait_until("the released binary logs that it is too old", SOON, || {
+            let log = fs::read_to_string(cluster.node("m2").log())?;
+            Ok(reasons.iter().any(|reason| log.contains(reason)))
+        })?;
+    } else {
+        all_ready(cluster)?;
+        cluster.shoal_on("m2", &["network", "create", "rolled-back"])?;
+        cluster.check_agreement(&MANAGERS)?;
+    }
+    restart(cluster, "m2", current)?;
+    all_ready(cluster)?;
+    cluster.check_agreement(&MANAGERS)
+}
+
+/// Powers every node off, deletes the managers' data, and restores `released.backup` on m1. The workers keep their volumes.
+fn restore(cluster: &TestCluster, current: &Path) -> Result<()> {
+    let nodes = cluster.shoal(&["node", "ls", "--format", "{{.ID}} {{.Hostname}}"])?;
+    for name in cluster.names() {
+        cluster.on(cluster.node(&name).power_off())?;
+    }
+    for name in MANAGERS {
+        fs::remove_dir_all(cluster.node(name).data_dir())?;
+    }
+    let start = |name: &str| cluster.on(cluster.node(name).with_program(current).start());
+    MANAGERS.into_iter().try_for_each(start)?;
+    let addr = cluster.node("m1").addr();
+    let line =
+        format!("swarm backup restore --advertise-addr {addr} --key-file released.key released.backup");
+    cli(cluster, current, &line)?;
+    // The backup's managers never return: the restored m1 is a new node.
+    for (id, _) in
+        nodes.lines().filter_map(|line| line.split_once(' ')).filter(|(_, name)| MANAGERS.contains(name))
+    {
+        cluster.shoal(&["node", "rm", "--force", id])?;
+    }
+    WORKERS.into_iter().try_for_each(start)
 }
 
 #[test]
-fn a_node_with_the_older_program_may_work_but_not_manage() -> Result<()> {
-    let Some(before) = program_before() else { return Ok(()) };
-    let cluster = TestCluster::start_as(&program()?, 1, 1, &[])?;
+fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> {
+    let Some(released) = program_before() else { return Ok(()) };
+    let current = program()?;
+    let cluster = TestCluster::start_as(&released, 3, 2, &ANY_DISK)?;
+    let found = level(&cluster)?;
+    ensure!(
+        found == RELEASED_LEVEL,
+        "{} is not the released binary: feature level {found}",
+        released.display()
+    );
+    deploy(&cluster, &released)?;
+    let backed_up = objects(&cluster)?;
+    let old_stores = cluster.processes("m1", "store")?;
+    fs::write(cluster.dir().join("released.key"), cli(&cluster, &released, "swarm backup key")?)?;
+    cli(&cluster, &released, "swarm backup create released.backup")?;
+
+    upgrade_under_load(&cluster, &released, &current)?;
+    roll_back_after_upgrade(&cluster, &released, &current)?;
+
+    cli(&cluster, &current, "service update -q --force --update-parallelism 0 --update-monitor 100ms store")?;
+    check_new_stores(&cluster, &[&MANAGERS[..], &WORKERS[..]].concat(), &old_stores)?;
+    cli(&cluster, &current, "service create -q --name late --publish 8081:8080 example:3")?;
+    cluster.wait_until("the image loaded before the upgrade serves", SOON, || {
+        Ok(cluster.http("w1", "m1", 8081)?.starts_with("shoal example 3"))
+    })?;
+
+    let verified = cli(&cluster, &current, "swarm backup verify --key-file released.key released.backup")?;
+    ensure!(verified.contains("can be restored") && verified.contains("services: 3,"), "{verified}");
+    restore(&cluster, &current)?;
+    let restored = objects(&cluster)?;
+    ensure!(restored == backed_up, "the backup had {backed_up:#?}, but {restored:#?} was restored");
+    check_new_stores(&cluster, &WORKERS, &old_stores)?;
+    cluster.wait_until("the restored service serves", SOON, || {
+        Ok(cluster.http("w2", "w1", 8080)?.starts_with("shoal example 1"))
+    })?;
+    cluster.finish()
+}
+
+/// Runs a command that makes a node with the released binary a manager: it succeeds unless the feature level has risen.
+fn make_manager(cluster: &TestCluster, via: &str, args: &[&str]) -> Result<()> {
+    if LEVEL_RISES {
+        let error = cluster.refused_on(via, args)?;
+        ensure!(error.contains("too old to be a manager here"), "{error}");
+    } else {
+        cluster.shoal_on(via, args)?;
+    }
+    Ok(())
+}
+
+/// Waits until these nodes are the cluster's managers, and checks that they have the same state.
+fn check_managers(cluster: &TestCluster, expected: &[&str]) -> Result<()> {
+    cluster.wait_until(&format!("the managers are {expected:?}"), SOON, || {
+        let listed = cluster.shoal(&["node", "ls", "--format", "{{.Hostname}} {{.ManagerStatus}}"])?;
+        let managers = listed
+            .lines()
+            .filter_map(|line| line.strip_suffix(" Leader").or(line.strip_suffix(" Reachable")));
+        Ok(managers.collect::<BTreeSet<_>>() == expected.iter().copied().collect())
+    })?;
+    cluster.check_agreement(expected)
+}
+
+#[test]
+fn a_released_node_runs_tasks_in_a_new_cluster_and_manages_only_at_the_same_level() -> Result<()> {
+    let Some(released) = program_before() else { return Ok(()) };
+    let current = program()?;
+    let cluster = TestCluster::start(1, 2)?;
     cluster.load_busybox()?;
-    cluster.shoal_on("w1", &["swarm", "leave"])?;
-    cluster.shoal(&["node", "rm", "w1"])?;
-    restart(&cluster, "w1", &before)?;
+    for name in WORKERS {
+        cluster.shoal_on(name, &["swarm", "leave"])?;
+        cluster.shoal(&["node", "rm", name])?;
+        restart(&cluster, name, &released)?;
+    }
     let addr = format!("{}:2377", cluster.node("m1").addr());
     let token = |role| cluster.shoal(&["swarm", "join-token", "-q", role]);
-    let refused = cluster.refused_on("w1", &["swarm", "join", "--token", token("manager")?.trim(), &addr])?;
-    ensure!(refused.contains("too old to be a manager here"), "{refused}");
-
     cluster.shoal_on("w1", &["swarm", "join", "--token", token("worker")?.trim(), &addr])?;
-    let there = ["--constraint", "node.hostname==w1", "test:1"];
-    cluster.shoal(&[&["service", "create", "-q", "--name", "app"], &there[..]].concat())?;
-    let refused = cluster.refused(&["node", "promote", "w1"])?;
-    ensure!(refused.contains("too old to be a manager here"), "{refused}");
-    let containers = cluster.processes("m1", "app")?;
-    restart(&cluster, "w1", &program()?)?;
-    cluster.wait_until("it is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
-    ensure!(cluster.processes("m1", "app")? == containers, "the container was restarted");
+    cli(&cluster, &current, "service create -q --name app --constraint node.hostname==w1 test:1")?;
+    let container = cluster.container("app")?;
+
+    make_manager(&cluster, "w2", &["swarm", "join", "--token", token("manager")?.trim(), &addr])?;
+    make_manager(&cluster, "m1", &["node", "promote", "w1"])?;
+    check_managers(&cluster, if LEVEL_RISES { &["m1"] } else { &["m1", "w1", "w2"] })?;
+
+    restart(&cluster, "w1", &current)?;
+    if LEVEL_RISES {
+        // The promotion is rejected until the node has reported its new feature level.
+        cluster
+            .wait_until("w1 is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
+    }
+    check_managers(&cluster, if LEVEL_RISES { &["m1", "w1"] } else { &["m1", "w1", "w2"] })?;
+    let now = cluster.container("app")?;
+    ensure!(now.task == container.task && now.pid == container.pid, "{container:?} became {now:?}");
     cluster.finish()
 }
