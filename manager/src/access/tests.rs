@@ -1,7 +1,6 @@
 //! The table of who may call what.
 
 use super::*;
-use crate::access::caller::Caller;
 use manager_core::people::Proof;
 use proto::model::{NodeId, PersonId, Timestamp, TokenDigest};
 

@@ -81,7 +81,7 @@ fn encoded_entries() -> AppendEntriesRequest<TypeConfig> {
         ],
     };
     let plain = Transaction::of(vec![Change::LeaveData { service, slot }]);
-    let as_bytes = vec![Written::new(packed, true).0, Written::new(plain.clone(), true).0];
+    let as_bytes = vec![Written::new(packed).0, Written::new(plain.clone()).0];
     let payload = EntryPayload::Normal(Entry { batches: vec![as_bytes, vec![Written::from(plain)]].into() });
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }

@@ -19,7 +19,7 @@ pub fn program() -> Result<PathBuf> {
     Ok(built)
 }
 
-/// The `shoal` of the feature level before, which `SHOAL_BIN_BEFORE` names; `None` if there is none to test with.
+/// The `shoal` of the released version, which `SHOAL_BIN_BEFORE` names; `None` if there is none to test with.
 pub fn program_before() -> Option<PathBuf> {
     let named = env::var_os("SHOAL_BIN_BEFORE").filter(|name| !name.is_empty());
     if named.is_none() {

@@ -74,6 +74,7 @@ mod soak;
 mod stack_secrets;
 mod stacks;
 mod trust;
+mod upgrade;
 mod usage;
 mod views;
 mod volumes;

@@ -4,7 +4,6 @@
 //! current format if it is missing. Existing files never change.
 
 use crate::ledger::{AnsweredPorts, Holding, LEDGER_FORMAT, Ledger, OwnTask};
-use manager_store::disk::{Disk, KeyRange, MemDisk, Op, Table};
 use proto::model::{NetworkId, NetworkTable, NodeId, ServiceId, Task, TaskId};
 use proto::testing::StoredValue;
 use serde::de::DeserializeOwned;
@@ -16,6 +15,7 @@ use std::{
     path::{Path, PathBuf},
     sync::Arc,
 };
+use storage::disk::{Disk, KeyRange, MemDisk, Op, Table};
 use worker_core::{
     agent::LedgerChange,
     tables::{Row, Tables},

@@ -4,5 +4,6 @@
 mod bounds;
 mod damage;
 mod disk;
+mod golden;
 mod power_cut;
 mod sealed;

@@ -1,17 +1,16 @@
 //! Golden files of the disk and seal formats. Every later version must open them.
 //!
 //! `SHOAL_WRITE=1` writes the files of the current formats if they are missing. Existing files never change.
-#![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
-use manager_store::{
-    disk::{DISK_FORMAT, Disk, KeyRange, MemDisk, Op, SledDisk, Table},
-    sealed::{DataKey, SEAL_FORMAT, SealError, Sealed},
-};
 use std::{
     fs,
     ops::ControlFlow,
     path::{Path, PathBuf},
     process::Command,
+};
+use storage::{
+    disk::{DISK_FORMAT, Disk, KeyRange, MemDisk, Op, SledDisk, Table},
+    sealed::{DataKey, SEAL_FORMAT, SealError, Sealed},
 };
 
 /// The first disk format that was released.
