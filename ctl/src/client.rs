@@ -7,7 +7,7 @@ use crate::{
     host::Host,
 };
 use hyper_util::rt::TokioIo;
-use proto::gathered::Gathered;
+use proto::gathered::CoalescingStream;
 use proto::wire::{
     InfoResponse, Role, access_client::AccessClient, backups_client::BackupsClient,
     containers_client::ContainersClient, control_client::ControlClient, locks_client::LocksClient,
@@ -106,7 +106,7 @@ impl Client {
 }
 
 async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectError> {
-    let mut stream = Some(Gathered::new(stream));
+    let mut stream = Some(CoalescingStream::new(stream));
     let once = move |_: Uri| {
         let stream = stream.take().ok_or_else(|| io::Error::from(io::ErrorKind::NotConnected));
         async move { stream.map(TokioIo::new) }

@@ -9,7 +9,7 @@ use manager_core::{
     people,
     state::{Change, Deed, ObjectId, State, Transaction},
 };
-use proto::model::{Name, Person};
+use proto::model::{Name, User};
 
 /// Whoever makes a call, while it is answered.
 #[derive(Debug, Clone)]
@@ -23,7 +23,7 @@ pub struct Author {
     /// Whether it only looks.
     pub reads: bool,
     /// What the state knows of them; `None` for root and managers, who may do everything.
-    pub person: Option<Person>,
+    pub person: Option<User>,
     /// The leader's clock.
     pub clock: Clock,
 }

@@ -14,7 +14,7 @@ use manager_core::{
     requests::container::{self, Place},
     state::{ObjectId, State},
 };
-use proto::model::{Confinement, Level, TaskId};
+use proto::model::{Confinement, TaskId, UserRole};
 use proto::wire::{
     ContainerInput, ContainerRequest, StdinEnd, container_input::Kind, container_request::Action,
     containers_server,
@@ -138,7 +138,7 @@ fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result
     let is_privileged = matches!(&request.action, Some(Action::Exec(exec)) if exec.privileged);
     if is_privileged {
         container::check_privileged(state).map_err(of_container)?;
-        if author.person.as_ref().is_some_and(|person| person.level < Level::Admin) {
+        if author.person.as_ref().is_some_and(|person| person.level < UserRole::Admin) {
             return Err(Status::permission_denied(
                 "--privileged: this reaches into the node, and is for admins",
             ));

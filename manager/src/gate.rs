@@ -25,7 +25,7 @@ use manager_core::{
     state::{ObjectId, State},
 };
 use pki::PeerInfo;
-use proto::model::{NodeId, Person, Role};
+use proto::model::{NodeId, Role, User};
 use std::{
     future::Future,
     pin::Pin,
@@ -256,7 +256,7 @@ impl Gate {
 }
 
 /// What the state knows of a person who calls, if they may make the call. Their certificate or token only says who they are.
-fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<Person>, Status> {
+fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<User>, Status> {
     let CallerKind::Person(proof) = caller.kind else { return Ok(None) };
     if rule.who == Who::Anyone {
         return Ok(None);

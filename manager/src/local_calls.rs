@@ -5,7 +5,7 @@
 
 use futures::{StreamExt, future::BoxFuture};
 use http::{Request, Response};
-use proto::gathered::Gathered;
+use proto::gathered::CoalescingStream;
 use std::convert::Infallible;
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;
@@ -25,7 +25,7 @@ pub fn serve(
     answering: Answering,
     stop: BoxFuture<'_, ()>,
 ) -> BoxFuture<'_, Result<(), transport::Error>> {
-    let incoming = UnixListenerStream::new(listener).map(|stream| stream.map(Gathered::new));
+    let incoming = UnixListenerStream::new(listener).map(|stream| stream.map(CoalescingStream::new));
     // The server wants routes of its own, which the service then takes the place of.
     let layer = tower::layer::layer_fn(move |_: Routes| answering.clone());
     let router = Server::builder().layer(layer).add_routes(Routes::default());

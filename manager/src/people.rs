@@ -13,7 +13,7 @@ use manager_core::{
 };
 use pki::{ApiToken, Credentials, IssueToPerson, signer};
 use proto::{
-    model::{Cluster, Person},
+    model::{Cluster, User},
     wire::{
         self, AuditRecords, CertifyRequest, CertifyResponse, CreateUserRequest, CreateUserResponse,
         ListUsersRequest, ListUsersResponse, ReadAuditRequest, RemoveUserRequest, RemoveUserResponse,
@@ -84,7 +84,7 @@ impl access_server::Access for PeopleService {
             let token = ApiToken::new(&cluster.root_ca.cert_pem, &new_secret());
             let now = self.clock.now();
             let (name, stacks) = (name.clone(), stacks.clone());
-            let added = Person { id: new_id(), name, level, stacks, token: token.digest(), created_at: now };
+            let added = User { id: new_id(), name, level, stacks, token: token.digest(), created_at: now };
             let transaction = person::add(&state, added.clone(), now).map_err(of_person)?;
             match store.propose(transaction).await {
                 Ok(_) => {
@@ -101,7 +101,7 @@ impl access_server::Access for PeopleService {
 
     async fn list_users(&self, _: Request<ListUsersRequest>) -> Result<Response<ListUsersResponse>, Status> {
         let (_, cluster) = self.state().await?;
-        let mut people: Vec<&Person> = cluster.people.values().collect();
+        let mut people: Vec<&User> = cluster.people.values().collect();
         people.sort_by_key(|person| &person.name);
         Ok(Response::new(ListUsersResponse { users: people.into_iter().map(Into::into).collect() }))
     }

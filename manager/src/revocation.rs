@@ -77,7 +77,7 @@ mod tests {
     use futures::{StreamExt, stream};
     use http_body_util::{BodyExt, Full, StreamBody};
     use manager_core::testing::Bench;
-    use proto::model::{Level, Person, PersonId, Timestamp, TokenDigest};
+    use proto::model::{PersonId, Timestamp, TokenDigest, User, UserRole};
     use tonic::Code;
 
     const EVE: PersonId = PersonId::from_bits(1);
@@ -86,10 +86,10 @@ mod tests {
     fn states() -> (State, State) {
         let mut bench = Bench::new();
         let removed = bench.state.clone();
-        let eve = Person {
+        let eve = User {
             id: EVE,
             name: "eve".parse().unwrap(),
-            level: Level::Viewer,
+            level: UserRole::Viewer,
             stacks: Default::default(),
             token: TokenDigest([7; 32]),
             created_at: Timestamp(0),

@@ -16,7 +16,7 @@ use manager_core::{
 };
 use pki::{Credentials, JoinToken};
 use proto::{
-    model::{Cluster, Grant, Problems, Role},
+    model::{Cluster, LimitedJoinToken, Problems, Role},
     wire::{
         self, CreateJoinTokenRequest, CreateJoinTokenResponse, ListJoinTokensRequest, ListJoinTokensResponse,
         RevokeJoinTokenRequest, RevokeJoinTokenResponse, RotateRootRequest, RotateRootResponse, trust_server,
@@ -64,8 +64,13 @@ impl trust_server::Trust for TrustService {
             let (state, cluster) = self.state().await?;
             let (secret, now) = (new_secret(), self.clock.now());
             let expires_at = life.map(|life| now + life);
-            let made =
-                Grant { role, token: admission::digest(&secret), created_at: now, expires_at, uses_left };
+            let made = LimitedJoinToken {
+                role,
+                token: admission::digest(&secret),
+                created_at: now,
+                expires_at,
+                uses_left,
+            };
             let transaction = grant::add(&state, made.clone(), now).map_err(of_grant)?;
             match store.propose(transaction).await {
                 Ok(_) => {

@@ -77,10 +77,10 @@ mod tests {
     use crate::wire::ClusterEvent;
     use futures::stream::{self, BoxStream};
 
-    type Told = Option<BoxStream<'static, Result<ClusterEvents, Status>>>;
+    type EventSource = Option<BoxStream<'static, Result<ClusterEvents, Status>>>;
 
     /// Moments at these times, of which those below zero have no events.
-    fn told(times: &[i64]) -> Told {
+    fn told(times: &[i64]) -> EventSource {
         let moment = |at: &i64| {
             let events = vec![ClusterEvent::default(); usize::from(*at > 0)];
             Ok(ClusterEvents { at: at.abs(), events, ..Default::default() })
@@ -90,7 +90,7 @@ mod tests {
 
     #[tokio::test]
     async fn what_had_happened_on_the_node_is_told_among_what_had_happened_in_the_cluster() {
-        let times = async |cluster: Told, node: Told| {
+        let times = async |cluster: EventSource, node: EventSource| {
             let mut events = Events::new(cluster, node).await.unwrap();
             let mut times = Vec::new();
             loop {

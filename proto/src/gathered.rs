@@ -52,7 +52,7 @@ pub fn aside<T>(work: impl FnOnce() -> T) -> T {
 
 /// A stream that is written to by something that flushes whenever it is polled, as HTTP/2 connections do.
 #[derive(Debug)]
-pub struct Gathered<S> {
+pub struct CoalescingStream<S> {
     stream: BufWriter<S>,
     frames: Frames,
     /// Whether something was written since the last flush.
@@ -62,6 +62,10 @@ pub struct Gathered<S> {
     /// Whether it still is to be done.
     is_owed: Arc<AtomicBool>,
 }
+
+/// Former name of [`CoalescingStream`].
+#[deprecated(note = "renamed to `CoalescingStream`")]
+pub type Gathered<S> = CoalescingStream<S>;
 
 /// Follows what is written, to tell when a request or an answer is whole.
 #[derive(Debug, Default)]
@@ -112,7 +116,7 @@ impl Wake for Reminder {
     }
 }
 
-impl<S: AsyncWrite> Gathered<S> {
+impl<S: AsyncWrite> CoalescingStream<S> {
     /// Gathers what is written to a stream.
     pub fn new(stream: S) -> Self {
         Self {
@@ -125,7 +129,7 @@ impl<S: AsyncWrite> Gathered<S> {
     }
 }
 
-impl<S: Connected + AsyncWrite> Connected for Gathered<S> {
+impl<S: Connected + AsyncWrite> Connected for CoalescingStream<S> {
     type ConnectInfo = S::ConnectInfo;
 
     fn connect_info(&self) -> S::ConnectInfo {
@@ -133,7 +137,7 @@ impl<S: Connected + AsyncWrite> Connected for Gathered<S> {
     }
 }
 
-impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
+impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for CoalescingStream<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -143,7 +147,7 @@ impl<S: AsyncRead + AsyncWrite + Unpin> AsyncRead for Gathered<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Gathered<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CoalescingStream<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
         self.has_news = true;
         let written = ready!(Pin::new(&mut self.stream).poll_write(cx, buf))?;
@@ -178,14 +182,14 @@ mod tests {
     use tokio::io::{AsyncReadExt, AsyncWriteExt, duplex};
 
     /// Polls a flush once, as a connection's task does at the end of each turn.
-    async fn turn(stream: &mut Gathered<tokio::io::DuplexStream>) {
+    async fn turn(stream: &mut CoalescingStream<tokio::io::DuplexStream>) {
         poll_fn(|cx| Pin::new(&mut *stream).poll_flush(cx)).await.unwrap();
     }
 
     #[tokio::test]
     async fn what_is_said_in_several_turns_arrives_at_once_when_there_is_no_more() {
         let (near, mut far) = duplex(1 << 16);
-        let (mut near, mut arrived) = (Gathered::new(near), [0; 64]);
+        let (mut near, mut arrived) = (CoalescingStream::new(near), [0; 64]);
         for part in ["headers ", "message ", "end"] {
             near.write_all(part.as_bytes()).await.unwrap();
             turn(&mut near).await;
@@ -199,7 +203,7 @@ mod tests {
     #[tokio::test]
     async fn the_end_of_a_request_waits_for_nothing_and_takes_along_what_came_before_it() {
         let (near, mut far) = duplex(1 << 16);
-        let (mut near, mut arrived) = (Gathered::new(near), [0; 64]);
+        let (mut near, mut arrived) = (CoalescingStream::new(near), [0; 64]);
         let headers = [0, 0, 2, HEADERS, 4, 0, 0, 0, 1, 7, 7];
         let end = [0, 0, 3, DATA, END_STREAM, 0, 0, 0, 1, 0, 0, 1];
         for (part, is_sent) in [
@@ -218,7 +222,7 @@ mod tests {
     #[tokio::test]
     async fn a_later_message_of_a_call_and_a_probe_wait_for_nothing() {
         let (near, mut far) = duplex(1 << 16);
-        let (mut near, mut arrived) = (Gathered::new(near), [0; 64]);
+        let (mut near, mut arrived) = (CoalescingStream::new(near), [0; 64]);
         let [headers, message, ping] = [HEADERS, DATA, PING].map(|kind| [0, 0, 1, kind, 0, 0, 0, 0, 1, 7]);
         for (part, sent) in [(&headers[..], 0), (&message, 0), (&[], 20), (&message, 10), (&ping, 10)] {
             near.write_all(part).await.unwrap();
@@ -254,7 +258,7 @@ mod tests {
             let work = tokio::spawn(async move { aside(|| waiting.recv_timeout(Duration::from_secs(10))) });
             // It was made last, so it runs first. As a connection does, it flushes whenever it is polled.
             tokio::spawn(async move {
-                let mut near = Gathered::new(near);
+                let mut near = CoalescingStream::new(near);
                 near.write_all(b"a").await.unwrap();
                 poll_fn::<(), _>(|cx| {
                     let _ = Pin::new(&mut near).poll_flush(cx);
@@ -273,7 +277,7 @@ mod tests {
     #[tokio::test]
     async fn who_never_stops_talking_is_heard_all_the_same() {
         let (near, mut far) = duplex(1 << 16);
-        let mut near = Gathered::new(near);
+        let mut near = CoalescingStream::new(near);
         for _ in 0..=PUT_OFF_MAX {
             near.write_all(b"a").await.unwrap();
             turn(&mut near).await;

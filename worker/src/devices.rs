@@ -206,7 +206,7 @@ fn stamp(path: PathBuf) -> io::Result<Stamp> {
 mod tests {
     use super::*;
     use proto::{
-        model::{ServiceId, Unusual, parse_generic_resources},
+        model::{ServiceId, TaskExtras, parse_generic_resources},
         testing,
     };
     use std::path::Path;
@@ -255,9 +255,9 @@ mod tests {
         let task = |bits: u128, device: &str| Task {
             id: TaskId::from_bits(bits),
             service: ServiceId::from_bits(9),
-            unusual: Unusual {
+            unusual: TaskExtras {
                 generic: parse_generic_resources([device]).unwrap().into(),
-                ..Unusual::default()
+                ..TaskExtras::default()
             }
             .into(),
             ..testing::sample(testing::task())

@@ -2,7 +2,7 @@
 
 use hyper_util::rt::TokioIo;
 use proto::{
-    gathered::Gathered,
+    gathered::CoalescingStream,
     wire::{ca_client::CaClient, control_client::ControlClient, node_local_client::NodeLocalClient},
 };
 use std::{
@@ -55,7 +55,9 @@ impl Client {
         let endpoint = Endpoint::from_static("http://localhost").connect_timeout(CONNECT);
         let connector = service_fn(move |_| {
             let path = path.clone();
-            async move { UnixStream::connect(path).await.map(|stream| TokioIo::new(Gathered::new(stream))) }
+            async move {
+                UnixStream::connect(path).await.map(|stream| TokioIo::new(CoalescingStream::new(stream)))
+            }
         });
         match endpoint.connect_with_connector(connector).await {
             Ok(channel) => Ok(Self { channel, socket: socket.to_owned() }),

@@ -68,7 +68,7 @@ mod tests {
         state::{Change, Refusal},
         testing::{Bench, node},
     };
-    use proto::model::Grant;
+    use proto::model::LimitedJoinToken;
     use std::time::Duration;
 
     fn bench(uses_left: Option<u32>, life: Option<Duration>) -> Bench {
@@ -80,7 +80,7 @@ mod tests {
         let now = bench.now;
         let expires_at = life.map(|life| now + life);
         let token = digest("some");
-        let made = Grant { role: Role::Manager, token, created_at: now, expires_at, uses_left };
+        let made = LimitedJoinToken { role: Role::Manager, token, created_at: now, expires_at, uses_left };
         let adding = grant::add(&bench.state, made, now).unwrap();
         bench.apply(&adding);
         bench

@@ -12,8 +12,8 @@ use crate::{
     state::{Map, State},
 };
 use proto::model::{
-    DesiredState, NetworkId, NetworkUpdate, NodeId, PayloadDelivery, PayloadId, Seldom, Task, TaskConnection,
-    TaskId, TaskState,
+    DesiredState, NetworkId, NetworkUpdate, NodeId, PayloadDelivery, PayloadId, SparseBox, Task,
+    TaskConnection, TaskId, TaskState,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -71,14 +71,14 @@ pub struct Told {
 struct Wish {
     desired: DesiredState,
     orphaned: bool,
-    connections: Seldom<Vec<TaskConnection>>,
+    connections: SparseBox<Vec<TaskConnection>>,
 }
 
 /// Those of a node's tasks. A leader may have a million, and most are connected to nothing.
 #[derive(Debug, Clone, Default)]
 struct Wishes {
     all: Map<TaskId, (DesiredState, bool)>,
-    connections: BTreeMap<TaskId, Seldom<Vec<TaskConnection>>>,
+    connections: BTreeMap<TaskId, SparseBox<Vec<TaskConnection>>>,
 }
 
 impl Told {

@@ -6,7 +6,7 @@
 //! it is, and certificates are issued later than what voids those before: so a member that lags behind refuses no newcomer.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, LetGo, NodeId, Role, Timestamp};
+use proto::model::{Cluster, NodeId, RemovedMember, Role, Timestamp};
 use std::time::Duration;
 
 /// How far the clocks of managers may be apart, of which one issues a certificate and another lets its node go.
@@ -70,7 +70,7 @@ fn later_than(void: Timestamp) -> Timestamp {
     Timestamp(((void + CLOCKS_APART_MAX).0 / 1000 + 1) * 1000)
 }
 
-fn let_go_of(state: &State, node: NodeId) -> Option<LetGo> {
+fn let_go_of(state: &State, node: NodeId) -> Option<RemovedMember> {
     state.cluster()?.let_go.get(&node).copied()
 }
 
@@ -81,17 +81,17 @@ pub fn let_go(state: &State, node: NodeId, incarnation: u32, now: Timestamp) -> 
     let is_manager = state.node(node).is_some_and(|node| node.spec.role == Role::Manager);
     let before = let_go_of(state, node).and_then(|last| last.at);
     let at = if is_manager { before } else { Some(now) };
-    noted(state, node, LetGo { incarnation: Some(incarnation), at }, now)
+    noted(state, node, RemovedMember { incarnation: Some(incarnation), at }, now)
 }
 
 /// Notes that a node is to be no manager any more, which never came to be a member of the group; `None` if there is no
 /// cluster yet.
 pub fn dismissed(state: &State, node: NodeId, now: Timestamp) -> Option<Transaction> {
     let incarnation = let_go_of(state, node).and_then(|last| last.incarnation);
-    noted(state, node, LetGo { incarnation, at: Some(now) }, now)
+    noted(state, node, RemovedMember { incarnation, at: Some(now) }, now)
 }
 
-fn noted(state: &State, node: NodeId, let_go: LetGo, now: Timestamp) -> Option<Transaction> {
+fn noted(state: &State, node: NodeId, let_go: RemovedMember, now: Timestamp) -> Option<Transaction> {
     let cluster = state.cluster()?;
     let mut changed = Cluster::clone(cluster);
     changed.let_go.insert(node, let_go);

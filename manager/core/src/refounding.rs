@@ -6,7 +6,7 @@
 
 use crate::state::{Change, Deed, State, Transaction};
 use proto::model::{
-    Cluster, Generation, JoinTokens, LetGo, Node, NodeId, NodeState, NodeStatus, Role, Timestamp,
+    Cluster, Generation, JoinTokens, Node, NodeId, NodeState, NodeStatus, RemovedMember, Role, Timestamp,
     cluster::FEATURE_LEVEL,
 };
 use std::{collections::BTreeMap, time::Duration};
@@ -57,7 +57,7 @@ pub fn refounded(
     // Certificates of managers from before are void by the founding itself (see `fence`).
     for (&node, &incarnation) in former.iter().filter(|(node, _)| **node != founder.id) {
         let last = changed.let_go.entry(node).or_default();
-        *last = LetGo { incarnation: last.incarnation.max(Some(incarnation)), at: Some(now) };
+        *last = RemovedMember { incarnation: last.incarnation.max(Some(incarnation)), at: Some(now) };
     }
     let me = founder.id;
     let others = state.nodes().filter(|node| node.id != me);
@@ -116,7 +116,7 @@ mod tests {
         fence::{self, Fenced},
         testing::{Bench, node, service},
     };
-    use proto::model::{Grant, Level, ManagerStatus, Person, PersonId, TokenDigest};
+    use proto::model::{LimitedJoinToken, ManagerStatus, PersonId, TokenDigest, User, UserRole};
 
     /// A cluster of three managers and two workers that runs something, and its managers.
     fn bench() -> (Bench, Vec<NodeId>) {
@@ -176,15 +176,15 @@ mod tests {
     fn join_tokens_of_a_backup_let_nobody_in_and_its_people_stay() {
         let (mut bench, managers) = bench();
         let old = JoinTokens { worker: "old-worker".into(), manager: "old-manager".into() };
-        let eve = Person {
+        let eve = User {
             id: PersonId::from_bits(1),
             name: "eve".parse().unwrap(),
-            level: Level::Viewer,
+            level: UserRole::Viewer,
             stacks: Default::default(),
             token: TokenDigest([7; 32]),
             created_at: bench.now,
         };
-        let grant = Grant {
+        let grant = LimitedJoinToken {
             token: TokenDigest([8; 32]),
             role: Role::Manager,
             created_at: bench.now,

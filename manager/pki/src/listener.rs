@@ -11,7 +11,7 @@ use futures::{
     future::{AbortHandle, Abortable},
     stream::FuturesUnordered,
 };
-use proto::gathered::Gathered;
+use proto::gathered::CoalescingStream;
 use std::{
     any::Any,
     future::Future,
@@ -69,7 +69,7 @@ impl Known {
 
 /// An accepted connection.
 pub struct Connection {
-    stream: Gathered<TlsStream<TcpStream>>,
+    stream: CoalescingStream<TlsStream<TcpStream>>,
     peer: PeerInfo,
     /// When a stranger is hung up on, or a node that showed a certificate that had ended: it has another one by now.
     ends: Option<Pin<Box<Sleep>>>,
@@ -195,7 +195,7 @@ impl House {
         };
         let ends = longest.map(|longest| Box::pin(tokio::time::sleep(longest)));
         let peer = PeerInfo { addr, identity, known: Known::default() };
-        let stream = Gathered::new(stream);
+        let stream = CoalescingStream::new(stream);
         Some(Connection { stream, peer, ends, _seat: seat, _kept: None })
     }
 }

@@ -7,7 +7,7 @@ use crate::{
     material::{Credentials, Material, MaterialError, provider, root_store},
 };
 use hyper_util::rt::TokioIo;
-use proto::{gathered::Gathered, model::NodeId};
+use proto::{gathered::CoalescingStream, model::NodeId};
 use rustls::{
     ClientConfig, DigitallySignedStruct, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},
@@ -203,7 +203,7 @@ fn dial(addr: &str, peer: Peer, trust: Trust, period: Duration) -> Result<Channe
                 tokio::time::timeout(CONNECT_TIME_MAX, connect(&addr, name, trust.config())).await;
             let stream = connected.map_err(|_| silent())??;
             have_kernel_probe(stream.get_ref().0, silence, answer)?;
-            io::Result::Ok(TokioIo::new(Gathered::new(Explained(stream))))
+            io::Result::Ok(TokioIo::new(CoalescingStream::new(Explained(stream))))
         }
     });
     let endpoint = endpoint(uri).http2_keep_alive_interval(silence).keep_alive_timeout(answer);

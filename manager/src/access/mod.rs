@@ -15,7 +15,7 @@ mod trust;
 pub use rule::{Body, Place, Rule, Who};
 
 use crate::access::caller::CallerKind;
-use proto::model::{Level, Name, Person, Role};
+use proto::model::{Name, Role, User, UserRole};
 
 /// Every RPC that managers serve, a list a service. A call that is not here is refused.
 const RULES: &[&[Rule]] = &[
@@ -63,9 +63,9 @@ pub enum NotForPerson {
         /// The person.
         name: Name,
         /// What they are.
-        level: Level,
+        level: UserRole,
         /// What they would have to be.
-        needed: Level,
+        needed: UserRole,
     },
     /// It concerns more than their stacks.
     #[error("this concerns the whole cluster, and {name} has only some stacks of it")]
@@ -79,8 +79,8 @@ pub enum NotForPerson {
 }
 
 /// Whether a person may make a call. To what they may do it is decided when that is known.
-pub fn check_person(rule: &Rule, person: &Person) -> Result<(), NotForPerson> {
-    let Person { name, level, stacks, .. } = person;
+pub fn check_person(rule: &Rule, person: &User) -> Result<(), NotForPerson> {
+    let User { name, level, stacks, .. } = person;
     match rule.who.level() {
         _ if rule.who == Who::Anyone => Ok(()),
         None => Err(NotForPerson::Machines),

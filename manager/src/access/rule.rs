@@ -1,6 +1,6 @@
 //! What a rule over an RPC says.
 
-use proto::{convert::REQUEST_BYTES_MAX, model::Level};
+use proto::{convert::REQUEST_BYTES_MAX, model::UserRole};
 use std::time::Duration;
 
 /// Who may make a call.
@@ -22,11 +22,11 @@ pub enum Who {
 
 impl Who {
     /// What a person must be; `None` if it is not for people.
-    pub fn level(self) -> Option<Level> {
+    pub fn level(self) -> Option<UserRole> {
         match self {
-            Who::Viewer => Some(Level::Viewer),
-            Who::Operator => Some(Level::Operator),
-            Who::Admin => Some(Level::Admin),
+            Who::Viewer => Some(UserRole::Viewer),
+            Who::Operator => Some(UserRole::Operator),
+            Who::Admin => Some(UserRole::Admin),
             Who::Anyone | Who::Node | Who::Manager => None,
         }
     }

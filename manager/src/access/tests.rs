@@ -14,8 +14,8 @@ const fn node(role: Role) -> CallerKind {
     CallerKind::Node { node: NodeId::from_bits(7), role, issued: Timestamp(0), is_late: false }
 }
 
-fn person(level: Level, stacks: &[&str]) -> Person {
-    Person {
+fn person(level: UserRole, stacks: &[&str]) -> User {
+    User {
         id: PersonId::from_bits(7),
         name: "eve".parse().unwrap(),
         level,
@@ -48,10 +48,10 @@ fn every_rpc_that_managers_serve_has_a_rule() {
 #[test]
 fn the_table_says_who_may_call_what() {
     let people = [
-        person(Level::Viewer, &[]),
-        person(Level::Operator, &[]),
-        person(Level::Admin, &[]),
-        person(Level::Operator, &["shop"]),
+        person(UserRole::Viewer, &[]),
+        person(UserRole::Operator, &[]),
+        person(UserRole::Admin, &[]),
+        person(UserRole::Operator, &["shop"]),
     ];
     let mut lines = vec!["call stranger worker manager viewer operator admin stack-operator".to_owned()];
     lines.extend(rules().map(|rule| {

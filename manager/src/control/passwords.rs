@@ -1,7 +1,7 @@
 //! Passwords of volumes: of people only admins are told them, in whatever answer a service's spec comes.
 
 use proto::{
-    model::{Level, Person, mount_passwords::shown_value},
+    model::{User, UserRole, mount_passwords::shown_value},
     wire::{self, ServiceSpec},
 };
 
@@ -14,8 +14,8 @@ pub(super) trait Answer {
 }
 
 /// An answer as the caller may read it; `None` is root or a manager.
-pub(super) fn shown<T: Answer>(mut answer: T, caller: Option<&Person>) -> T {
-    if caller.is_some_and(|person| person.level < Level::Admin) {
+pub(super) fn shown<T: Answer>(mut answer: T, caller: Option<&User>) -> T {
+    if caller.is_some_and(|person| person.level < UserRole::Admin) {
         answer.specs().into_iter().for_each(hide_passwords);
     }
     answer
@@ -109,7 +109,7 @@ mod tests {
         let mut bench = Bench::new();
         let web = bench.create(service("web").mount(MountKind::Volume { name: Some("nas".into()), options }));
         bench.update_image(web, "other:1");
-        let person = |level| Person {
+        let person = |level| User {
             id: PersonId::from_bits(1),
             name: "eve".parse().unwrap(),
             level,
@@ -117,7 +117,7 @@ mod tests {
             token: TokenDigest([7; 32]),
             created_at: Timestamp(0),
         };
-        let told = |caller: Option<&Person>| {
+        let told = |caller: Option<&User>| {
             let services = vec![wire::Service::from(&*bench.service(web))];
             let answer = shown(wire::ListServicesResponse { services }, caller);
             let service = &answer.services[0];
@@ -126,8 +126,8 @@ mod tests {
                 container.mounts[0].volume.as_ref().unwrap().driver_options["o"].clone()
             })
         };
-        assert_eq!(told(Some(&person(Level::Operator))), ["username=me,password=***"; 2]);
-        for caller in [None, Some(&person(Level::Admin))] {
+        assert_eq!(told(Some(&person(UserRole::Operator))), ["username=me,password=***"; 2]);
+        for caller in [None, Some(&person(UserRole::Admin))] {
             assert_eq!(told(caller), ["username=me,password=hunter2"; 2]);
         }
     }

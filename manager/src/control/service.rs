@@ -13,7 +13,7 @@ use futures::{Stream, StreamExt};
 use manager_core::state::State;
 use pki::Credentials;
 use proto::{
-    model::Person,
+    model::User,
     wire::{self, control_server},
 };
 use std::{ops::Deref, pin::Pin, sync::Arc};
@@ -83,7 +83,7 @@ impl ControlService {
     }
 
     /// The person who makes a call; `None` for root and managers.
-    pub(super) fn person(&self) -> Option<&Person> {
+    pub(super) fn person(&self) -> Option<&User> {
         self.store.author()?.person.as_ref()
     }
 

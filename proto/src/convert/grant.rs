@@ -1,9 +1,9 @@
 //! Join tokens with bounds.
 
-use crate::{model::Grant, wire};
+use crate::{model::LimitedJoinToken, wire};
 
-impl From<&Grant> for wire::JoinGrant {
-    fn from(grant: &Grant) -> Self {
+impl From<&LimitedJoinToken> for wire::JoinGrant {
+    fn from(grant: &LimitedJoinToken) -> Self {
         wire::JoinGrant {
             id: grant.id(),
             role: wire::Role::from(grant.role).into(),

@@ -1,7 +1,7 @@
 //! People and their roles.
 
 use crate::{
-    model::{Level, Name, Person, Problems},
+    model::{Name, Problems, User, UserRole},
     wire,
 };
 use std::collections::BTreeSet;
@@ -9,19 +9,19 @@ use std::collections::BTreeSet;
 /// The most stacks one person may be given.
 const STACKS_MAX: usize = 100;
 
-impl From<Level> for wire::Level {
-    fn from(level: Level) -> Self {
+impl From<UserRole> for wire::Level {
+    fn from(level: UserRole) -> Self {
         match level {
-            Level::Viewer => wire::Level::Viewer,
-            Level::Operator => wire::Level::Operator,
-            Level::Admin => wire::Level::Admin,
+            UserRole::Viewer => wire::Level::Viewer,
+            UserRole::Operator => wire::Level::Operator,
+            UserRole::Admin => wire::Level::Admin,
         }
     }
 }
 
-impl From<&Person> for wire::User {
+impl From<&User> for wire::User {
     /// What the token is known by stays behind.
-    fn from(person: &Person) -> Self {
+    fn from(person: &User) -> Self {
         wire::User {
             id: person.id.to_string(),
             created_at: person.created_at.0,
@@ -36,12 +36,12 @@ impl From<&Person> for wire::User {
 
 impl wire::UserSpec {
     /// Who is to be added: their name, what they may do, and to which stacks.
-    pub fn read(self) -> Result<(Name, Level, BTreeSet<Name>), Problems> {
+    pub fn read(self) -> Result<(Name, UserRole, BTreeSet<Name>), Problems> {
         let mut problems = Problems::default();
         let level = match self.level() {
-            wire::Level::Viewer => Some(Level::Viewer),
-            wire::Level::Operator => Some(Level::Operator),
-            wire::Level::Admin => Some(Level::Admin),
+            wire::Level::Viewer => Some(UserRole::Viewer),
+            wire::Level::Operator => Some(UserRole::Operator),
+            wire::Level::Admin => Some(UserRole::Admin),
             wire::Level::Unspecified => {
                 problems.add("--role", "is not given: use viewer, operator or admin");
                 None
@@ -50,7 +50,7 @@ impl wire::UserSpec {
         if self.stacks.len() > STACKS_MAX {
             problems.add("--stack", format!("must be given at most {STACKS_MAX} times"));
         }
-        if level == Some(Level::Admin) && !self.stacks.is_empty() {
+        if level == Some(UserRole::Admin) && !self.stacks.is_empty() {
             problems.add("--stack", "an admin decides about the whole cluster: use operator");
         }
         let name = problems.take("NAME", self.name.parse::<Name>());
@@ -74,7 +74,7 @@ mod tests {
             stacks: stacks.iter().map(ToString::to_string).collect(),
         };
         let read = spec("eve", wire::Level::Operator, &["shop"]).read().unwrap();
-        assert_eq!(read, ("eve".parse().unwrap(), Level::Operator, [("shop".parse().unwrap())].into()));
+        assert_eq!(read, ("eve".parse().unwrap(), UserRole::Operator, [("shop".parse().unwrap())].into()));
         let wrong = spec("e v", wire::Level::Unspecified, &["a/b"]).read().unwrap_err();
         assert_eq!(wrong.0.len(), 3, "{wrong}");
         assert!(spec("eve", wire::Level::Admin, &["shop"]).read().is_err());

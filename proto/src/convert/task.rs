@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     model::{
-        DesiredState, ExitStatus, HealthStatus, ServiceSpec, SlotKey, Task, TaskState, TaskStatus, Timestamp,
-        Unusual, task::LAST_LINES_MAX,
+        DesiredState, ExitStatus, HealthStatus, ServiceSpec, SlotKey, Task, TaskExtras, TaskState,
+        TaskStatus, Timestamp, task::LAST_LINES_MAX,
     },
     wire,
 };
@@ -96,7 +96,7 @@ impl TryFrom<wire::Task> for Task {
 
     fn try_from(wire: wire::Task) -> Result<Self, WireError> {
         let node = Some(wire.node_id).filter(|id| !id.is_empty());
-        let unusual = Unusual {
+        let unusual = TaskExtras {
             start_after: wire.start_after.map(Timestamp),
             preempted_by: wire.preempted_by.map(TryInto::try_into).transpose()?.map(Box::new),
             connections: wire.connections.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,

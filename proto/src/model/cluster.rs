@@ -1,8 +1,8 @@
 //! The cluster itself: its settings, its certificate authority and its join tokens.
 
 use super::{
-    AddressPools, Backups, ClusterId, ExternalCa, Generation, Grant, Lock, NodeId, Permission, Person,
-    PersonId, PlacementStrategy, Rebalance, RootRotation, SharedLogin, Timestamp,
+    AddressPools, Backups, ClusterId, ExternalCa, Generation, LimitedJoinToken, Lock, NodeId, Permission,
+    PersonId, PlacementStrategy, Rebalance, RootRotation, SharedLogin, Timestamp, User,
     backups::{BACKUP_INTERVAL, BACKUPS_KEPT},
 };
 use serde::{Deserialize, Serialize};
@@ -98,7 +98,7 @@ pub struct Cluster {
     pub join_tokens: JoinTokens,
     /// What else lets nodes in, for a while or a number of times.
     #[serde(default)]
-    pub grants: Vec<Grant>,
+    pub grants: Vec<LimitedJoinToken>,
     /// What all managers understand: it rises with the oldest one's program, and none that understands less joins them.
     pub feature_level: u32,
     /// The VXLAN network identifier that was given out last. The next network has the next one, so that a node that was
@@ -107,10 +107,10 @@ pub struct Cluster {
     pub last_vni: u32,
     /// Whom the consensus group does not listen to any more. One entry a node that was ever let go.
     #[serde(default)]
-    pub let_go: BTreeMap<NodeId, LetGo>,
+    pub let_go: BTreeMap<NodeId, RemovedMember>,
     /// Who may work with the cluster besides root on its managers.
     #[serde(default)]
-    pub people: BTreeMap<PersonId, Person>,
+    pub people: BTreeMap<PersonId, User>,
     /// What it remembers of its backups.
     #[serde(default)]
     pub backups: Backups,
@@ -130,13 +130,17 @@ pub struct Cluster {
 
 /// What of a node the consensus group does not listen to any more.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct LetGo {
+pub struct RemovedMember {
     /// How often it had become a manager when the group last let it go; `None` if it never was a member.
     pub incarnation: Option<u32>,
     /// When it was last to be a manager no more; `None` if it always was to be one, and has only lost its log. Certificates by
     /// which it was a manager before then are void.
     pub at: Option<Timestamp>,
 }
+
+/// Former name of [`RemovedMember`].
+#[deprecated(note = "renamed to `RemovedMember`")]
+pub type LetGo = RemovedMember;
 
 /// The cluster's settings.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -8,7 +8,7 @@ const ID_CHARS: usize = 12;
 
 /// What the cluster knows of such a token.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Grant {
+pub struct LimitedJoinToken {
     /// What it makes of a node.
     pub role: Role,
     /// What its secret is known by.
@@ -21,7 +21,11 @@ pub struct Grant {
     pub uses_left: Option<u32>,
 }
 
-impl Grant {
+/// Former name of [`LimitedJoinToken`].
+#[deprecated(note = "renamed to `LimitedJoinToken`")]
+pub type Grant = LimitedJoinToken;
+
+impl LimitedJoinToken {
     /// What people call it: the beginning of its digest.
     pub fn id(&self) -> String {
         self.token.to_string().chars().take(ID_CHARS).collect()

@@ -78,7 +78,7 @@ pub use autoscale::{Autoscale, Autoscaling, MetricLogin, MetricQuery, ScheduledB
 pub use backups::Backups;
 pub use begun_slots::{BegunSlots, SlotTally};
 pub use carried_out::CarriedOut;
-pub use cluster::{Cluster, ClusterSpec, JoinTokens, LetGo, RootCa};
+pub use cluster::{Cluster, ClusterSpec, JoinTokens, RemovedMember, RootCa};
 pub use comparison::Comparison;
 pub use confinement::Confinement;
 pub use connection::TaskConnection;
@@ -97,7 +97,7 @@ pub use generation::Generation;
 pub use generic_resource::{
     GenericResource, GenericResourceError, GenericResources, check_generic_name, parse_generic_resources,
 };
-pub use grant::Grant;
+pub use grant::LimitedJoinToken;
 pub use host_ip::{HostIp, HostIpError};
 pub use id::{ClusterId, Id, IdSource, NetworkId, NodeId, PayloadId, PersonId, ServiceId, StackId, TaskId};
 pub use image_watch::{FOLLOW_INTERVAL, ImageUpdate, ImageUpdates, ImageWatch};
@@ -119,10 +119,11 @@ pub use node::{
     Availability, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Replacement, Role,
 };
 pub use payload::{
-    Content, Edition, Payload, PayloadDelivery, PayloadKind, PayloadName, PayloadSpec, PayloadUse, Roll,
+    Content, ContentVersion, Payload, PayloadDelivery, PayloadKind, PayloadName, PayloadSpec, PayloadUse,
+    Roll,
 };
 pub use permission::Permission;
-pub use person::{Level, Person, TokenDigest};
+pub use person::{TokenDigest, User, UserRole};
 pub use placement_rules::{MaxReplicasPer, PlacementRules, PlacementStrategy};
 pub use platform::{Platform, PlatformError};
 pub use port::{CHOSEN_PORTS, PortMode, PortProtocol, PortTraffic, PublishedPort};
@@ -131,7 +132,7 @@ pub use probe::{Probe, ProbeKind, ProbeRole};
 pub use problem::{Problem, Problems};
 pub use rebalance::{Moved, Rebalance, RebalanceMode};
 pub use registry_login::{RegistryLogin, SharedLogin};
-pub use remark::Remark;
+pub use remark::StatusMessage;
 pub use resources::{Limits, Reservations, SwapLimit};
 pub use revision::{REVISIONS_MAX, Revision, RevisionMark};
 pub use rollout::{
@@ -140,7 +141,7 @@ pub use rollout::{
 pub use root_rotation::RootRotation;
 pub use scaling_pace::{ScalingPace, ScalingStep, StepChoice, StepSize};
 pub use schedule::{CronExpression, Overlap, Schedule, ZoneName};
-pub use seldom::Seldom;
+pub use seldom::SparseBox;
 pub use service::{
     PreviousSpec, RestartCondition, RestartPolicy, Service, ServiceMode, ServiceSpec, TaskNetwork, TaskSpec,
 };
@@ -150,12 +151,39 @@ pub use sysctl::Sysctl;
 pub use tag_range::{TagRange, TagRangeError};
 pub use taint::{Taint, TaintAge, TaintEffect, Toleration};
 pub use task::{
-    DesiredState, ExitStatus, GivenUp, HealthStatus, RestartHistory, Slot, SlotKey, Task, TaskStatus, Unusual,
+    DesiredState, ExitStatus, GivenUp, HealthStatus, RestartHistory, Slot, SlotKey, Task, TaskExtras,
+    TaskStatus,
 };
 pub use task_state::TaskState;
 pub use template::{Template, TemplateField};
 pub use time::Timestamp;
 pub use ulimit::Ulimit;
+
+// Former names, kept for existing clients.
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use cluster::LetGo;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use grant::Grant;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use payload::Edition;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use person::Level;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use person::Person;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use remark::Remark;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use seldom::Seldom;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use task::Unusual;
 
 #[cfg(test)]
 mod text_tests;

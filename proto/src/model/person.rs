@@ -6,13 +6,13 @@ use std::{collections::BTreeSet, fmt, str::FromStr};
 
 /// Someone who works with the cluster from elsewhere than a manager's own socket.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Person {
+pub struct User {
     /// Their id, which their certificates name.
     pub id: PersonId,
     /// Their name, unique in the cluster.
     pub name: Name,
     /// What they may do.
-    pub level: Level,
+    pub level: UserRole,
     /// The stacks to which they may do it; with none, it is the whole cluster.
     pub stacks: BTreeSet<Name>,
     /// What their token is known by.
@@ -21,9 +21,13 @@ pub struct Person {
     pub created_at: Timestamp,
 }
 
+/// Former name of [`User`].
+#[deprecated(note = "renamed to `User`")]
+pub type Person = User;
+
 /// What a person may do. Each may do what those before it may.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Level {
+pub enum UserRole {
     /// Look at everything but secrets.
     Viewer,
     /// Change services and what belongs to them, and run programs in their containers.
@@ -32,22 +36,26 @@ pub enum Level {
     Admin,
 }
 
-impl Level {
+#[doc(hidden)]
+#[deprecated(note = "renamed to `UserRole`")]
+pub use UserRole as Level;
+
+impl UserRole {
     /// Each with its word.
-    pub const WORDS: [(&'static str, Level); 3] =
-        [("viewer", Level::Viewer), ("operator", Level::Operator), ("admin", Level::Admin)];
+    pub const WORDS: [(&'static str, UserRole); 3] =
+        [("viewer", UserRole::Viewer), ("operator", UserRole::Operator), ("admin", UserRole::Admin)];
 
     /// The word with its article.
     pub fn with_article(self) -> &'static str {
         match self {
-            Level::Viewer => "a viewer",
-            Level::Operator => "an operator",
-            Level::Admin => "an admin",
+            UserRole::Viewer => "a viewer",
+            UserRole::Operator => "an operator",
+            UserRole::Admin => "an admin",
         }
     }
 }
 
-impl fmt::Display for Level {
+impl fmt::Display for UserRole {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(Self::WORDS.iter().find(|(_, level)| level == self).map_or("", |(word, _)| word))
     }
@@ -56,14 +64,18 @@ impl fmt::Display for Level {
 /// Says that a text is no role of a person.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("`{0}` is not a role: use viewer, operator or admin")]
-pub struct LevelError(String);
+pub struct UserRoleError(String);
 
-impl FromStr for Level {
-    type Err = LevelError;
+/// Former name of [`UserRoleError`].
+#[deprecated(note = "renamed to `UserRoleError`")]
+pub type LevelError = UserRoleError;
 
-    fn from_str(text: &str) -> Result<Self, LevelError> {
+impl FromStr for UserRole {
+    type Err = UserRoleError;
+
+    fn from_str(text: &str) -> Result<Self, UserRoleError> {
         let found = Self::WORDS.iter().find(|(word, _)| *word == text);
-        found.map(|(_, level)| *level).ok_or_else(|| LevelError(text.chars().take(40).collect()))
+        found.map(|(_, level)| *level).ok_or_else(|| UserRoleError(text.chars().take(40).collect()))
     }
 }
 
@@ -110,11 +122,11 @@ mod tests {
 
     #[test]
     fn each_role_may_do_what_those_before_it_may_and_is_read_from_its_word() {
-        assert!(Level::Viewer < Level::Operator && Level::Operator < Level::Admin);
-        for (word, level) in Level::WORDS {
+        assert!(UserRole::Viewer < UserRole::Operator && UserRole::Operator < UserRole::Admin);
+        for (word, level) in UserRole::WORDS {
             assert_eq!((word.parse(), level.to_string().as_str()), (Ok(level), word));
         }
-        assert!("root".parse::<Level>().is_err());
+        assert!("root".parse::<UserRole>().is_err());
     }
 
     proptest! {

@@ -22,7 +22,11 @@ const USUAL: [&str; 12] = [
 /// A short text about a task, such as what it is doing. It is used like any text.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(from = "String", into = "String")]
-pub struct Remark(Said);
+pub struct StatusMessage(Said);
+
+/// Former name of [`StatusMessage`].
+#[deprecated(note = "renamed to `StatusMessage`")]
+pub type Remark = StatusMessage;
 
 #[derive(Clone, PartialEq, Eq)]
 enum Said {
@@ -31,14 +35,14 @@ enum Said {
     Other(Box<str>),
 }
 
-impl Remark {
+impl StatusMessage {
     fn usual(text: &str) -> Option<Self> {
         let place = USUAL.iter().position(|usual| *usual == text)?;
         u8::try_from(place).ok().map(|place| Self(Said::Usual(place)))
     }
 }
 
-impl Deref for Remark {
+impl Deref for StatusMessage {
     type Target = str;
 
     fn deref(&self) -> &str {
@@ -49,26 +53,26 @@ impl Deref for Remark {
     }
 }
 
-impl Default for Remark {
+impl Default for StatusMessage {
     fn default() -> Self {
         Self(Said::Other(Box::default()))
     }
 }
 
-impl From<&str> for Remark {
+impl From<&str> for StatusMessage {
     fn from(text: &str) -> Self {
         Self::usual(text).unwrap_or_else(|| Self(Said::Other(text.into())))
     }
 }
 
-impl From<String> for Remark {
+impl From<String> for StatusMessage {
     fn from(text: String) -> Self {
         Self::usual(&text).unwrap_or_else(|| Self(Said::Other(text.into())))
     }
 }
 
-impl From<Remark> for String {
-    fn from(remark: Remark) -> String {
+impl From<StatusMessage> for String {
+    fn from(remark: StatusMessage) -> String {
         match remark.0 {
             Said::Other(text) => text.into(),
             Said::Usual(_) => remark.to_string(),
@@ -76,31 +80,31 @@ impl From<Remark> for String {
     }
 }
 
-impl PartialEq<str> for Remark {
+impl PartialEq<str> for StatusMessage {
     fn eq(&self, other: &str) -> bool {
         **self == *other
     }
 }
 
-impl PartialEq<&str> for Remark {
+impl PartialEq<&str> for StatusMessage {
     fn eq(&self, other: &&str) -> bool {
         **self == **other
     }
 }
 
-impl PartialEq<String> for Remark {
+impl PartialEq<String> for StatusMessage {
     fn eq(&self, other: &String) -> bool {
         **self == **other
     }
 }
 
-impl fmt::Display for Remark {
+impl fmt::Display for StatusMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(self)
     }
 }
 
-impl fmt::Debug for Remark {
+impl fmt::Debug for StatusMessage {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         fmt::Debug::fmt(&**self, f)
     }
@@ -113,10 +117,10 @@ mod tests {
     #[test]
     fn a_remark_is_what_was_said_and_takes_two_words() {
         for text in USUAL.into_iter().chain(["", "exit code 1"]) {
-            let remark = Remark::from(text);
-            assert_eq!((&*remark, &remark), (text, &Remark::from(text.to_owned())));
+            let remark = StatusMessage::from(text);
+            assert_eq!((&*remark, &remark), (text, &StatusMessage::from(text.to_owned())));
             assert_eq!(String::from(remark), text);
         }
-        assert_eq!(size_of::<Remark>(), 2 * size_of::<usize>());
+        assert_eq!(size_of::<StatusMessage>(), 2 * size_of::<usize>());
     }
 }

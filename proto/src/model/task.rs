@@ -1,8 +1,8 @@
 //! Tasks: one container's life on one node.
 
 use super::{
-    GenericResources, Moved, NetworkAddress, NodeId, Preemptor, Remark, Seldom, ServiceId, ServiceSpec,
-    TaskConnection, TaskId, TaskState, Timestamp, seldom::Empty,
+    GenericResources, Moved, NetworkAddress, NodeId, Preemptor, ServiceId, ServiceSpec, SparseBox,
+    StatusMessage, TaskConnection, TaskId, TaskState, Timestamp, seldom::Empty,
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops::Deref, sync::Arc};
@@ -50,13 +50,13 @@ pub struct Task {
     pub addresses: Vec<NetworkAddress>,
     /// What most tasks lack. It is read as if it were among these fields.
     #[serde(flatten)]
-    pub unusual: Seldom<Unusual>,
+    pub unusual: SparseBox<TaskExtras>,
 }
 
 /// What few tasks have. Without room for it a task and its counts of holders are 256 bytes, which is one of the allocator's sizes; the
 /// next one is 320.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub struct Unusual {
+pub struct TaskExtras {
     /// Not to be started before then, because a task before it failed.
     pub start_after: Option<Timestamp>,
     /// For whom it was stopped, if it had to make room.
@@ -64,29 +64,33 @@ pub struct Unusual {
     pub preempted_by: Option<Box<Preemptor>>,
     /// The networks that it was connected to by hand; those come last among its addresses.
     #[serde(default)]
-    pub connections: Seldom<Vec<TaskConnection>>,
+    pub connections: SparseBox<Vec<TaskConnection>>,
     /// The generic resources of its node that are its own, once it is assigned.
     #[serde(default)]
-    pub generic: Seldom<GenericResources>,
+    pub generic: SparseBox<GenericResources>,
     /// Why it took the place of the one before it, if that was moved to spread tasks better.
     #[serde(default)]
     pub moved: Option<Box<Moved>>,
 }
 
-impl Empty for Unusual {
+/// Former name of [`TaskExtras`].
+#[deprecated(note = "renamed to `TaskExtras`")]
+pub type Unusual = TaskExtras;
+
+impl Empty for TaskExtras {
     const EMPTY: &'static Self = &Self {
         start_after: None,
         preempted_by: None,
-        connections: Seldom::none(),
-        generic: Seldom::none(),
+        connections: SparseBox::none(),
+        generic: SparseBox::none(),
         moved: None,
     };
 }
 
 impl Deref for Task {
-    type Target = Unusual;
+    type Target = TaskExtras;
 
-    fn deref(&self) -> &Unusual {
+    fn deref(&self) -> &TaskExtras {
         &self.unusual
     }
 }
@@ -135,7 +139,7 @@ pub struct TaskStatus {
     /// When it came there, by the clock of whoever saw it.
     pub at: Timestamp,
     /// What it is doing, or why it waits.
-    pub message: Remark,
+    pub message: StatusMessage,
     /// Why it failed, if it did.
     pub error: Option<Box<str>>,
     /// How its container ended, if it did.
@@ -153,7 +157,7 @@ pub struct TaskStatus {
     pub running_at: Option<Timestamp>,
     /// The last lines that it wrote, if it failed: at most [`LAST_LINES_MAX`].
     #[serde(default)]
-    pub last_lines: Seldom<Vec<String>>,
+    pub last_lines: SparseBox<Vec<String>>,
     /// How many processes of its container the kernel has killed because memory was used up.
     #[serde(default)]
     pub oom_kills: u32,
@@ -202,7 +206,7 @@ impl TaskStatus {
             connections_version: 0,
             health: None,
             running_at: None,
-            last_lines: Seldom::default(),
+            last_lines: SparseBox::default(),
             oom_kills: 0,
         }
     }

@@ -2,8 +2,8 @@
 
 use super::{cluster::generic_resources, id, service::service_spec, timestamp};
 use crate::model::{
-    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskState, TaskStatus, Unusual,
-    task::LAST_LINES_MAX,
+    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskExtras, TaskState,
+    TaskStatus, task::LAST_LINES_MAX,
 };
 use proptest::{collection, option, prelude::*, sample::select};
 use std::sync::Arc;
@@ -40,7 +40,7 @@ pub fn task() -> impl Strategy<Value = Task> {
             desired,
             status,
             addresses: Vec::new(),
-            unusual: Unusual {
+            unusual: TaskExtras {
                 start_after,
                 preempted_by: preempted_by.map(Box::new),
                 connections: Default::default(),

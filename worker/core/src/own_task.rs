@@ -2,8 +2,8 @@
 
 use proto::model::{
     Alias, DesiredState, GenericResources, NetworkAddress, NodeId, PortMode, PortProtocol, PortTraffic,
-    Problems, PublishedPort, ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskId, TaskNetwork,
-    TaskState, TaskStatus, Timestamp, Unusual,
+    Problems, PublishedPort, ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskExtras, TaskId,
+    TaskNetwork, TaskState, TaskStatus, Timestamp,
 };
 use std::{collections::BTreeSet, num::NonZeroU16, ops::RangeInclusive, sync::Arc};
 
@@ -90,7 +90,7 @@ pub fn task(
             ..TaskStatus::new(created_at)
         },
         addresses: joined.iter().map(|joined| joined.address).collect(),
-        unusual: Unusual { connections, generic: devices.into(), ..Unusual::default() }.into(),
+        unusual: TaskExtras { connections, generic: devices.into(), ..TaskExtras::default() }.into(),
     }
 }
 

@@ -3,14 +3,14 @@
 use super::Session;
 use crate::{args::user::CreateArgs, error::CliError};
 use proto::{
-    model::{Level, Problems},
+    model::{Problems, UserRole},
     wire::{self, CreateUserRequest, UserSpec},
 };
 
 /// Adds a user.
 pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
-    let level = problems.take("--role", args.role.parse::<Level>()).map(wire::Level::from);
+    let level = problems.take("--role", args.role.parse::<UserRole>()).map(wire::Level::from);
     problems.finish(())?;
     let spec = UserSpec { name: args.name, level: level.unwrap_or_default().into(), stacks: args.stacks };
     let request = CreateUserRequest { spec: Some(spec) };

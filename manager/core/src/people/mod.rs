@@ -15,7 +15,7 @@ use crate::{
     state::{Change, ObjectId, State},
 };
 use proto::model::{
-    Level, Name, Person, PersonId, TokenDigest, mount_passwords::without_passwords, stack::stack_of,
+    Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords, stack::stack_of,
 };
 use std::collections::BTreeMap;
 use uses::{Uses, of_connections, of_network};
@@ -31,7 +31,7 @@ pub enum Proof {
 }
 
 /// The person whom a proof is of; `None` if they were removed.
-pub fn find(state: &State, proof: Proof) -> Option<&Person> {
+pub fn find(state: &State, proof: Proof) -> Option<&User> {
     let people = &state.cluster()?.people;
     match proof {
         Proof::Certificate(id) => people.get(&id),
@@ -48,9 +48,9 @@ pub enum Denied {
         /// The person.
         name: Name,
         /// What they are.
-        level: Level,
+        level: UserRole,
         /// Who may.
-        needed: Level,
+        needed: UserRole,
         /// What is to be changed.
         object: String,
     },
@@ -76,7 +76,7 @@ pub enum Denied {
 
 /// Whether a person may make changes that lead from one state to another.
 pub fn check<'a>(
-    person: &Person,
+    person: &User,
     before: &State,
     after: &State,
     changes: impl IntoIterator<Item = &'a Change>,
@@ -92,7 +92,7 @@ pub fn check<'a>(
             if !is_own(person, before, object) || !is_own(person, after, object) {
                 return Err(out_of_reach(person, words(before, after, object)));
             }
-            if person.level < Level::Admin {
+            if person.level < UserRole::Admin {
                 check_uses(person, before, after, object)?;
             }
         }
@@ -101,7 +101,7 @@ pub fn check<'a>(
 }
 
 /// What a person sees of the state: all of it, or their stacks and what these use.
-pub fn seen(person: &Person, state: &State) -> State {
+pub fn seen(person: &User, state: &State) -> State {
     if person.stacks.is_empty() {
         return state.clone();
     }
@@ -121,22 +121,22 @@ pub fn seen(person: &Person, state: &State) -> State {
 
 /// Who may change an object. People, the cluster's settings and which nodes are managers, or may become some, are matters
 /// of trust.
-fn level_for(object: ObjectId, before: &State, after: &State) -> Level {
+fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
     match object {
-        ObjectId::Cluster => Level::Admin,
+        ObjectId::Cluster => UserRole::Admin,
         ObjectId::Node(id) => {
             // Who has the label becomes one when another is lost.
             let part = |state: &State| {
                 state.node(id).map(|node| (node.spec.role, node.spec.labels.get(MANAGER_LABEL).cloned()))
             };
-            if part(before) == part(after) { Level::Operator } else { Level::Admin }
+            if part(before) == part(after) { UserRole::Operator } else { UserRole::Admin }
         }
-        _ => Level::Operator,
+        _ => UserRole::Operator,
     }
 }
 
 /// Whether an object belongs to a stack of the person's, who may have the whole cluster; also if it is not there.
-pub fn is_own(person: &Person, state: &State, object: ObjectId) -> bool {
+pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
     let is_own_name = |name: &str| person.stacks.iter().any(|own| own.as_str() == name);
     let is_labelled = |labels: &BTreeMap<String, String>| stack_of(labels).is_some_and(is_own_name);
     person.stacks.is_empty()
@@ -160,7 +160,7 @@ pub fn is_own(person: &Person, state: &State, object: ObjectId) -> bool {
 }
 
 /// Refuses what a service or network comes to have that only others may give.
-fn check_uses(person: &Person, before: &State, after: &State, object: ObjectId) -> Result<(), Denied> {
+fn check_uses(person: &User, before: &State, after: &State, object: ObjectId) -> Result<(), Denied> {
     let (had, has) = match object {
         ObjectId::Service(id) => {
             let uses = |state: &State| state.service(id).map(|it| Uses::of(person, after, &it.spec));
@@ -189,7 +189,7 @@ fn check_uses(person: &Person, before: &State, after: &State, object: ObjectId) 
     }
 }
 
-fn out_of_reach(person: &Person, object: String) -> Denied {
+fn out_of_reach(person: &User, object: String) -> Denied {
     let stacks = person.stacks.iter().map(|stack| format!("stack {stack}")).collect::<Vec<_>>().join(", ");
     Denied::OutOfReach { name: person.name.clone(), object, stacks }
 }
@@ -249,7 +249,7 @@ fn changed_people(before: &State, after: &State) -> Vec<String> {
         .map(|token| format!("join token {}", token.id()));
     let people = |state: &State| state.cluster().map(|cluster| cluster.people.clone()).unwrap_or_default();
     let (before, after) = (people(before), people(after));
-    let others = |some: &BTreeMap<PersonId, Person>, all: &BTreeMap<PersonId, Person>| {
+    let others = |some: &BTreeMap<PersonId, User>, all: &BTreeMap<PersonId, User>| {
         let changed = some.values().filter(|person| all.get(&person.id) != Some(person));
         changed.map(|person| format!("user {}", person.name)).collect::<Vec<_>>()
     };

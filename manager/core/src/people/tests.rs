@@ -13,8 +13,8 @@ use proto::model::{
 };
 use std::sync::Arc;
 
-fn person(level: Level, stacks: &[&str]) -> Person {
-    Person {
+fn person(level: UserRole, stacks: &[&str]) -> User {
+    User {
         id: PersonId::from_bits(1),
         name: "eve".parse().unwrap(),
         level,
@@ -25,7 +25,7 @@ fn person(level: Level, stacks: &[&str]) -> Person {
 }
 
 /// Whether the person may make a change; why not in words.
-fn may(who: &Person, state: &State, transaction: &Transaction) -> Result<(), String> {
+fn may(who: &User, state: &State, transaction: &Transaction) -> Result<(), String> {
     let mut after = state.clone();
     after.apply(transaction).unwrap();
     check(who, state, &after, &transaction.changes).map_err(|denied| denied.to_string())
@@ -54,19 +54,19 @@ fn a_service_is_changed_by_operators_of_its_stack_and_of_the_cluster() {
     let bench = Bench::new();
     let change = creating(&bench, of_stack("shop_web", "shop"));
     for (level, stacks, allowed) in [
-        (Level::Viewer, &[][..], false),
-        (Level::Operator, &[], true),
-        (Level::Admin, &[], true),
-        (Level::Viewer, &["shop"], false),
-        (Level::Operator, &["shop", "blog"], true),
-        (Level::Operator, &["blog"], false),
-        (Level::Operator, &["shop_web"], false),
+        (UserRole::Viewer, &[][..], false),
+        (UserRole::Operator, &[], true),
+        (UserRole::Admin, &[], true),
+        (UserRole::Viewer, &["shop"], false),
+        (UserRole::Operator, &["shop", "blog"], true),
+        (UserRole::Operator, &["blog"], false),
+        (UserRole::Operator, &["shop_web"], false),
     ] {
         let answer = may(&person(level, stacks), &bench.state, &change);
         assert_eq!(answer.is_ok(), allowed, "{level} {stacks:?}: {answer:?}");
     }
     let free = creating(&bench, service("web"));
-    let refused = may(&person(Level::Operator, &["shop"]), &bench.state, &free).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &["shop"]), &bench.state, &free).unwrap_err();
     assert_eq!(refused, "service web is out of reach: eve may only change what belongs to stack shop");
 }
 
@@ -79,18 +79,18 @@ fn nothing_is_taken_from_another_stack_by_a_new_label() {
     spec.labels.insert(STACK_LABEL.into(), "shop".into());
     let change = Transaction::of(vec![Change::PutService(Box::new(stolen))]);
     for stack in ["shop", "blog"] {
-        assert!(may(&person(Level::Operator, &[stack]), &bench.state, &change).is_err(), "{stack}");
+        assert!(may(&person(UserRole::Operator, &[stack]), &bench.state, &change).is_err(), "{stack}");
     }
-    assert_eq!(may(&person(Level::Operator, &[]), &bench.state, &change), Ok(()));
+    assert_eq!(may(&person(UserRole::Operator, &[]), &bench.state, &change), Ok(()));
 }
 
 #[test]
 fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
     let mut bench = Bench::new();
     let change = creating(&bench, service("web").mount(bind("/etc")));
-    let refused = may(&person(Level::Operator, &[]), &bench.state, &change).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
     assert!(refused.starts_with("--mount type=bind,source=/etc: this reaches into nodes"), "{refused}");
-    assert_eq!(may(&person(Level::Admin, &[]), &bench.state, &change), Ok(()));
+    assert_eq!(may(&person(UserRole::Admin, &[]), &bench.state, &change), Ok(()));
 
     let id = bench.create(service("web").mount(bind("/etc")));
     let changed = |bench: &Bench, edit: &dyn Fn(&mut ServiceSpec)| {
@@ -99,9 +99,9 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
         Transaction::of(vec![Change::PutService(Box::new(service))])
     };
     let scaled = changed(&bench, &|spec| spec.task.container.image = "other".into());
-    assert_eq!(may(&person(Level::Operator, &[]), &bench.state, &scaled), Ok(()));
+    assert_eq!(may(&person(UserRole::Operator, &[]), &bench.state, &scaled), Ok(()));
     let more = changed(&bench, &|spec| spec.task.container.cap_add = vec!["SYS_ADMIN".into()]);
-    assert!(may(&person(Level::Operator, &[]), &bench.state, &more).unwrap_err().contains("--cap-add"));
+    assert!(may(&person(UserRole::Operator, &[]), &bench.state, &more).unwrap_err().contains("--cap-add"));
 
     let logged = |name: &str, value: &str| {
         changed(&bench, &|spec| drop(spec.task.log.options.insert(name.into(), value.into())))
@@ -112,29 +112,31 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
         ("fluentd-address", "127.0.0.1:80", false),
         ("syslog-tls-key", "/etc/shadow", false),
     ] {
-        let answer = may(&person(Level::Operator, &[]), &bench.state, &logged(name, value));
+        let answer = may(&person(UserRole::Operator, &[]), &bench.state, &logged(name, value));
         assert_eq!(answer.is_ok(), allowed, "{name}={value}: {answer:?}");
     }
 
     let profile = changed(&bench, &|spec| {
         spec.task.container.confinement.security.apparmor = Some("lets-all-through".into());
     });
-    let refused = may(&person(Level::Operator, &[]), &bench.state, &profile).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &profile).unwrap_err();
     assert!(refused.starts_with("--security-opt apparmor=lets-all-through"), "{refused}");
 
     let runc = changed(&bench, &|spec| spec.task.container.confinement.runtime = Some("runc".into()));
-    assert!(may(&person(Level::Operator, &[]), &bench.state, &runc).unwrap_err().contains("--runtime runc"));
+    assert!(
+        may(&person(UserRole::Operator, &[]), &bench.state, &runc).unwrap_err().contains("--runtime runc")
+    );
     for (url, allowed) in [("http://prometheus.lan:9090/p", true), ("http://localhost:2375", false)] {
         let query = MetricQuery { url: url.into(), query: "up".into(), target: 1.0, login: None };
         let autoscale = Autoscale { query: Some(query), ..Autoscale::between(1, 2) };
         let follows = changed(&bench, &|spec| spec.autoscale = Some(autoscale.clone()));
-        let answer = may(&person(Level::Operator, &[]), &bench.state, &follows);
+        let answer = may(&person(UserRole::Operator, &[]), &bench.state, &follows);
         assert_eq!(answer.is_ok(), allowed, "{url}: {answer:?}");
     }
 
     let lan = network_spec("lan");
     let on_link = NetworkSpec { kind: macvlan_in("lan", "10.1.0.0/24").kind, ..lan };
-    assert!(!of_network(&person(Level::Operator, &[]), &on_link).of_nodes.is_empty());
+    assert!(!of_network(&person(UserRole::Operator, &[]), &on_link).of_nodes.is_empty());
 }
 
 #[test]
@@ -146,7 +148,7 @@ fn a_label_leads_a_service_to_nothing_else() {
     let mut changed = Service::clone(&bench.service(id));
     Arc::make_mut(&mut changed.spec).labels.insert("folder".into(), "others".into());
     let change = Transaction::of(vec![Change::PutService(Box::new(changed))]);
-    let refused = may(&person(Level::Operator, &[]), &bench.state, &change).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
     assert!(
         refused.starts_with("--mount type=bind,source=/srv/others: this reaches into nodes"),
         "{refused}"
@@ -155,7 +157,7 @@ fn a_label_leads_a_service_to_nothing_else() {
     let named = volume("shop_{{.Service.Labels.of}}");
     let [own, other] = ["data", "big_data"].map(|of| {
         let change = creating(&bench, of_stack("shop_web", "shop").label("of", of).mount(named.clone()));
-        may(&person(Level::Operator, &["shop"]), &bench.state, &change)
+        may(&person(UserRole::Operator, &["shop"]), &bench.state, &change)
     });
     assert_eq!(own, Ok(()));
     assert!(other.as_ref().unwrap_err().starts_with("volume shop_big_data"), "{other:?}");
@@ -165,7 +167,7 @@ fn a_label_leads_a_service_to_nothing_else() {
 fn what_takes_an_admin_to_make_takes_one_to_use() {
     let mut bench = Bench::new();
     let lan = bench.add_network(macvlan_in("lan", "10.1.0.0/24"));
-    let [operator, admin] = [Level::Operator, Level::Admin].map(|level| person(level, &[]));
+    let [operator, admin] = [UserRole::Operator, UserRole::Admin].map(|level| person(level, &[]));
     let attached = creating(&bench, service("web").network(lan));
     let refused = may(&operator, &bench.state, &attached).unwrap_err();
     assert!(refused.starts_with("--network lan: this reaches into nodes"), "{refused}");
@@ -200,14 +202,14 @@ fn a_refusal_names_no_password_of_a_mount() {
     let options = VolumeOptions { device: Some(device), ..VolumeOptions::default() };
     let share = MountKind::Volume { name: Some("nas".into()), options };
     let change = creating(&bench, service("web").mount(share));
-    let refused = may(&person(Level::Operator, &[]), &bench.state, &change).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
     assert!(refused.contains("username=me,password=***"), "{refused}");
 }
 
 #[test]
 fn an_operator_of_a_stack_uses_only_what_belongs_to_it() {
     let mut bench = Bench::new();
-    let eve = person(Level::Operator, &["shop"]);
+    let eve = person(UserRole::Operator, &["shop"]);
     bench.deploy(stack("shop").network("shop_front").service(service("shop_web")), false).unwrap();
     bench.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();
     let front = bench.state.network_named(&"shop_front".parse().unwrap()).unwrap().id;
@@ -247,14 +249,14 @@ fn who_is_a_manager_is_decided_by_admins() {
     let promoted = asked(&bench, &|spec| spec.role = Role::Manager);
     let eligible =
         asked(&bench, &|spec| drop(spec.labels.insert(MANAGER_LABEL.to_owned(), ELIGIBLE.to_owned())));
-    let operator = person(Level::Operator, &[]);
+    let operator = person(UserRole::Operator, &[]);
     assert_eq!(may(&operator, &bench.state, &labelled), Ok(()));
     for chosen in [promoted, eligible] {
         let refused = may(&operator, &bench.state, &chosen).unwrap_err();
         assert!(refused.starts_with("eve is an operator, and only an admin may change node"), "{refused}");
-        assert_eq!(may(&person(Level::Admin, &[]), &bench.state, &chosen), Ok(()));
+        assert_eq!(may(&person(UserRole::Admin, &[]), &bench.state, &chosen), Ok(()));
     }
-    assert!(may(&person(Level::Operator, &["shop"]), &bench.state, &labelled).is_err());
+    assert!(may(&person(UserRole::Operator, &["shop"]), &bench.state, &labelled).is_err());
 }
 
 #[test]
@@ -265,7 +267,7 @@ fn an_operator_of_a_stack_sees_only_it_and_what_it_uses() {
     bench.create(of_stack("shop_web", "shop").network(used));
     let hidden = bench.create(of_stack("blog_web", "blog").network(other));
     bench.settle();
-    let seen = seen(&person(Level::Viewer, &["shop"]), &bench.state);
+    let seen = seen(&person(UserRole::Viewer, &["shop"]), &bench.state);
     let names: Vec<String> = seen.services().map(|service| service.spec.name.to_string()).collect();
     assert_eq!(names, ["shop_web"]);
     assert_eq!((seen.tasks().count(), seen.tasks_of(hidden).count()), (1, 0));
@@ -277,7 +279,7 @@ fn an_operator_of_a_stack_sees_only_it_and_what_it_uses() {
 #[test]
 fn a_person_is_known_until_they_are_removed() {
     let mut bench = Bench::new();
-    let eve = person(Level::Admin, &[]);
+    let eve = person(UserRole::Admin, &[]);
     let proofs = [Proof::Certificate(eve.id), Proof::Token(eve.token)];
     bench.edit_cluster(|cluster| drop(cluster.people.insert(eve.id, eve.clone())));
     for proof in proofs {

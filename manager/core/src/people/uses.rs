@@ -3,8 +3,8 @@
 use super::{is_own, volumes};
 use crate::state::{ObjectId, State};
 use proto::model::{
-    Autoscale, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, Person, ServiceSpec, Task, TaskNetwork,
-    Template, TemplateField,
+    Autoscale, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, ServiceSpec, Task, TaskNetwork,
+    Template, TemplateField, User,
     confinement::Seccomp,
     log::{LogAddress, LogConfig},
 };
@@ -21,7 +21,7 @@ pub(super) struct Uses {
 
 impl Uses {
     /// What a service has. Whose something is goes by the given state.
-    pub fn of(person: &Person, state: &State, spec: &ServiceSpec) -> Self {
+    pub fn of(person: &User, state: &State, spec: &ServiceSpec) -> Self {
         let container = &spec.task.container;
         let mounts = container.mounts.iter().filter_map(reaching_mount);
         let mut of_nodes: BTreeSet<String> = mounts.map(|option| filled(&option, spec)).collect();
@@ -74,7 +74,7 @@ fn filled(text: &str, spec: &ServiceSpec) -> String {
 }
 
 /// What a network has.
-pub(super) fn of_network(person: &Person, spec: &NetworkSpec) -> Uses {
+pub(super) fn of_network(person: &User, spec: &NetworkSpec) -> Uses {
     let mut uses = Uses::default();
     if let NetworkKind::Macvlan(_) = spec.kind {
         uses.of_nodes.insert("--driver macvlan".to_owned());
@@ -143,7 +143,7 @@ pub(super) fn of_connections(state: &State, task: &Task) -> Uses {
 }
 
 /// Volumes belong to nobody; those of a stack begin with its name. With stacks `a` and `a_b` it is the longer name that counts.
-fn is_own_volume(person: &Person, state: &State, volume: &str) -> bool {
+fn is_own_volume(person: &User, state: &State, volume: &str) -> bool {
     let begins = |stack: &str| volume.strip_prefix(stack).is_some_and(|rest| rest.starts_with('_'));
     let own =
         person.stacks.iter().map(|stack| stack.as_str()).filter(|stack| begins(stack)).map(str::len).max();

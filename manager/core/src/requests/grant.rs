@@ -1,7 +1,7 @@
 //! Making and revoking join tokens with bounds.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, Grant, Timestamp};
+use proto::model::{Cluster, LimitedJoinToken, Timestamp};
 
 /// The most such tokens that a cluster has: all of them are written whenever one is used.
 pub const GRANTS_MAX: usize = 1_000;
@@ -21,7 +21,7 @@ pub enum GrantError {
 }
 
 /// Adds a token. Those whose time is over are forgotten.
-pub fn add(state: &State, grant: Grant, now: Timestamp) -> Result<Transaction, GrantError> {
+pub fn add(state: &State, grant: LimitedJoinToken, now: Timestamp) -> Result<Transaction, GrantError> {
     let cluster = state.cluster().ok_or(GrantError::NoCluster)?;
     let mut changed = Cluster::clone(cluster);
     changed.grants.retain(|grant| !grant.has_expired(now));
@@ -50,9 +50,15 @@ mod tests {
     use proto::model::Role;
     use std::time::Duration;
 
-    fn grant(secret: &str, expires_at: Option<Timestamp>) -> Grant {
+    fn grant(secret: &str, expires_at: Option<Timestamp>) -> LimitedJoinToken {
         let created_at = Timestamp(0);
-        Grant { role: Role::Worker, token: digest(secret), created_at, expires_at, uses_left: None }
+        LimitedJoinToken {
+            role: Role::Worker,
+            token: digest(secret),
+            created_at,
+            expires_at,
+            uses_left: None,
+        }
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! Adding and removing people.
 
 use crate::state::{State, Transaction};
-use proto::model::{Cluster, Person, PersonId, Timestamp};
+use proto::model::{Cluster, PersonId, Timestamp, User};
 
 /// The most people a cluster has: all of them are written with each change of one.
 pub const PEOPLE_MAX: usize = 1_000;
@@ -24,7 +24,7 @@ pub enum PersonError {
 }
 
 /// Adds a person.
-pub fn add(state: &State, person: Person, now: Timestamp) -> Result<Transaction, PersonError> {
+pub fn add(state: &State, person: User, now: Timestamp) -> Result<Transaction, PersonError> {
     let cluster = state.cluster().ok_or(PersonError::NoCluster)?;
     if cluster.people.values().any(|other| other.name == person.name) {
         return Err(PersonError::NameTaken(person.name.to_string()));
@@ -40,7 +40,7 @@ pub fn add(state: &State, person: Person, now: Timestamp) -> Result<Transaction,
 /// Removes the person with a name or an id. From then on their token and certificates are nobody's.
 pub fn remove(state: &State, named: &str, now: Timestamp) -> Result<(PersonId, Transaction), PersonError> {
     let cluster = state.cluster().ok_or(PersonError::NoCluster)?;
-    let is_meant = |person: &&Person| person.name.as_str() == named || person.id.to_string() == named;
+    let is_meant = |person: &&User| person.name.as_str() == named || person.id.to_string() == named;
     let found = cluster.people.values().find(is_meant).map(|person| person.id);
     let id = found.ok_or_else(|| PersonError::NotFound(named.chars().take(80).collect()))?;
     let mut changed = Cluster::clone(cluster);
@@ -52,13 +52,13 @@ pub fn remove(state: &State, named: &str, now: Timestamp) -> Result<(PersonId, T
 mod tests {
     use super::*;
     use crate::testing::Bench;
-    use proto::model::{Level, TokenDigest};
+    use proto::model::{TokenDigest, UserRole};
 
-    fn person(id: u128, name: &str) -> Person {
-        Person {
+    fn person(id: u128, name: &str) -> User {
+        User {
             id: PersonId::from_bits(id),
             name: name.parse().unwrap(),
-            level: Level::Viewer,
+            level: UserRole::Viewer,
             stacks: Default::default(),
             token: TokenDigest([0; 32]),
             created_at: Timestamp(0),

@@ -3,8 +3,8 @@
 use super::{AuditRecord, Home, HomeKey, State, TaskKey, audit::Audit};
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
-    Preemptor, Seldom, Service, ServiceId, ServiceSpec, SlotKey, Stack, Task, TaskConnection, TaskId,
-    TaskStatus, Timestamp, Unusual,
+    Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
+    TaskId, TaskStatus, Timestamp,
 };
 use serde::{Deserialize, Serialize, Serializer, ser::SerializeSeq};
 use std::{collections::BTreeMap, sync::Arc};
@@ -62,9 +62,9 @@ struct BareTask {
     #[serde(default)]
     addresses: Vec<NetworkAddress>,
     #[serde(default)]
-    connections: Seldom<Vec<TaskConnection>>,
+    connections: SparseBox<Vec<TaskConnection>>,
     #[serde(default)]
-    generic: Seldom<GenericResources>,
+    generic: SparseBox<GenericResources>,
     #[serde(default)]
     preempted_by: Option<Box<Preemptor>>,
     #[serde(default)]
@@ -213,7 +213,7 @@ impl BareTask {
             addresses,
             unusual,
         } = task;
-        let Unusual { start_after, preempted_by, connections, generic, moved } = &**unusual;
+        let TaskExtras { start_after, preempted_by, connections, generic, moved } = &**unusual;
         Self {
             id: *id,
             version: *version,
@@ -263,7 +263,7 @@ impl BareTask {
             desired,
             status,
             addresses,
-            unusual: Unusual { start_after, preempted_by, connections, generic, moved }.into(),
+            unusual: TaskExtras { start_after, preempted_by, connections, generic, moved }.into(),
         }
     }
 }

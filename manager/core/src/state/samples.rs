@@ -5,7 +5,8 @@
 use super::{Change, Deed, Image, State, Transaction, level_7_sample};
 use crate::testing::{Bench, network_in, node, service, stack};
 use proto::model::{
-    Level, ManagerStatus, NodeId, Person, PersonId, TaskState, Timestamp, TokenDigest, cluster::FEATURE_LEVEL,
+    ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
+    cluster::FEATURE_LEVEL,
 };
 use proto::testing::StoredValue;
 use serde::{Deserialize, Serialize};
@@ -44,10 +45,10 @@ fn sample() -> State {
     bench.update_image(web, "web:2");
     bench.pass();
     bench.agents_obey();
-    let eve = Person {
+    let eve = User {
         id: PersonId::from_bits(1),
         name: "eve".parse().unwrap(),
-        level: Level::Operator,
+        level: UserRole::Operator,
         stacks: ["shop".parse().unwrap()].into(),
         token: TokenDigest([7; 32]),
         created_at: Timestamp(5),

@@ -77,19 +77,23 @@ pub struct Payload {
     /// What people said of it.
     pub spec: PayloadSpec,
     /// Its contents that somebody may still need, by number; the newest is always there.
-    pub editions: BTreeMap<u64, Edition>,
+    pub editions: BTreeMap<u64, ContentVersion>,
     /// The last edition that took the place of all before it; 1 at first.
     pub base: u64,
 }
 
 /// One content of a payload.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Edition {
+pub struct ContentVersion {
     /// What containers find.
     pub content: Content,
     /// How it gets to the services that use the payload.
     pub roll: Roll,
 }
+
+/// Former name of [`ContentVersion`].
+#[deprecated(note = "renamed to `ContentVersion`")]
+pub type Edition = ContentVersion;
 
 /// How a new content gets to the services that use a payload.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -123,7 +127,7 @@ impl Roll {
 impl Payload {
     /// A new one with its first content.
     pub fn new(id: PayloadId, spec: PayloadSpec, content: Content, now: Timestamp) -> Self {
-        let first = Edition { content, roll: Roll::Restart };
+        let first = ContentVersion { content, roll: Roll::Restart };
         let editions = BTreeMap::from([(1, first)]);
         Self { id, version: 0, created_at: now, updated_at: now, spec, editions, base: 1 }
     }
@@ -135,7 +139,7 @@ impl Payload {
 
     /// The content for a task that was made for an edition, with its number: that one, or the one which took its place.
     /// `None` if nobody needed it any more.
-    pub fn current(&self, edition: u64) -> Option<(u64, &Edition)> {
+    pub fn current(&self, edition: u64) -> Option<(u64, &ContentVersion)> {
         let number = edition.max(self.base);
         self.editions.get(&number).map(|found| (number, found))
     }
@@ -168,7 +172,7 @@ mod tests {
             templated: false,
         };
         let content = |number: u64| Content::new(PayloadKind::Secret, vec![number as u8]).unwrap();
-        let edition = |&number| (number, Edition { content: content(number), roll: Roll::Restart });
+        let edition = |&number| (number, ContentVersion { content: content(number), roll: Roll::Restart });
         let one = Payload::new(PayloadId::from_bits(1), spec, content(1), Timestamp(0));
         Payload { editions: editions.iter().map(edition).collect(), base, ..one }
     }

@@ -2,7 +2,7 @@
 
 use crate::health::Finding;
 use proto::model::{
-    ExitStatus, NetworkAddress, Seldom, Task, TaskConnection, TaskId, TaskState, TaskStatus, Timestamp,
+    ExitStatus, NetworkAddress, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus, Timestamp,
 };
 use std::time::Duration;
 
@@ -42,7 +42,7 @@ pub enum Wish {
         /// Its addresses there.
         addresses: Vec<NetworkAddress>,
         /// The networks; their versions are those of this node.
-        connections: Seldom<Vec<TaskConnection>>,
+        connections: SparseBox<Vec<TaskConnection>>,
     },
     /// Have it end and keep it.
     Stop {

@@ -29,7 +29,7 @@ pub use reports::{REPORT_INTERVAL, REPORT_TASKS_MAX};
 
 use crate::sequence::{Sequence, Verdict};
 use held::{Held, Origin};
-use proto::model::{DesiredState, Seldom, Task, TaskConnection, TaskId, TaskState, TaskStatus};
+use proto::model::{DesiredState, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use reports::Reports;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
@@ -291,7 +291,7 @@ impl Agent {
 struct Before {
     status: TaskStatus,
     desired: DesiredState,
-    connections: Seldom<Vec<TaskConnection>>,
+    connections: SparseBox<Vec<TaskConnection>>,
 }
 
 impl Before {

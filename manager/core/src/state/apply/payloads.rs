@@ -5,7 +5,7 @@ use crate::{
     payloads,
     state::{Event, ObjectId, State},
 };
-use proto::model::{Content, Edition, Payload, PayloadId, Roll, Service, Timestamp};
+use proto::model::{Content, ContentVersion, Payload, PayloadId, Roll, Service, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -36,7 +36,7 @@ impl State {
                 payload.editions.clear();
                 payload.base = number;
             }
-            payload.editions.insert(number, Edition { content: content.clone(), roll });
+            payload.editions.insert(number, ContentVersion { content: content.clone(), roll });
             payload.updated_at = at;
         })
     }

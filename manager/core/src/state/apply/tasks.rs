@@ -12,7 +12,7 @@ use crate::{
 };
 use proto::model::{
     DesiredState, GenericResources, NetworkAddress, NetworkId, NodeId, Preemptor, ServiceId, SlotKey, Task,
-    TaskId, TaskState, TaskStatus, Timestamp, Unusual,
+    TaskExtras, TaskId, TaskState, TaskStatus, Timestamp,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -25,7 +25,7 @@ impl State {
             self.services.get(&new.service).ok_or(Refusal::NotFound(ObjectId::Service(new.service)))?;
         let (spec, task_version) = canary::wanted(service, new.slot);
         let unusual =
-            Unusual { start_after: new.start_after, moved: new.moved.clone(), ..Unusual::default() };
+            TaskExtras { start_after: new.start_after, moved: new.moved.clone(), ..TaskExtras::default() };
         let task = Arc::new(Task {
             id: new.id,
             version: self.version,

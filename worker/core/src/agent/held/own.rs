@@ -1,7 +1,7 @@
 //! What is different for a task that people on the node had made: it runs as soon as it is started, and is theirs to stop.
 
 use super::{Held, Origin, Work};
-use proto::model::{DesiredState, ExitStatus, NetworkAddress, Seldom, Task, TaskConnection};
+use proto::model::{DesiredState, ExitStatus, NetworkAddress, SparseBox, Task, TaskConnection};
 use std::{sync::Arc, time::Duration};
 
 impl Held {
@@ -24,7 +24,7 @@ impl Held {
     pub(in crate::agent) fn want_connected(
         &mut self,
         addresses: Vec<NetworkAddress>,
-        mut connections: Seldom<Vec<TaskConnection>>,
+        mut connections: SparseBox<Vec<TaskConnection>>,
     ) {
         let before = self.task.connections_version().max(self.task.status.connections_version);
         connections.iter_mut().for_each(|connection| connection.version = before + 1);
