@@ -7,7 +7,7 @@ use crate::{
 };
 use manager_core::{
     people,
-    state::{Change, Deed, ObjectId, State, Transaction},
+    state::{AuditEvent, Change, ObjectId, State, Transaction},
 };
 use proto::model::{Name, User};
 
@@ -86,6 +86,6 @@ impl Author {
         state.cluster()?;
         let Self { who, from, call, .. } = self;
         let (who, from, call) = (who.clone(), from.clone(), (*call).to_owned());
-        Some(Change::Audit(Box::new(Deed { at: self.clock.now(), who, from, call, objects })))
+        Some(Change::Audit(Box::new(AuditEvent { at: self.clock.now(), who, from, call, objects })))
     }
 }

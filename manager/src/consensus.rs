@@ -2,10 +2,10 @@
 //!
 //! All that is put in from outside is a disk, a network and the settings, so that a simulation runs this very code.
 
-pub use crate::elections::{Call, Signs};
+pub use crate::elections::{Call, FailureDetector};
 
 use crate::{
-    elections::{self, Voter},
+    elections::{self, PreVoter},
     manager::StartError,
     raft::{Feed, Network, Raft, RaftId, RaftService, StateMachine, check_state},
     snapshots::{self, Course, LOG_BYTES, level_of},
@@ -24,7 +24,7 @@ pub struct Consensus {
     /// The state that it replicates.
     pub store: Store,
     /// This manager as a voter.
-    pub(crate) voter: Voter,
+    pub(crate) voter: PreVoter,
     /// When it takes its next snapshot.
     course: Course,
     /// Set to end the calls of other managers that would last.
@@ -57,7 +57,7 @@ impl Consensus {
             .await
             .map_err(|error| StartError::Group(error.to_string()))?;
         let store = Store::new(feed, raft.clone());
-        let voter = Voter::new(me, raft.clone(), network);
+        let voter = PreVoter::new(me, raft.clone(), network);
         let course = Course { level: level_of(&saved), written, saved: saved_bytes, log_bytes: LOG_BYTES };
         Ok(Self { raft, store, voter, course, closing: watch::Sender::new(false) })
     }
@@ -75,7 +75,7 @@ impl Consensus {
     }
 
     /// What this manager notices of the others. It wants to be told of their connections.
-    pub fn signs(&self) -> Signs {
+    pub fn signs(&self) -> FailureDetector {
         self.voter.signs.clone()
     }
 

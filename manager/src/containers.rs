@@ -11,7 +11,7 @@ use futures::{
     stream::{once, pending},
 };
 use manager_core::{
-    requests::container::{self, Place},
+    requests::container::{self, ContainerLocation},
     state::{ObjectId, State},
 };
 use proto::model::{Confinement, TaskId, UserRole};
@@ -134,7 +134,7 @@ pub fn check_confinement(state: &State, confinement: &Confinement) -> Result<(),
 }
 
 /// Where the container is with which this may be done.
-fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result<Place, Status> {
+fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result<ContainerLocation, Status> {
     let is_privileged = matches!(&request.action, Some(Action::Exec(exec)) if exec.privileged);
     if is_privileged {
         container::check_privileged(state).map_err(of_container)?;
@@ -169,7 +169,7 @@ fn until_over(
     Box::pin(all.take_until(over.cancelled_owned()))
 }
 
-fn silent(state: &State, Place { task, node }: Place, silence: Silence) -> Status {
+fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, silence: Silence) -> Status {
     let name = state.node(node).and_then(|node| node.description.as_ref()).map(|said| said.hostname.clone());
     let name = name.unwrap_or_else(|| node.to_string());
     let text = format!("container {task} can't be reached on node {name}: {silence}");

@@ -6,9 +6,9 @@ mod signs;
 mod succession;
 mod voter;
 
-pub use signs::{Call, Signs};
-pub use succession::{Succession, take_over};
-pub use voter::Voter;
+pub use signs::{Call, FailureDetector};
+pub use succession::{LeaderTransfer, take_over};
+pub use voter::PreVoter;
 
 use crate::raft::{Member, RaftId};
 use manager_core::elections::{Step, View, next};
@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 type Metrics = RaftServerMetrics<RaftId, Member>;
 
 /// Stands for election whenever it is time to, until the group stops.
-pub async fn run(voter: Voter) {
+pub async fn run(voter: PreVoter) {
     voter.inquire().await;
     let mut metrics = voter.raft.server_metrics();
     let (mut backed, mut heard, mut met) = (None, voter.signs.last(), None);

@@ -211,19 +211,19 @@ impl Reader {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_spec};
+    use manager_core::testing::{TestHarness, network_spec};
 
     /// A log that has noted the making of some networks, a second after each other.
     fn log(networks: usize) -> (EventLog, State) {
-        let (log, mut bench) = (EventLog::default(), Bench::new());
-        log.note(bench.state.version(), Vec::new(), Timestamp(0));
+        let (log, mut harness) = (EventLog::default(), TestHarness::new());
+        log.note(harness.state.version(), Vec::new(), Timestamp(0));
         for n in 0..networks {
-            let before = bench.state.clone();
-            bench.add_network(network_spec(&format!("net{n}")));
-            let events = events::between(&before, &bench.state, &[]);
-            log.note(bench.state.version(), events, Timestamp(n as i64 * 1000));
+            let before = harness.state.clone();
+            harness.add_network(network_spec(&format!("net{n}")));
+            let events = events::between(&before, &harness.state, &[]);
+            log.note(harness.state.version(), events, Timestamp(n as i64 * 1000));
         }
-        (log, bench.state)
+        (log, harness.state)
     }
 
     fn names(reader: &mut Reader) -> Vec<String> {
@@ -247,12 +247,12 @@ mod tests {
     async fn a_reader_who_is_too_slow_is_told_that_something_is_missing() {
         let (log, state) = log(0);
         let mut reader = log.read(&state, Start::Now).await;
-        let mut bench = Bench::new();
-        let before = bench.state.clone();
-        bench.add_network(network_spec("front"));
-        let one = events::between(&before, &bench.state, &[]);
+        let mut harness = TestHarness::new();
+        let before = harness.state.clone();
+        harness.add_network(network_spec("front"));
+        let one = events::between(&before, &harness.state, &[]);
         for _ in 0..=EVENTS_KEPT {
-            log.note(bench.state.version(), one.clone(), Timestamp(0));
+            log.note(harness.state.version(), one.clone(), Timestamp(0));
         }
         let read = names(&mut reader);
         assert_eq!((read.len(), read[0].as_str(), read[1].as_str()), (EVENTS_KEPT + 1, "missed", "front"));

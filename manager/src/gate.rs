@@ -3,7 +3,7 @@
 
 use crate::{
     access::{
-        Body as Kind, Place, Rule, Who,
+        Body as Kind, Rule, ServedBy, Who,
         caller::{Caller, CallerKind, Shown},
         check_person, may, rule_of,
     },
@@ -44,7 +44,7 @@ const LEADER_PAUSE: Duration = Duration::from_millis(50);
 const OF_NODES: [&str; 3] = ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodePlugins/"];
 
 /// Where a call that the leader answers went.
-enum Found {
+enum LeaderRoute {
     /// This manager leads: the call is to be answered here, and the lead is not handed over before that.
     Here(Request<Body>, OwnedRwLockReadGuard<()>),
     /// Another one has answered.
@@ -53,7 +53,7 @@ enum Found {
 
 /// The gate before a manager's services.
 #[derive(Clone)]
-pub struct Gate {
+pub struct AuthLayer {
     services: Routes,
     leadership: Leadership,
     store: Store,
@@ -62,7 +62,7 @@ pub struct Gate {
     me: NodeId,
 }
 
-impl Gate {
+impl AuthLayer {
     /// A gate before these services of a node.
     pub fn new(services: Routes, leadership: Leadership, store: Store, clock: Clock, me: NodeId) -> Self {
         // Preparing the routes once saves doing it for every connection.
@@ -102,7 +102,7 @@ impl Gate {
     ) -> Result<Response<Body>, Status> {
         let passed_on = forward::passed_on_for(&caller, request.headers())?;
         let (connected, caller) = (caller, passed_on.unwrap_or(caller));
-        if passed_on.is_some() && rule.place != Place::Leader {
+        if passed_on.is_some() && rule.place != ServedBy::Leader {
             return Err(Status::permission_denied("nobody passes this call on"));
         }
         if let Some(shown) = passed_on.and_then(|_| forward::shown(request.headers())) {
@@ -116,17 +116,17 @@ impl Gate {
             return Err(refusal(&caller));
         }
         let mut begun = None;
-        if rule.place == Place::Leader {
+        if rule.place == ServedBy::Leader {
             request = match self
                 .find_leader(&caller, passed_on.is_some(), Call::new(request, rule, room.clone()))
                 .await?
             {
-                Found::Here(request, call) => {
+                LeaderRoute::Here(request, call) => {
                     // Nobody waits for what nodes do for long, such as joining.
                     begun = Some(call).filter(|_| rule.who.level().is_some() && rule.body == Kind::Whole);
                     request
                 }
-                Found::Answered(response) => return Ok(response),
+                LeaderRoute::Answered(response) => return Ok(response),
             };
             if passed_on.is_some() {
                 self.check_membership(&connected, Who::Manager)
@@ -174,7 +174,12 @@ impl Gate {
     /// Makes sure that this manager leads and has applied all that was acknowledged, or has the one
     /// that does answer. While an election goes on the call is tried again, so that to the caller it is a
     /// pause and not an error.
-    async fn find_leader(&self, caller: &Caller, passed_on: bool, mut call: Call) -> Result<Found, Status> {
+    async fn find_leader(
+        &self,
+        caller: &Caller,
+        passed_on: bool,
+        mut call: Call,
+    ) -> Result<LeaderRoute, Status> {
         let deadline = Instant::now() + LEADER_WAIT_MAX;
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
@@ -188,7 +193,7 @@ impl Gate {
                     let begun = self.leadership.begin_call().await;
                     match self.store.settle().await {
                         Ok(()) if self.leadership.my_term().is_some() => {
-                            return call.into_request().map(|request| Found::Here(request, begun));
+                            return call.into_request().map(|request| LeaderRoute::Here(request, begun));
                         }
                         Ok(()) | Err(ProposeError::NotLeader) => forward::leader_is_changing(),
                         Err(error) => return Err(of_propose(error)),
@@ -197,7 +202,7 @@ impl Gate {
                 // It would go round in circles.
                 Leader::Other { .. } if passed_on => return Err(forward::leader_is_changing()),
                 Leader::Other { channel, .. } => match forward::pass_on(caller, &mut call, channel).await? {
-                    Passed::Answered(response) => return Ok(Found::Answered(response)),
+                    Passed::Answered(response) => return Ok(LeaderRoute::Answered(response)),
                     Passed::Repeat(status) => status,
                 },
             };
@@ -284,14 +289,14 @@ fn refusal(caller: &Caller) -> Status {
 
 /// The gate for connections from the network, whose callers are known by their certificates.
 #[derive(Clone)]
-pub struct NetworkGate {
+pub struct NetworkAuthLayer {
     /// What they come to.
-    pub gate: Gate,
+    pub gate: AuthLayer,
     /// How often they are answered.
     pub limits: Limits,
 }
 
-impl NetworkGate {
+impl NetworkAuthLayer {
     async fn answer(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let peer = request.extensions().get::<PeerInfo>().cloned();
         let peer = peer.ok_or_else(|| Status::internal("a connection without a peer"))?;
@@ -309,7 +314,7 @@ impl NetworkGate {
     }
 }
 
-impl Service<Request<Body>> for NetworkGate {
+impl Service<Request<Body>> for NetworkAuthLayer {
     type Response = Response<Body>;
     type Error = std::convert::Infallible;
     type Future = Pin<Box<dyn Future<Output = Result<Response<Body>, Self::Error>> + Send>>;

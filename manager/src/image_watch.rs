@@ -6,7 +6,7 @@ use crate::{
 };
 use futures::future::OptionFuture;
 use manager_core::{
-    image_watch::{self, Answer, Look, Request, Rounds},
+    image_watch::{self, Look, RegistryResponse, Request, Rounds},
     state::State,
 };
 use std::{sync::Arc, time::Duration};
@@ -72,7 +72,7 @@ async fn due_or_changed(due: Option<Duration>, states: &mut watch::Receiver<Stat
 }
 
 /// Updates the services that an answer leads on, each for itself.
-async fn carry_out(store: &Store, clock: Clock, answer: &Answer) {
+async fn carry_out(store: &Store, clock: Clock, answer: &RegistryResponse) {
     for &service in &answer.services {
         for _ in 0..TRIES_MAX {
             let decided = image_watch::decide(&store.snapshot(), service, answer, clock.now());

@@ -44,21 +44,21 @@ fn doors(state: &State, port: u16) -> Vec<SocketAddr> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node};
+    use manager_core::testing::{TestHarness, node};
     use proto::model::ManagerStatus;
 
     #[test]
     fn workers_that_are_down_are_looked_for_where_they_were_last() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for (number, state) in [(1, NodeState::Down), (2, NodeState::Ready), (3, NodeState::Down)] {
-            let id = bench.add(node(number));
-            bench.edit_node(id, |node| {
+            let id = harness.add(node(number));
+            harness.edit_node(id, |node| {
                 node.status.state = state;
                 node.status.addr = Some([192, 0, 2, number as u8].into());
                 let manager = ManagerStatus { raft_id: 1, addr: "192.0.2.3:2377".into() };
                 node.manager = (number == 3).then_some(manager);
             });
         }
-        assert_eq!(doors(&bench.state, 2377), ["192.0.2.1:2377".parse().unwrap()]);
+        assert_eq!(doors(&harness.state, 2377), ["192.0.2.1:2377".parse().unwrap()]);
     }
 }

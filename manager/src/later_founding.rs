@@ -38,7 +38,7 @@ pub struct Successor {
 }
 
 /// What it takes to ask.
-pub(crate) struct LaterFounding {
+pub(crate) struct StaleGenerationCheck {
     /// The consensus group.
     pub raft: Raft,
     /// This member of it.
@@ -61,7 +61,7 @@ pub(crate) struct LaterFounding {
     pub found: watch::Sender<Option<Successor>>,
 }
 
-impl LaterFounding {
+impl StaleGenerationCheck {
     /// Asks until a later generation is found; then the consensus group stops on this manager.
     pub async fn watch(self) {
         loop {

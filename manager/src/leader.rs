@@ -4,7 +4,7 @@ use crate::{
     autoscaling, backup,
     clock::{Clock, ManyIds},
     dispatcher::{AWAKE_PERIOD, Hub},
-    elections::Succession,
+    elections::LeaderTransfer,
     image_watch::{self, LookUp},
     knocking,
     leadership::{Leadership, REACH_PERIOD},
@@ -57,7 +57,7 @@ pub struct LeaderLoop {
     /// The consensus group.
     pub raft: Raft,
     /// The way to let another manager lead.
-    pub succession: Succession,
+    pub succession: LeaderTransfer,
     /// The state.
     pub store: Store,
     /// Who leads.

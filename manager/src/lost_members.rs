@@ -4,7 +4,7 @@
 //! for where people say that managers are now.
 
 use crate::{
-    elections::Voter,
+    elections::PreVoter,
     raft::{Member, RaftId},
 };
 use proto::{model::NodeId, nap::nap};
@@ -18,7 +18,7 @@ const PERIOD: Duration = Duration::from_secs(1);
 const SILENCE_MAX: Duration = Duration::from_secs(3);
 
 /// Looks for lost members at these places (`HOST:PORT`), for ever. A name may lead to several managers.
-pub(crate) async fn look(voter: Voter, places: Vec<String>) {
+pub(crate) async fn look(voter: PreVoter, places: Vec<String>) {
     if places.is_empty() {
         return;
     }
@@ -45,7 +45,7 @@ pub(crate) async fn look(voter: Voter, places: Vec<String>) {
 }
 
 /// The members that this one should hear from and does not. Those that follow a leader leave it to that one.
-fn lost(voter: &Voter) -> Vec<(RaftId, NodeId)> {
+fn lost(voter: &PreVoter) -> Vec<(RaftId, NodeId)> {
     let leads = voter.raft.server_metrics().borrow().current_leader == Some(voter.me);
     if !leads && voter.signs.silence() < SILENCE_MAX {
         return Vec::new();

@@ -6,21 +6,21 @@ use crate::{
     clock::{Clock, new_secret},
     consensus::Consensus,
     containers::{ContainersService, Forwards},
-    control::{ControlService, Means},
+    control::{ControlDeps, ControlService},
     dispatcher::{Containers, DispatcherService, Hub, LogBroker, NetworkQuestions},
-    elections::{Signs, Succession},
+    elections::{FailureDetector, LeaderTransfer},
     event_log::EventLog,
     founding::founding,
-    gate::{Gate, NetworkGate},
+    gate::{AuthLayer, NetworkAuthLayer},
     image_watch::LookUp,
-    later_founding::{LaterFounding, Successor},
+    later_founding::{StaleGenerationCheck, Successor},
     leader::LeaderLoop,
     leadership::{Leader, Leadership},
     limits::Limits,
     lock::{self, LocksService, Vault, VaultError},
     lost_members,
     membership::Membership,
-    people::PeopleService,
+    people::UsersService,
     raft::{AddressBook, Member, Network, OlderProgram, Raft, RaftId, incarnation_of, settings},
     refounding::number,
     store::{ProposeError, Store},
@@ -150,8 +150,8 @@ pub struct Manager {
     raft: Raft,
     store: Store,
     leadership: Leadership,
-    succession: Succession,
-    gate: Gate,
+    succession: LeaderTransfer,
+    gate: AuthLayer,
     hub: Hub,
     config: ManagerConfig,
     running: Mutex<Running>,
@@ -201,13 +201,13 @@ impl Manager {
         let questions = NetworkQuestions::default();
         let containers = Containers::default();
         let events = EventLog::default();
-        let succession = Succession {
+        let succession = LeaderTransfer {
             voter: consensus.voter.clone(),
             store: store.clone(),
             leadership: leadership.clone(),
         };
         let membership = Membership::new(succession.clone(), hub.clone(), clock);
-        let means = Means {
+        let means = ControlDeps {
             leadership: leadership.clone(),
             hub: hub.clone(),
             logs: logs.clone(),
@@ -240,7 +240,7 @@ impl Manager {
             clock,
             credentials: credentials.clone(),
         };
-        let people = PeopleService {
+        let people = UsersService {
             store: store.clone(),
             leadership: leadership.clone(),
             clock,
@@ -258,14 +258,14 @@ impl Manager {
             .add_service(dispatcher.server())
             .add_service(people.server())
             .add_service(trust.server());
-        let gate = Gate::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);
+        let gate = AuthLayer::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);
 
         let mut tasks = JoinSet::new();
         tasks.spawn(follow_addresses(store.clone(), addresses.clone()));
         tasks.spawn(lock::keep_always(store.clone(), config.vault.clone()));
         tasks.spawn(backup::write_always(store.clone(), Folder::new(config.backup_dir.clone())));
         let (found, successor) = watch::channel(None);
-        let later_founding = LaterFounding {
+        let later_founding = StaleGenerationCheck {
             raft: raft.clone(),
             me: config.raft_id,
             store: store.clone(),
@@ -405,7 +405,7 @@ impl Manager {
     }
 
     /// The gate, for calls over the unix socket.
-    pub fn gate(&self) -> Gate {
+    pub fn gate(&self) -> AuthLayer {
         self.gate.clone()
     }
 
@@ -495,14 +495,16 @@ async fn follow_addresses(store: Store, addresses: AddressBook) {
 async fn serve(
     listener: TcpListener,
     credentials: Credentials,
-    gate: Gate,
-    signs: Signs,
+    gate: AuthLayer,
+    signs: FailureDetector,
     stopped: oneshot::Receiver<()>,
 ) {
     // The gate holds the services itself, so what the server would put below it is empty.
     let limits = Limits::default();
-    let layer =
-        tower::layer::layer_fn(move |_: Routes| NetworkGate { gate: gate.clone(), limits: limits.clone() });
+    let layer = tower::layer::layer_fn(move |_: Routes| NetworkAuthLayer {
+        gate: gate.clone(),
+        limits: limits.clone(),
+    });
     let incoming =
         pki::incoming(listener, credentials).map_ok(|connection| match connection.peer().identity {
             Some(Identity::Node(NodeIdentity { node, role: Role::Manager, .. })) => {

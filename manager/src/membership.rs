@@ -5,7 +5,7 @@ mod rpc;
 use crate::{
     clock::Clock,
     dispatcher::Hub,
-    elections::Succession,
+    elections::LeaderTransfer,
     leadership::Leadership,
     members::{Members, Newcomer, NewcomerError, check_newcomer, leavers},
     raft::{Member, Raft, RaftId, incarnation_of},
@@ -55,7 +55,7 @@ pub struct Membership {
     raft: Raft,
     store: Store,
     leadership: Leadership,
-    succession: Succession,
+    succession: LeaderTransfer,
     hub: Hub,
     clock: Clock,
     /// openraft refuses a second change while one is under way; callers wait for their turn instead.
@@ -111,8 +111,8 @@ pub enum MembershipError {
 
 impl Membership {
     /// Changes to this group.
-    pub fn new(succession: Succession, hub: Hub, clock: Clock) -> Self {
-        let Succession { voter, store, leadership } = succession.clone();
+    pub fn new(succession: LeaderTransfer, hub: Hub, clock: Clock) -> Self {
+        let LeaderTransfer { voter, store, leadership } = succession.clone();
         Self { raft: voter.raft, store, leadership, succession, hub, clock, turn: Arc::default() }
     }
 

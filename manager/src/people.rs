@@ -28,7 +28,7 @@ use tracing::info;
 const RECORDS_MAX: usize = 500;
 
 /// Answers people about themselves.
-pub struct PeopleService {
+pub struct UsersService {
     /// The state.
     pub store: Store,
     /// Who leads.
@@ -39,7 +39,7 @@ pub struct PeopleService {
     pub credentials: Credentials,
 }
 
-impl PeopleService {
+impl UsersService {
     /// The service for a listener.
     pub fn server(self) -> access_server::AccessServer<Self> {
         access_server::AccessServer::new(self)
@@ -54,7 +54,7 @@ impl PeopleService {
 }
 
 #[tonic::async_trait]
-impl access_server::Access for PeopleService {
+impl access_server::Access for UsersService {
     type ReadAuditStream = BoxStream<'static, Result<AuditRecords, Status>>;
 
     async fn certify(&self, request: Request<CertifyRequest>) -> Result<Response<CertifyResponse>, Status> {

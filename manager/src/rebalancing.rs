@@ -61,15 +61,15 @@ fn pause(state: &State, look: Duration) -> Duration {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::Bench;
+    use manager_core::testing::TestHarness;
 
     #[test]
     fn who_waits_for_moves_does_not_wait_for_the_leader_to_do_other_things() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         let look = Duration::from_secs(1);
-        assert_eq!(pause(&bench.state, look), Duration::from_secs(20));
-        let (_, asked) = rebalancer::begin(&bench.state, bench.now).unwrap();
-        bench.apply(&asked.unwrap());
-        assert_eq!(pause(&bench.state, look), Duration::from_secs(2));
+        assert_eq!(pause(&harness.state, look), Duration::from_secs(20));
+        let (_, asked) = rebalancer::begin(&harness.state, harness.now).unwrap();
+        harness.apply(&asked.unwrap());
+        assert_eq!(pause(&harness.state, look), Duration::from_secs(2));
     }
 }

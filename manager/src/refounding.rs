@@ -25,7 +25,7 @@ use tracing::info;
 
 /// Says why a cluster could not be founded anew. The database is as it was.
 #[derive(Debug, thiserror::Error)]
-pub enum RefoundError {
+pub enum ForceNewClusterError {
     /// The database can't be opened.
     #[error(transparent)]
     Start(#[from] StartError),
@@ -67,11 +67,11 @@ struct Known {
 pub fn go_on_alone(
     config: &ManagerConfig,
     now: Timestamp,
-) -> BoxFuture<'_, Result<Arc<Cluster>, RefoundError>> {
+) -> BoxFuture<'_, Result<Arc<Cluster>, ForceNewClusterError>> {
     Box::pin(async move {
         let disk = open(config).await?;
         let known = read(&disk).await?;
-        let founder = known.state.node(config.node).ok_or(RefoundError::NoCluster)?;
+        let founder = known.state.node(config.node).ok_or(ForceNewClusterError::NoCluster)?;
         found(disk, config, &known, Node::clone(founder), None, now).await
     })
 }
@@ -83,7 +83,7 @@ pub fn restore(
     state: State,
     founder: Node,
     now: Timestamp,
-) -> BoxFuture<'_, Result<Arc<Cluster>, RefoundError>> {
+) -> BoxFuture<'_, Result<Arc<Cluster>, ForceNewClusterError>> {
     Box::pin(async move {
         let disk = open(config).await?;
         let known = Known { state, last: None, members: BTreeMap::new() };
@@ -91,7 +91,7 @@ pub fn restore(
     })
 }
 
-async fn open(config: &ManagerConfig) -> Result<DiskThread<ManagerDisk>, RefoundError> {
+async fn open(config: &ManagerConfig) -> Result<DiskThread<ManagerDisk>, ForceNewClusterError> {
     Ok(open_disk(config.data_dir.clone(), config.vault.clone()).await?)
 }
 
@@ -102,15 +102,15 @@ async fn found(
     mut founder: Node,
     tokens: Option<JoinTokens>,
     now: Timestamp,
-) -> Result<Arc<Cluster>, RefoundError> {
+) -> Result<Arc<Cluster>, ForceNewClusterError> {
     founder.spec.role = Role::Manager;
     founder.manager = Some(ManagerStatus { raft_id: config.raft_id, addr: config.advertise_addr.clone() });
     if founder.description.is_some() {
         founder.status.state = NodeState::Ready;
     }
     let state = refounded(&known.state, founder, &former(known), tokens, now);
-    let state = state.ok_or(RefoundError::NoCluster)?;
-    let cluster = state.cluster().cloned().ok_or(RefoundError::NoCluster)?;
+    let state = state.ok_or(ForceNewClusterError::NoCluster)?;
+    let cluster = state.cluster().cloned().ok_or(ForceNewClusterError::NoCluster)?;
     let member = Member { node: config.node, addr: config.advertise_addr.clone() };
     write(disk, config.raft_id, member, known.last, &state).await?;
     log_audit(&state);
@@ -132,22 +132,24 @@ fn former(known: &Known) -> BTreeMap<NodeId, u32> {
     former
 }
 
-async fn read(disk: &DiskThread<ManagerDisk>) -> Result<Known, RefoundError> {
-    let mut log = LogStore::<TypeConfig, _>::open(disk.clone()).await.map_err(RefoundError::Log)?;
+async fn read(disk: &DiskThread<ManagerDisk>) -> Result<Known, ForceNewClusterError> {
+    let mut log = LogStore::<TypeConfig, _>::open(disk.clone()).await.map_err(ForceNewClusterError::Log)?;
     let feed = Feed::default();
     let snapshots = SnapshotStore::new(disk.clone());
-    let mut machine = StateMachine::open(snapshots, feed.clone()).await.map_err(RefoundError::Storage)?;
+    let mut machine =
+        StateMachine::open(snapshots, feed.clone()).await.map_err(ForceNewClusterError::Storage)?;
     loop {
-        let (applied, _) = machine.applied_state().await.map_err(RefoundError::Storage)?;
+        let (applied, _) = machine.applied_state().await.map_err(ForceNewClusterError::Storage)?;
         let next = applied.map_or(0, |applied| applied.index + 1);
-        let entries = log.limited_get_log_entries(next, u64::MAX).await.map_err(RefoundError::Storage)?;
+        let entries =
+            log.limited_get_log_entries(next, u64::MAX).await.map_err(ForceNewClusterError::Storage)?;
         match entries.first().map(|entry| entry.log_id.index) {
             None => break,
-            Some(first) if first > next => return Err(RefoundError::Gap(first)),
-            Some(_) => machine.apply(entries).await.map_err(RefoundError::Storage)?,
+            Some(first) if first > next => return Err(ForceNewClusterError::Gap(first)),
+            Some(_) => machine.apply(entries).await.map_err(ForceNewClusterError::Storage)?,
         };
     }
-    let (last, membership) = machine.applied_state().await.map_err(RefoundError::Storage)?;
+    let (last, membership) = machine.applied_state().await.map_err(ForceNewClusterError::Storage)?;
     let members = membership.membership().nodes().map(|(&id, member)| (id, member.node)).collect();
     Ok(Known { state: feed.snapshot(), last, members })
 }
@@ -171,9 +173,9 @@ pub(crate) async fn write(
     member: Member,
     after: Option<LogId<RaftId>>,
     state: &State,
-) -> Result<(), RefoundError> {
-    let mut log = LogStore::<TypeConfig, _>::open(disk.clone()).await.map_err(RefoundError::Log)?;
-    let vote = log.read_vote().await.map_err(RefoundError::Storage)?.unwrap_or_default();
+) -> Result<(), ForceNewClusterError> {
+    let mut log = LogStore::<TypeConfig, _>::open(disk.clone()).await.map_err(ForceNewClusterError::Log)?;
+    let vote = log.read_vote().await.map_err(ForceNewClusterError::Storage)?.unwrap_or_default();
     let term = vote.leader_id().term.max(after.map_or(0, |last| last.leader_id.term)) + 1;
     let place = LogId::new(CommittedLeaderId::new(term, me), after.map_or(0, |last| last.index) + 1);
     let members = Membership::new(vec![BTreeSet::from([me])], BTreeMap::from([(me, member)]));
@@ -184,8 +186,8 @@ pub(crate) async fn write(
     };
     let bytes = rmp_serde::to_vec_named(&state.as_image())?;
     // By itself this is a vote for itself like any other. The log before the snapshot is removed when the manager starts.
-    log.save_vote(&Vote::new(term, me)).await.map_err(RefoundError::Storage)?;
-    SnapshotStore::<TypeConfig, _>::new(disk).save(&meta, &bytes).await.map_err(RefoundError::Save)
+    log.save_vote(&Vote::new(term, me)).await.map_err(ForceNewClusterError::Storage)?;
+    SnapshotStore::<TypeConfig, _>::new(disk).save(&meta, &bytes).await.map_err(ForceNewClusterError::Save)
 }
 
 #[cfg(test)]

@@ -76,7 +76,7 @@ mod tests {
     use super::*;
     use futures::{StreamExt, stream};
     use http_body_util::{BodyExt, Full, StreamBody};
-    use manager_core::testing::Bench;
+    use manager_core::testing::TestHarness;
     use proto::model::{PersonId, Timestamp, TokenDigest, User, UserRole};
     use tonic::Code;
 
@@ -84,8 +84,8 @@ mod tests {
 
     /// A cluster that knows somebody, and the same after their removal.
     fn states() -> (State, State) {
-        let mut bench = Bench::new();
-        let removed = bench.state.clone();
+        let mut harness = TestHarness::new();
+        let removed = harness.state.clone();
         let eve = User {
             id: EVE,
             name: "eve".parse().unwrap(),
@@ -94,8 +94,8 @@ mod tests {
             token: TokenDigest([7; 32]),
             created_at: Timestamp(0),
         };
-        bench.edit_cluster(|cluster| drop(cluster.people.insert(EVE, eve.clone())));
-        (bench.state, removed)
+        harness.edit_cluster(|cluster| drop(cluster.people.insert(EVE, eve.clone())));
+        (harness.state, removed)
     }
 
     fn message(text: &'static str) -> Result<Frame<Bytes>, Status> {

@@ -104,7 +104,7 @@ fn is_worth(grown: Option<u64>, next_bytes: u64) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
 
     #[test]
     fn a_long_log_waits_for_a_large_snapshot_but_not_over_a_restart() {
@@ -117,13 +117,14 @@ mod tests {
     #[test]
     fn a_task_has_as_many_bytes_in_a_snapshot_as_are_reckoned_with() {
         const TASKS: u32 = 100;
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.create(service("web").replicas(TASKS));
-        let size = |bench: &Bench| rmp_serde::to_vec_named(&bench.state.as_image()).unwrap().len() as u64;
-        let before = size(&bench);
-        bench.settle();
-        let each = (size(&bench) - before) / u64::from(TASKS);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.create(service("web").replicas(TASKS));
+        let size =
+            |harness: &TestHarness| rmp_serde::to_vec_named(&harness.state.as_image()).unwrap().len() as u64;
+        let before = size(&harness);
+        harness.settle();
+        let each = (size(&harness) - before) / u64::from(TASKS);
         assert!((TASK_BYTES * 3 / 4..TASK_BYTES * 5 / 4).contains(&each), "{each} bytes");
     }
 }

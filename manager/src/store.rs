@@ -6,7 +6,7 @@ mod gathering;
 
 use crate::author::Author;
 use crate::raft::{Batch, Changes, Entry, Feed, Member, Raft, RaftId, Step, Written};
-use barrier::Barrier;
+use barrier::ReadIndex;
 use entry_size::Part;
 use futures::future::BoxFuture;
 use manager_core::{
@@ -74,7 +74,7 @@ pub struct Store {
     feed: Feed,
     raft: Raft,
     proposals: mpsc::Sender<Proposal>,
-    barrier: Barrier,
+    barrier: ReadIndex,
     /// In whose name changes are made; `None` for the cluster's own.
     author: Option<Arc<Author>>,
     /// Held while an entry is written.
@@ -92,7 +92,7 @@ impl Store {
         let (proposals, waiting) = mpsc::channel(PROPOSALS_WAITING);
         let writing: Arc<Mutex<()>> = Arc::default();
         tokio::spawn(write_proposals(raft.clone(), waiting, writing.clone()));
-        let barrier = Barrier::new(raft.clone());
+        let barrier = ReadIndex::new(raft.clone());
         Self { feed, raft, proposals, barrier, author: None, writing }
     }
 

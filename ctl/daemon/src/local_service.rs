@@ -8,7 +8,7 @@ use crate::{
 use manager::{
     StartError,
     lock::{UnlockKey, VaultError},
-    refounding::RefoundError,
+    refounding::ForceNewClusterError,
 };
 use proto::{
     error_chain::full_chain,
@@ -365,7 +365,7 @@ fn of_node(error: NodeError) -> Status {
         | NodeError::Outlived
         | NodeError::Vault(VaultError::Locked { .. } | VaultError::NotLocked)
         | NodeError::Backup(_)
-        | NodeError::Refound(RefoundError::NoCluster | RefoundError::Gap(_))
+        | NodeError::Refound(ForceNewClusterError::NoCluster | ForceNewClusterError::Gap(_))
         | NodeError::Listen { .. }
         | NodeError::Enrol(_)
         | NodeError::Manager(StartError::Join(_)) => Status::failed_precondition(text),

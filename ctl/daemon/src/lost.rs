@@ -6,7 +6,7 @@
 
 use crate::{managers::Managers, node::at_work};
 use futures::{StreamExt, stream::FuturesUnordered};
-use pki::{Credentials, Crowd, Peer, Seat};
+use pki::{ConnectionLimit, Credentials, Peer, Permit};
 use proto::{
     error_chain::full_chain,
     model::Role,
@@ -57,7 +57,7 @@ async fn first_to_take_in<Asked: Future<Output = bool>>(
     ask: impl Fn(String) -> Asked,
 ) -> io::Result<String> {
     let port = listener.local_addr()?.port();
-    let crowd = Crowd::new(1);
+    let crowd = ConnectionLimit::new(1);
     let mut callers = FuturesUnordered::new();
     loop {
         tokio::select! {
@@ -80,7 +80,7 @@ async fn first_to_take_in<Asked: Future<Output = bool>>(
 /// The caller's address, if they hang up without a word and it is true of them.
 async fn hear(
     mut stream: TcpStream,
-    _seat: Seat,
+    _seat: Permit,
     addr: String,
     asked: impl Future<Output = bool>,
 ) -> Option<String> {

@@ -5,7 +5,7 @@
 
 use crate::listener::{Caller, Stream};
 use futures::future::{AbortHandle, Abortable};
-use pki::{Crowd, Handshakes, Seat, site};
+use pki::{ConnectionLimit, Handshakes, Permit, site};
 use proto::rate_limit::{Rate, Rates, TooOften};
 use std::{
     io,
@@ -38,7 +38,7 @@ pub(crate) struct Guests(Arc<Shared>);
 struct Shared {
     since: Instant,
     handshakes: Mutex<Handshakes>,
-    crowd: Crowd,
+    crowd: ConnectionLimit,
     calls: Mutex<Rates<IpAddr>>,
 }
 
@@ -48,7 +48,7 @@ impl Guests {
         Self(Arc::new(Shared {
             since: Instant::now(),
             handshakes: Mutex::default(),
-            crowd: Crowd::new(connections_max),
+            crowd: ConnectionLimit::new(connections_max),
             calls: Mutex::new(Rates::new(CALLS)),
         }))
     }
@@ -86,7 +86,7 @@ fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
 /// A connection that is counted for as long as it lasts, also when a program's streams have taken it over.
 struct Seated {
     stream: Box<dyn Stream>,
-    _seat: Seat,
+    _seat: Permit,
 }
 
 impl AsyncRead for Seated {

@@ -10,7 +10,7 @@
 
 use manager_core::{
     reconcile::Reconciler,
-    testing::{Bench, NodeBuilder, ServiceBuilder, node, service},
+    testing::{NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };
 use std::{fs, time::Duration};
 
@@ -46,33 +46,33 @@ fn main() {
 
 /// Places so many tasks; gives the processor's time for each, in microseconds.
 fn measure(tasks: u32, each: u32, nodes: u32, has_rules: bool) -> f64 {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     for n in 1..=nodes {
-        bench.add(node_of(n, tasks / nodes + 1));
+        harness.add(node_of(n, tasks / nodes + 1));
     }
     if has_rules {
         for n in 0..CACHES {
-            bench.create(service(&format!("cache{n}")).replicas(5));
+            harness.create(service(&format!("cache{n}")).replicas(5));
         }
-        bench.pass();
+        harness.pass();
     }
     let services = tasks / each;
     for n in 0..services {
         let service = service_of(n, each);
-        bench.create(if has_rules { with_rule(n, service) } else { service });
+        harness.create(if has_rules { with_rule(n, service) } else { service });
     }
-    let before = bench.state.clone();
+    let before = harness.state.clone();
     let pass = (nodes == WHOLE_AT).then(|| {
-        bench.hear_all();
-        let (mut leader, liveness) = (Reconciler::default(), bench.liveness.clone());
-        let mut pass = || bench.decide(|state, now, ids| leader.pass(state, now, ids, &liveness));
+        harness.hear_all();
+        let (mut leader, liveness) = (Reconciler::default(), harness.liveness.clone());
+        let mut pass = || harness.decide(|state, now, ids| leader.pass(state, now, ids, &liveness));
         timed(|| while !pass().is_empty() {}).1
     });
-    bench.state = before;
-    let ((), make) = timed(|| bench.fill_slots());
-    let ((), place) = timed(|| bench.place());
+    harness.state = before;
+    let ((), make) = timed(|| harness.fill_slots());
+    let ((), place) = timed(|| harness.place());
     let peak = memory_peak();
-    assert!(bench.state.tasks().all(|task| task.node.is_some()), "there is room for all");
+    assert!(harness.state.tasks().all(|task| task.node.is_some()), "there is room for all");
     let micros = place.as_secs_f64() * 1e6 / f64::from(tasks);
     let pass = pass.map_or(String::new(), seconds);
     let (make, place) = (seconds(make), seconds(place));

@@ -9,7 +9,7 @@
 
 use manager_core::{
     reconcile::{self, Reconciler},
-    testing::{Bench, network_spec, node, service},
+    testing::{TestHarness, network_spec, node, service},
 };
 use proto::model::{NodeId, ServiceId};
 use std::time::{Duration, Instant};
@@ -22,7 +22,7 @@ const ROUNDS: usize = 5;
 const REPEATS: usize = 10;
 
 /// What a person or a node does, for the nth time.
-type Edit<'a> = &'a dyn Fn(&mut Bench, usize);
+type Edit<'a> = &'a dyn Fn(&mut TestHarness, usize);
 
 fn main() {
     println!(
@@ -37,31 +37,32 @@ fn main() {
 }
 
 fn measure(services: u32, tasks: u32, nodes: u32) {
-    let mut bench = Bench::new();
-    let nodes: Vec<NodeId> = (1..=nodes).map(|n| bench.add(node(n).resources(1_000, 1 << 40))).collect();
+    let mut harness = TestHarness::new();
+    let nodes: Vec<NodeId> = (1..=nodes).map(|n| harness.add(node(n).resources(1_000, 1 << 40))).collect();
     let mut all: Vec<ServiceId> = Vec::new();
     for n in 0..services {
         if n % STACK == 0 {
-            bench.add_network(network_spec(&format!("net{n}")));
+            harness.add_network(network_spec(&format!("net{n}")));
         }
         let name = format!("net{}", n - n % STACK).parse().expect("it is a good name");
-        let network = bench.state.network_named(&name).expect("it was just made").id;
+        let network = harness.state.network_named(&name).expect("it was just made").id;
         let spec = service(&format!("s{n}")).replicas(tasks);
-        all.push(bench.create(if tasks > 10 { spec } else { spec.network(network) }));
+        all.push(harness.create(if tasks > 10 { spec } else { spec.network(network) }));
     }
     let mut reconciler = Reconciler::default();
-    bench.come_to_rest(&mut reconciler);
+    harness.come_to_rest(&mut reconciler);
     let changes: [(&str, Edit<'_>); 6] = [
         ("nothing", &|_, _| {}),
-        ("a task fails", &|bench, nth| bench.fail_one(all[nth])),
-        ("a service is scaled by two", &|bench, nth| bench.scale(all[10 + nth], tasks + 2)),
-        ("a service is updated", &|bench, nth| bench.update_image(all[20 + nth], "app:2")),
-        ("five updates go on", &|bench, _| bench.now = bench.now + Duration::from_secs(5)),
-        ("a node is drained", &|bench, nth| bench.drain(nodes[nth])),
+        ("a task fails", &|harness, nth| harness.fail_one(all[nth])),
+        ("a service is scaled by two", &|harness, nth| harness.scale(all[10 + nth], tasks + 2)),
+        ("a service is updated", &|harness, nth| harness.update_image(all[20 + nth], "app:2")),
+        ("five updates go on", &|harness, _| harness.now = harness.now + Duration::from_secs(5)),
+        ("a node is drained", &|harness, nth| harness.drain(nodes[nth])),
     ];
     for (name, change) in changes {
-        let mut measured: Vec<Measured> =
-            (0..ROUNDS).map(|nth| one(&mut bench, &mut reconciler, &|bench| change(bench, nth))).collect();
+        let mut measured: Vec<Measured> = (0..ROUNDS)
+            .map(|nth| one(&mut harness, &mut reconciler, &|harness| change(harness, nth)))
+            .collect();
         measured.sort_by_key(|one| one.part);
         let Measured { part, again, whole, changes } = measured[ROUNDS / 2];
         let [part, again, whole] = [part, again, whole].map(millis);
@@ -85,22 +86,26 @@ struct Measured {
     changes: usize,
 }
 
-fn one(bench: &mut Bench, reconciler: &mut Reconciler, change: &dyn Fn(&mut Bench)) -> Measured {
-    change(bench);
-    bench.hear_all();
+fn one(
+    harness: &mut TestHarness,
+    reconciler: &mut Reconciler,
+    change: &dyn Fn(&mut TestHarness),
+) -> Measured {
+    change(harness);
+    harness.hear_all();
     let pass = |reconciler: &mut Reconciler| {
         let begun = Instant::now();
-        let decided = reconciler.pass(&bench.state, bench.now, &mut Drawn(1 << 100), &bench.liveness);
+        let decided = reconciler.pass(&harness.state, harness.now, &mut Drawn(1 << 100), &harness.liveness);
         (begun.elapsed(), decided)
     };
     let again = reconciler.clone();
     let (part, decided) = pass(reconciler);
     let again = (0..REPEATS).map(|_| pass(&mut again.clone()).0).min().unwrap_or_default();
     let begun = Instant::now();
-    let same = reconcile::pass(&bench.state, bench.now, &mut Drawn(1 << 100), &bench.liveness);
+    let same = reconcile::pass(&harness.state, harness.now, &mut Drawn(1 << 100), &harness.liveness);
     let whole = begun.elapsed();
     assert_eq!(decided.transactions, same.transactions);
-    bench.come_to_rest(reconciler);
+    harness.come_to_rest(reconciler);
     let changes = decided.transactions.iter().map(|transaction| transaction.changes.len()).sum();
     Measured { part, again, whole, changes }
 }

@@ -11,7 +11,7 @@
 use manager_core::{
     reconcile::Reconciler,
     state::{Change, Transaction},
-    testing::{Bench, node, service},
+    testing::{TestHarness, node, service},
 };
 use proto::model::{RolloutState, TaskId, Timestamp};
 use std::{
@@ -69,28 +69,28 @@ struct Cost {
 
 /// Updates all tasks of a service that runs on so many nodes.
 fn update(tasks: u32, nodes: u32, (at_once, has_budget, one_waits): (u32, bool, bool)) -> Cost {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     for number in 1..=nodes {
-        bench.add(node(number));
+        harness.add(node(number));
     }
     let spec = service("web").replicas(tasks);
-    let web = bench.create(match has_budget {
+    let web = harness.create(match has_budget {
         true => spec.parallelism(0).min_available(&(tasks - at_once).to_string()),
         false => spec.parallelism(at_once),
     });
     if one_waits {
-        bench.create(service("large").memory(1 << 50).priority(1));
+        harness.create(service("large").memory(1 << 50).priority(1));
     }
-    bench.settle();
+    harness.settle();
     let mut reconciler = Reconciler::default();
     // The first pass of a leader looks at everything.
-    step(&mut bench, &mut reconciler, &mut Cost::default());
-    bench.update_image(web, "app:2");
+    step(&mut harness, &mut reconciler, &mut Cost::default());
+    harness.update_image(web, "app:2");
     let mut cost = Cost::default();
     loop {
-        let rests_until = step(&mut bench, &mut reconciler, &mut cost);
-        match bench.service(web).rollout.as_ref().map(|rollout| rollout.state) {
-            Some(RolloutState::Updating) => bench.now = rests_until,
+        let rests_until = step(&mut harness, &mut reconciler, &mut cost);
+        match harness.service(web).rollout.as_ref().map(|rollout| rollout.state) {
+            Some(RolloutState::Updating) => harness.now = rests_until,
             state => {
                 assert_eq!(state, Some(RolloutState::Completed));
                 return cost;
@@ -100,12 +100,12 @@ fn update(tasks: u32, nodes: u32, (at_once, has_budget, one_waits): (u32, bool, 
 }
 
 /// Makes one pass, and lets nodes do what it asks of them; says when the next one is due.
-fn step(bench: &mut Bench, reconciler: &mut Reconciler, cost: &mut Cost) -> Timestamp {
-    bench.hear_all();
-    let liveness = bench.liveness.clone();
+fn step(harness: &mut TestHarness, reconciler: &mut Reconciler, cost: &mut Cost) -> Timestamp {
+    harness.hear_all();
+    let liveness = harness.liveness.clone();
     let begun = Instant::now();
-    let decision = bench.decide(|state, now, ids| reconciler.pass(state, now, ids, &liveness));
-    let report = bench.agents_obey_for(&asked(&decision.transactions));
+    let decision = harness.decide(|state, now, ids| reconciler.pass(state, now, ids, &liveness));
+    let report = harness.agents_obey_for(&asked(&decision.transactions));
     cost.took += begun.elapsed();
     cost.passes += 1;
     let is_at_rest = decision.is_empty() && report.changes.is_empty();
@@ -116,7 +116,7 @@ fn step(bench: &mut Bench, reconciler: &mut Reconciler, cost: &mut Cost) -> Time
     }
     match is_at_rest {
         true => decision.wake_at.expect("nodes may fall silent at any time"),
-        false => bench.now,
+        false => harness.now,
     }
 }
 

@@ -8,11 +8,11 @@
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 use manager_core::{
-    assignments::Told,
+    assignments::SentAssignments,
     audience::News,
     networks::Tables,
     reconcile::Reconciler,
-    testing::{Bench, network_spec, node, service},
+    testing::{TestHarness, network_spec, node, service},
 };
 use proto::{
     model::{NetworkId, NodeId, Task},
@@ -42,17 +42,17 @@ fn main() {
 }
 
 fn measure(tasks: u32, each: u32, nodes: u32, in_networks: bool) {
-    let (mut bench, services) = (Bench::new(), tasks / each);
+    let (mut harness, services) = (TestHarness::new(), tasks / each);
     // Room for an address of each task, and of each of as many nodes.
     let length = 31 - (3 * STACK * each).ilog2();
-    bench.edit_cluster(|cluster| cluster.spec.address_pools.mask_length = length as u8);
+    harness.edit_cluster(|cluster| cluster.spec.address_pools.mask_length = length as u8);
     let stacks = if in_networks { services.div_ceil(STACK) } else { 0 };
     let networks: Vec<NetworkId> =
-        (0..stacks).map(|n| bench.add_network(network_spec(&format!("net{n}")))).collect();
-    let nodes: Vec<NodeId> = (1..=nodes).map(|n| bench.add(node(n).resources(1_000, 1 << 40))).collect();
+        (0..stacks).map(|n| harness.add_network(network_spec(&format!("net{n}")))).collect();
+    let nodes: Vec<NodeId> = (1..=nodes).map(|n| harness.add(node(n).resources(1_000, 1 << 40))).collect();
     for n in 0..services {
         let service = service(&format!("s{n}")).replicas(each).constraint("node.platform.os==linux").cpus(10);
-        bench.create(match networks.get((n / STACK) as usize) {
+        harness.create(match networks.get((n / STACK) as usize) {
             Some(&network) => service.network(network),
             None => service,
         });
@@ -60,16 +60,16 @@ fn measure(tasks: u32, each: u32, nodes: u32, in_networks: bool) {
 
     let before = held_bytes();
     let mut reconciler = Reconciler::default();
-    bench.come_to_rest(&mut reconciler);
+    harness.come_to_rest(&mut reconciler);
     let is_placed = |task: &Task| task.node.is_some() && task.addresses.len() == usize::from(in_networks);
-    assert!(bench.state.tasks().all(|task| is_placed(task)), "there is room for all");
-    let tables = Tables::default().next(&bench.state);
+    assert!(harness.state.tasks().all(|task| is_placed(task)), "there is room for all");
+    let tables = Tables::default().next(&harness.state);
     let tell = |&node: &NodeId| {
-        let mut told = Told::default();
-        drop(told.tell(&bench.state, &tables, node, &News::default(), |_| false));
+        let mut told = SentAssignments::default();
+        drop(told.tell(&harness.state, &tables, node, &News::default(), |_| false));
         told
     };
-    let sessions: Vec<Told> = nodes.iter().map(tell).collect();
+    let sessions: Vec<SentAssignments> = nodes.iter().map(tell).collect();
 
     let all = held_bytes();
     drop(sessions);

@@ -66,57 +66,57 @@ mod tests {
     use crate::{
         requests::grant,
         state::{Change, Refusal},
-        testing::{Bench, node},
+        testing::{TestHarness, node},
     };
     use proto::model::LimitedJoinToken;
     use std::time::Duration;
 
-    fn bench(uses_left: Option<u32>, life: Option<Duration>) -> Bench {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| {
+    fn harness(uses_left: Option<u32>, life: Option<Duration>) -> TestHarness {
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| {
             cluster.join_tokens.worker = "w".into();
             cluster.join_tokens.manager = "m".into();
         });
-        let now = bench.now;
+        let now = harness.now;
         let expires_at = life.map(|life| now + life);
         let token = digest("some");
         let made = LimitedJoinToken { role: Role::Manager, token, created_at: now, expires_at, uses_left };
-        let adding = grant::add(&bench.state, made, now).unwrap();
-        bench.apply(&adding);
-        bench
+        let adding = grant::add(&harness.state, made, now).unwrap();
+        harness.apply(&adding);
+        harness
     }
 
-    fn come(bench: &Bench, secret: &str, number: u32) -> Result<(Role, Transaction), Refused> {
-        let mut admission = admit(bench.state.cluster().unwrap(), secret, bench.now)?;
+    fn come(harness: &TestHarness, secret: &str, number: u32) -> Result<(Role, Transaction), Refused> {
+        let mut admission = admit(harness.state.cluster().unwrap(), secret, harness.now)?;
         admission.transaction.changes.push(Change::PutNode(Box::new(node(number).build())));
         Ok((admission.role, admission.transaction))
     }
 
     #[test]
     fn the_standing_tokens_let_in_as_what_they_are_for_and_nothing_else_does() {
-        let bench = bench(None, None);
+        let harness = harness(None, None);
         for (secret, role) in [("w", Role::Worker), ("m", Role::Manager), ("some", Role::Manager)] {
-            assert_eq!(come(&bench, secret, 1).map(|(role, _)| role), Ok(role));
+            assert_eq!(come(&harness, secret, 1).map(|(role, _)| role), Ok(role));
         }
-        assert_eq!(come(&bench, "other", 1), Err(Refused::Unknown));
-        assert_eq!(come(&bench, "", 1), Err(Refused::Unknown));
+        assert_eq!(come(&harness, "other", 1), Err(Refused::Unknown));
+        assert_eq!(come(&harness, "", 1), Err(Refused::Unknown));
     }
 
     #[test]
     fn a_token_lets_in_as_many_as_it_says() {
-        let mut bench = bench(Some(2), None);
+        let mut harness = harness(Some(2), None);
         for number in 1..=2 {
-            let (_, joining) = come(&bench, "some", number).unwrap();
-            bench.apply(&joining);
+            let (_, joining) = come(&harness, "some", number).unwrap();
+            harness.apply(&joining);
         }
-        assert_eq!(come(&bench, "some", 3), Err(Refused::Unknown));
+        assert_eq!(come(&harness, "some", 3), Err(Refused::Unknown));
     }
 
     #[test]
     fn of_two_who_come_with_the_last_use_one_is_let_in() {
-        let bench = bench(Some(1), None);
-        let [one, other] = [1, 2].map(|number| come(&bench, "some", number).unwrap().1);
-        let mut state = bench.state.clone();
+        let harness = harness(Some(1), None);
+        let [one, other] = [1, 2].map(|number| come(&harness, "some", number).unwrap().1);
+        let mut state = harness.state.clone();
         state.apply(&one).unwrap();
         assert!(matches!(state.apply(&other), Err(Refusal::Stale { .. })));
         assert_eq!(state.nodes().count(), 1);
@@ -124,10 +124,10 @@ mod tests {
 
     #[test]
     fn a_token_ends_when_its_time_is_over() {
-        let mut bench = bench(Some(5), Some(Duration::from_secs(60)));
-        bench.now = bench.now + Duration::from_millis(59_999);
-        assert!(come(&bench, "some", 1).is_ok());
-        bench.now = bench.now + Duration::from_millis(1);
-        assert_eq!(come(&bench, "some", 1), Err(Refused::Expired));
+        let mut harness = harness(Some(5), Some(Duration::from_secs(60)));
+        harness.now = harness.now + Duration::from_millis(59_999);
+        assert!(come(&harness, "some", 1).is_ok());
+        harness.now = harness.now + Duration::from_millis(1);
+        assert_eq!(come(&harness, "some", 1), Err(Refused::Expired));
     }
 }

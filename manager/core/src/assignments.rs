@@ -53,7 +53,7 @@ impl Assignments {
 
 /// What a node has been told in its session.
 #[derive(Debug, Clone, Default)]
-pub struct Told {
+pub struct SentAssignments {
     sequence: u64,
     tasks: Wishes,
     /// Those that are to stop and were not told so yet.
@@ -81,7 +81,7 @@ struct Wishes {
     connections: BTreeMap<TaskId, SparseBox<Vec<TaskConnection>>>,
 }
 
-impl Told {
+impl SentAssignments {
     /// What to tell the node now, which counts as told then; `None` if it knows everything. What a
     /// session is told first is full, even if it is nothing. The tables are those of the state; a task that
     /// is held is not told to stop. Only the tasks that are news are looked at, and those that were held.
@@ -243,43 +243,43 @@ impl Wish {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, network_spec, node, service};
+    use crate::testing::{TestHarness, network_spec, node, service};
     use proto::model::{NetworkTable, Roll, TaskState};
 
-    fn tell(told: &mut Told, bench: &Bench, node: NodeId) -> Option<Assignments> {
-        told.tell(&bench.state, &bench.tables(), node, &News::default(), |_| false)
+    fn tell(told: &mut SentAssignments, harness: &TestHarness, node: NodeId) -> Option<Assignments> {
+        told.tell(&harness.state, &harness.tables(), node, &News::default(), |_| false)
     }
 
     #[test]
     fn a_session_is_told_everything_first_and_then_what_is_different() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let web = bench.create(service("web").replicas(2));
-        bench.pass();
-        let mut told = Told::default();
-        let first = tell(&mut told, &bench, node).unwrap();
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let web = harness.create(service("web").replicas(2));
+        harness.pass();
+        let mut told = SentAssignments::default();
+        let first = tell(&mut told, &harness, node).unwrap();
         assert_eq!((first.full, first.sequence, first.put.len()), (true, 1, 2));
-        assert_eq!(tell(&mut told, &bench, node), None);
+        assert_eq!(tell(&mut told, &harness, node), None);
 
-        bench.scale(web, 1);
-        bench.pass();
-        let stop = tell(&mut told, &bench, node).unwrap();
+        harness.scale(web, 1);
+        harness.pass();
+        let stop = tell(&mut told, &harness, node).unwrap();
         assert_eq!((stop.full, stop.sequence), (false, 2));
         assert_eq!(stop.put.iter().map(|task| task.desired).collect::<Vec<_>>(), [DesiredState::Remove]);
 
         let stopped = stop.put[0].id;
-        bench.settle();
-        let gone = tell(&mut told, &bench, node).unwrap();
+        harness.settle();
+        let gone = tell(&mut told, &harness, node).unwrap();
         assert_eq!((gone.sequence, gone.put.len(), gone.remove), (3, 0, vec![stopped]));
     }
 
     #[test]
     fn a_session_without_tasks_is_told_so() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let mut told = Told::default();
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let mut told = SentAssignments::default();
         assert_eq!(
-            tell(&mut told, &bench, node),
+            tell(&mut told, &harness, node),
             Some(Assignments {
                 full: true,
                 sequence: 1,
@@ -291,137 +291,139 @@ mod tests {
                 remove_payloads: vec![],
             })
         );
-        assert_eq!(tell(&mut told, &bench, node), None);
+        assert_eq!(tell(&mut told, &harness, node), None);
     }
 
     #[test]
     fn a_task_that_is_held_goes_on_until_it_is_not() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let web = bench.create(service("web").replicas(2));
-        bench.settle();
-        let mut told = Told::default();
-        tell(&mut told, &bench, node);
-        bench.scale(web, 1);
-        bench.pass();
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let web = harness.create(service("web").replicas(2));
+        harness.settle();
+        let mut told = SentAssignments::default();
+        tell(&mut told, &harness, node);
+        harness.scale(web, 1);
+        harness.pass();
         let all = News::default();
-        let held = |told: &mut Told| told.tell(&bench.state, &bench.tables(), node, &all, |_| true);
+        let held =
+            |told: &mut SentAssignments| told.tell(&harness.state, &harness.tables(), node, &all, |_| true);
         assert_eq!(held(&mut told), None);
         // A session that begins meanwhile is told of it as if nothing had changed.
-        let first = held(&mut Told::default()).unwrap();
+        let first = held(&mut SentAssignments::default()).unwrap();
         assert!(first.put.iter().all(|task| task.desired == DesiredState::Running));
         let mut nothing = News::default();
         nothing.take();
-        let stop = told.tell(&bench.state, &bench.tables(), node, &nothing, |_| false).unwrap();
+        let stop = told.tell(&harness.state, &harness.tables(), node, &nothing, |_| false).unwrap();
         assert_eq!(stop.put.iter().map(|task| task.desired).collect::<Vec<_>>(), [DesiredState::Remove]);
         assert_eq!(held(&mut told), None, "what was told is not taken back");
     }
 
     #[test]
     fn what_the_node_itself_reports_is_not_told_back() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        bench.create(service("web").replicas(1));
-        bench.pass();
-        let mut told = Told::default();
-        tell(&mut told, &bench, node);
-        bench.settle();
-        assert_eq!(tell(&mut told, &bench, node), None);
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        harness.create(service("web").replicas(1));
+        harness.pass();
+        let mut told = SentAssignments::default();
+        tell(&mut told, &harness, node);
+        harness.settle();
+        assert_eq!(tell(&mut told, &harness, node), None);
     }
 
     #[test]
     fn a_task_that_has_not_been_assigned_is_not_told() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1).label("disk", "hdd"));
-        bench.create(service("agent").global().memory(u64::MAX));
-        bench.pass();
-        assert_eq!(bench.state.tasks_on(node).count(), 1);
-        assert_eq!(tell(&mut Told::default(), &bench, node).unwrap().put, vec![]);
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1).label("disk", "hdd"));
+        harness.create(service("agent").global().memory(u64::MAX));
+        harness.pass();
+        assert_eq!(harness.state.tasks_on(node).count(), 1);
+        assert_eq!(tell(&mut SentAssignments::default(), &harness, node).unwrap().put, vec![]);
     }
 
     #[test]
     fn a_node_is_told_a_network_in_full_and_then_what_is_different_until_it_takes_no_part_any_more() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(node(n)));
-        let front = bench.add_network(network_spec("front"));
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(node(n)));
+        let front = harness.add_network(network_spec("front"));
         let here = "node.hostname==node-1";
-        let web = bench.create(service("web").constraint(here).network(front));
-        bench.settle();
-        let mut told = Told::default();
-        let first = tell(&mut told, &bench, ids[0]).unwrap().networks.remove(0);
+        let web = harness.create(service("web").constraint(here).network(front));
+        harness.settle();
+        let mut told = SentAssignments::default();
+        let first = tell(&mut told, &harness, ids[0]).unwrap().networks.remove(0);
         assert!(first.full && first.put_services.len() == 1 && first.put_peers.len() == 1);
         let mut table = NetworkTable::new(first.info.clone());
         table.apply(first);
 
-        let db = bench.create(service("db").constraint("node.hostname==node-2").network(front));
-        bench.settle();
-        let second = tell(&mut told, &bench, ids[0]).unwrap().networks.remove(0);
+        let db = harness.create(service("db").constraint("node.hostname==node-2").network(front));
+        harness.settle();
+        let second = tell(&mut told, &harness, ids[0]).unwrap().networks.remove(0);
         let named: Vec<_> = second.put_services.iter().map(|service| service.id).collect();
         let peers: Vec<_> = second.put_peers.iter().map(|peer| peer.node).collect();
         assert_eq!((second.full, named, peers), (false, vec![db], vec![ids[1]]));
         table.apply(second);
 
-        let ending = bench.live(db)[0].clone();
-        bench.report(&ending, TaskState::Failed);
-        let third = tell(&mut told, &bench, ids[0]).unwrap().networks.remove(0);
+        let ending = harness.live(db)[0].clone();
+        harness.report(&ending, TaskState::Failed);
+        let third = tell(&mut told, &harness, ids[0]).unwrap().networks.remove(0);
         assert_eq!(third.change_services[0].remove, [ending.id], "its end removes the endpoint");
         table.apply(third);
 
-        bench.remove(web);
-        bench.settle();
-        let last = tell(&mut told, &bench, ids[0]).unwrap();
+        harness.remove(web);
+        harness.settle();
+        let last = tell(&mut told, &harness, ids[0]).unwrap();
         assert_eq!((last.networks, last.remove_networks), (vec![], vec![front]));
         assert_eq!(table.services.size(), 2);
     }
 
     #[test]
     fn a_node_that_takes_part_in_no_network_is_told_of_none() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(node(n)));
-        let front = bench.add_network(network_spec("front"));
-        bench.create(service("web").constraint("node.hostname==node-1").network(front));
-        bench.settle();
-        assert_eq!(tell(&mut Told::default(), &bench, ids[1]).unwrap().networks, vec![]);
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(node(n)));
+        let front = harness.add_network(network_spec("front"));
+        harness.create(service("web").constraint("node.hostname==node-1").network(front));
+        harness.settle();
+        assert_eq!(tell(&mut SentAssignments::default(), &harness, ids[1]).unwrap().networks, vec![]);
     }
 
     #[test]
     fn a_secret_is_told_to_nodes_whose_tasks_use_it_and_taken_away_with_the_last_of_them() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(node(n)));
-        let key = bench.add_secret("key", "hunter2");
-        let here = service("web").replicas(2).constraint("node.hostname==node-1").secret(&bench.payload(key));
-        let web = bench.create(here);
-        bench.settle();
-        let mut told = Told::default();
-        let first = tell(&mut told, &bench, ids[0]).unwrap();
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(node(n)));
+        let key = harness.add_secret("key", "hunter2");
+        let here =
+            service("web").replicas(2).constraint("node.hostname==node-1").secret(&harness.payload(key));
+        let web = harness.create(here);
+        harness.settle();
+        let mut told = SentAssignments::default();
+        let first = tell(&mut told, &harness, ids[0]).unwrap();
         assert_eq!(first.payloads.len(), 1, "once for both tasks");
         let delivery = &first.payloads[0];
         assert_eq!((delivery.key, delivery.content.bytes()), ((key, 1), b"hunter2".as_slice()));
-        assert_eq!(tell(&mut Told::default(), &bench, ids[1]).unwrap().payloads, vec![]);
+        assert_eq!(tell(&mut SentAssignments::default(), &harness, ids[1]).unwrap().payloads, vec![]);
 
-        bench.scale(web, 1);
-        bench.settle();
-        assert_eq!(tell(&mut told, &bench, ids[0]).unwrap().remove_payloads, vec![]);
-        let last = bench.live(web)[0].clone();
-        bench.scale(web, 0);
-        bench.pass();
-        assert_eq!(tell(&mut told, &bench, ids[0]).unwrap().remove_payloads, vec![], "it still runs");
-        bench.report(&last, TaskState::Shutdown);
-        assert_eq!(tell(&mut told, &bench, ids[0]).unwrap().remove_payloads, vec![(key, 1)]);
+        harness.scale(web, 1);
+        harness.settle();
+        assert_eq!(tell(&mut told, &harness, ids[0]).unwrap().remove_payloads, vec![]);
+        let last = harness.live(web)[0].clone();
+        harness.scale(web, 0);
+        harness.pass();
+        assert_eq!(tell(&mut told, &harness, ids[0]).unwrap().remove_payloads, vec![], "it still runs");
+        harness.report(&last, TaskState::Shutdown);
+        assert_eq!(tell(&mut told, &harness, ids[0]).unwrap().remove_payloads, vec![(key, 1)]);
     }
 
     #[test]
     fn what_takes_a_contents_place_is_told_under_the_name_that_tasks_know() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let key = bench.add_secret("key", "one");
-        let used = bench.payload(key);
-        bench.create(service("web").secret(&used));
-        bench.settle();
-        let mut told = Told::default();
-        tell(&mut told, &bench, node);
-        bench.update_payload(key, "two", Roll::Signal("SIGHUP".parse().unwrap()));
-        let news = tell(&mut told, &bench, node).unwrap();
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let key = harness.add_secret("key", "one");
+        let used = harness.payload(key);
+        harness.create(service("web").secret(&used));
+        harness.settle();
+        let mut told = SentAssignments::default();
+        tell(&mut told, &harness, node);
+        harness.update_payload(key, "two", Roll::Signal("SIGHUP".parse().unwrap()));
+        let news = tell(&mut told, &harness, node).unwrap();
         let delivery = &news.payloads[0];
         assert_eq!(
             (delivery.key, delivery.edition, delivery.content.bytes()),
@@ -432,18 +434,18 @@ mod tests {
 
     #[test]
     fn more_than_fits_into_a_message_follows_in_others() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
         let mut web = service("web");
         for number in 0..11 {
-            let key = bench.add_secret(&format!("key{number}"), &"x".repeat(500_000));
-            web = web.secret(&bench.payload(key));
+            let key = harness.add_secret(&format!("key{number}"), &"x".repeat(500_000));
+            web = web.secret(&harness.payload(key));
         }
-        bench.create(web);
-        bench.settle();
-        let mut told = Told::default();
+        harness.create(web);
+        harness.settle();
+        let mut told = SentAssignments::default();
         let mut messages = Vec::new();
-        while let Some(message) = tell(&mut told, &bench, node) {
+        while let Some(message) = tell(&mut told, &harness, node) {
             messages.push((message.full, message.payloads.len(), told.has_more()));
         }
         assert_eq!(messages, [(true, 4, true), (false, 4, true), (false, 3, false)]);
@@ -451,14 +453,14 @@ mod tests {
 
     #[test]
     fn a_network_comes_with_the_first_task_that_needs_it() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let mut told = Told::default();
-        tell(&mut told, &bench, node);
-        let front = bench.add_network(network_spec("front"));
-        bench.create(service("web").network(front));
-        bench.pass();
-        let assigned = tell(&mut told, &bench, node).unwrap();
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let mut told = SentAssignments::default();
+        tell(&mut told, &harness, node);
+        let front = harness.add_network(network_spec("front"));
+        harness.create(service("web").network(front));
+        harness.pass();
+        let assigned = tell(&mut told, &harness, node).unwrap();
         assert_eq!((assigned.put.len(), assigned.networks.len()), (1, 1));
         assert_eq!(assigned.put[0].addresses[0].network, assigned.networks[0].info.id);
     }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Follows a state for those who tell nodes of it.
 #[derive(Debug, Default)]
-pub struct Audience {
+pub struct AffectedNodes {
     /// The managers, of which every node is told.
     managers: Vec<(NodeId, ManagerStatus)>,
 }
@@ -44,7 +44,7 @@ impl News {
     }
 }
 
-impl Audience {
+impl AffectedNodes {
     /// The nodes that changes concern; `None` stands for changes that nobody knows. The state is the one after them.
     pub fn of(&mut self, state: &State, events: Option<&[Event]>) -> Concerned {
         let is_of_node = |event: &Event| matches!(event.object, ObjectId::Node(_));
@@ -89,21 +89,21 @@ mod tests {
     use super::*;
     use crate::{
         state::{Change, Transaction},
-        testing::{Bench, node, service},
+        testing::{TestHarness, node, service},
     };
     use proto::model::{Content, DesiredState, Node, Roll, TaskState, TaskStatus, Timestamp};
 
-    fn concerned(bench: &mut Bench, audience: &mut Audience, change: Change) -> Concerned {
-        let events = bench.state.apply(&Transaction::of(vec![change])).unwrap().events;
-        audience.of(&bench.state, Some(&events))
+    fn concerned(harness: &mut TestHarness, audience: &mut AffectedNodes, change: Change) -> Concerned {
+        let events = harness.state.apply(&Transaction::of(vec![change])).unwrap().events;
+        audience.of(&harness.state, Some(&events))
     }
 
     #[test]
     fn a_node_that_changes_concerns_the_others_only_if_it_is_a_manager_that_comes_moves_or_goes() {
-        let (mut bench, mut audience) = (Bench::new(), Audience::default());
+        let (mut harness, mut audience) = (TestHarness::new(), AffectedNodes::default());
         let (manager, worker) = (node(1).manager().build(), node(2).build());
         let mut put =
-            |node: &Node| concerned(&mut bench, &mut audience, Change::PutNode(Box::new(node.clone())));
+            |node: &Node| concerned(&mut harness, &mut audience, Change::PutNode(Box::new(node.clone())));
         let only = |node: &Node| Concerned::Nodes([(node.id, BTreeSet::new())].into());
         assert_eq!(put(&manager), Concerned::All);
         assert_eq!((put(&manager), put(&worker)), (only(&manager), only(&worker)));
@@ -113,38 +113,38 @@ mod tests {
         assert_eq!(put(&Node { manager: None, ..moved }), Concerned::All);
         let id = worker.id;
         assert_eq!(
-            concerned(&mut bench, &mut audience, Change::DeleteNode(id)),
+            concerned(&mut harness, &mut audience, Change::DeleteNode(id)),
             Concerned::Nodes([(id, BTreeSet::new())].into())
         );
     }
 
     #[test]
     fn a_manager_that_moves_back_is_told_though_nobody_knows_when_it_had_moved() {
-        let (mut bench, mut audience) = (Bench::new(), Audience::default());
+        let (mut harness, mut audience) = (TestHarness::new(), AffectedNodes::default());
         let manager = node(1).manager().build();
         let put = |node: &Node| Change::PutNode(Box::new(node.clone()));
-        concerned(&mut bench, &mut audience, put(&manager));
+        concerned(&mut harness, &mut audience, put(&manager));
         let mut moved = manager.clone();
         moved.manager.as_mut().unwrap().addr = "192.0.2.8:2377".into();
-        bench.change(put(&moved));
-        assert_eq!(audience.of(&bench.state, None), Concerned::All);
-        assert_eq!(concerned(&mut bench, &mut audience, put(&manager)), Concerned::All);
+        harness.change(put(&moved));
+        assert_eq!(audience.of(&harness.state, None), Concerned::All);
+        assert_eq!(concerned(&mut harness, &mut audience, put(&manager)), Concerned::All);
     }
 
     #[test]
     fn a_new_content_concerns_the_nodes_whose_tasks_use_it() {
-        let (mut bench, mut audience) = (Bench::new(), Audience::default());
-        bench.add(node(1));
-        let [used, unused] = ["used", "unused"].map(|name| bench.add_secret(name, "1"));
-        let web = bench.create(service("web").secret(&bench.payload(used)));
-        bench.settle();
-        bench.add(node(2));
-        let task = bench.live(web)[0].clone();
+        let (mut harness, mut audience) = (TestHarness::new(), AffectedNodes::default());
+        harness.add(node(1));
+        let [used, unused] = ["used", "unused"].map(|name| harness.add_secret(name, "1"));
+        let web = harness.create(service("web").secret(&harness.payload(used)));
+        harness.settle();
+        harness.add(node(2));
+        let task = harness.live(web)[0].clone();
         let on = task.node.unwrap();
         let mut after = |payload| {
             let (content, roll, at) = (Content::checked(b"2".to_vec()), Roll::Restart, Timestamp(0));
             concerned(
-                &mut bench,
+                &mut harness,
                 &mut audience,
                 Change::AddEdition { payload, edition: 2, content, roll, at },
             )
@@ -155,12 +155,12 @@ mod tests {
 
     #[test]
     fn a_node_is_not_told_how_far_its_own_task_is_but_what_comes_of_its_end() {
-        let (mut bench, mut audience) = (Bench::new(), Audience::default());
-        let on = bench.add(node(1));
-        let web = bench.create(service("web"));
-        bench.pass();
-        let task = bench.live(web)[0].id;
-        let mut after = |change: Change| concerned(&mut bench, &mut audience, change);
+        let (mut harness, mut audience) = (TestHarness::new(), AffectedNodes::default());
+        let on = harness.add(node(1));
+        let web = harness.create(service("web"));
+        harness.pass();
+        let task = harness.live(web)[0].id;
+        let mut after = |change: Change| concerned(&mut harness, &mut audience, change);
         let report = |state: TaskState| {
             let status = TaskStatus { state, ..TaskStatus::new(Timestamp(0)) };
             Change::ReportStatus { task, status }

@@ -67,39 +67,39 @@ fn change(state: &State, now: Timestamp, change: impl FnOnce(&mut Cluster)) -> O
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Bench;
+    use crate::testing::TestHarness;
 
     const HOUR: Duration = Duration::from_secs(3600);
 
-    fn next(bench: &Bench) -> Option<Timestamp> {
-        next_at(bench.state.cluster().unwrap())
+    fn next(harness: &TestHarness) -> Option<Timestamp> {
+        next_at(harness.state.cluster().unwrap())
     }
 
     #[test]
     fn the_first_backup_comes_soon_and_the_next_after_the_interval() {
-        let mut bench = Bench::new();
-        let made_at = bench.state.cluster().unwrap().created_at;
-        assert_eq!(next(&bench), Some(made_at + FIRST_AFTER));
-        let first = begin(&bench.state, bench.now, || "key".into()).unwrap();
-        bench.apply(&first);
-        assert_eq!(next(&bench), Some(bench.now + 12 * HOUR));
-        bench.edit_cluster(|cluster| cluster.spec.backup_interval = HOUR);
-        assert_eq!(next(&bench), Some(bench.now + HOUR));
-        bench.edit_cluster(|cluster| cluster.spec.backup_interval = Duration::ZERO);
-        assert_eq!(next(&bench), None);
+        let mut harness = TestHarness::new();
+        let made_at = harness.state.cluster().unwrap().created_at;
+        assert_eq!(next(&harness), Some(made_at + FIRST_AFTER));
+        let first = begin(&harness.state, harness.now, || "key".into()).unwrap();
+        harness.apply(&first);
+        assert_eq!(next(&harness), Some(harness.now + 12 * HOUR));
+        harness.edit_cluster(|cluster| cluster.spec.backup_interval = HOUR);
+        assert_eq!(next(&harness), Some(harness.now + HOUR));
+        harness.edit_cluster(|cluster| cluster.spec.backup_interval = Duration::ZERO);
+        assert_eq!(next(&harness), None);
     }
 
     #[test]
     fn a_cluster_keeps_its_key_and_tells_two_backups_of_one_moment_apart() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for key in ["first", "second"] {
-            let begun = begin(&bench.state, bench.now, || key.into()).unwrap();
-            bench.apply(&begun);
+            let begun = begin(&harness.state, harness.now, || key.into()).unwrap();
+            harness.apply(&begun);
         }
-        let backups = bench.state.cluster().unwrap().backups.clone();
+        let backups = harness.state.cluster().unwrap().backups.clone();
         assert_eq!(
             (backups.key.as_str(), backups.last_at),
-            ("first", Some(bench.now + Duration::from_millis(1)))
+            ("first", Some(harness.now + Duration::from_millis(1)))
         );
     }
 }

@@ -107,7 +107,7 @@ mod tests {
     use crate::{
         requests::service::Control,
         state::Change,
-        testing::{BROKEN_IMAGE, Bench, node, service},
+        testing::{BROKEN_IMAGE, TestHarness, node, service},
     };
     use proto::model::{
         Availability, HealthStatus, NodeId, RestartCondition, RolloutState, ServiceMode, TaskState,
@@ -115,93 +115,93 @@ mod tests {
     };
     use std::time::Duration;
 
-    fn bench(
+    fn harness(
         min: &str,
         change: impl FnOnce(crate::testing::ServiceBuilder) -> crate::testing::ServiceBuilder,
-    ) -> (Bench, ServiceId, [NodeId; 2]) {
-        let mut bench = Bench::new();
-        let nodes = [bench.add(node(1)), bench.add(node(2))];
-        let web = bench.create(change(service("web").replicas(4).parallelism(0).min_available(min)));
-        bench.settle();
-        (bench, web, nodes)
+    ) -> (TestHarness, ServiceId, [NodeId; 2]) {
+        let mut harness = TestHarness::new();
+        let nodes = [harness.add(node(1)), harness.add(node(2))];
+        let web = harness.create(change(service("web").replicas(4).parallelism(0).min_available(min)));
+        harness.settle();
+        (harness, web, nodes)
     }
 
-    fn running(bench: &Bench, service: ServiceId) -> usize {
-        bench.live(service).iter().filter(|task| task.status.state == TaskState::Running).count()
+    fn running(harness: &TestHarness, service: ServiceId) -> usize {
+        harness.live(service).iter().filter(|task| task.status.state == TaskState::Running).count()
     }
 
     #[test]
     fn an_update_of_all_at_once_leaves_what_is_to_stay_up() {
         for (min, left) in [("3", 3), ("50%", 2), ("60%", 3), ("1", 1)] {
-            let (mut bench, web, _) = bench(min, |web| web);
-            bench.update_image(web, "app:2");
-            bench.pass();
-            assert_eq!(running(&bench, web), left, "{min}");
-            bench.settle();
-            assert!(bench.live(web).iter().all(|task| task.spec.task.container.image == "app:2"), "{min}");
+            let (mut harness, web, _) = harness(min, |web| web);
+            harness.update_image(web, "app:2");
+            harness.pass();
+            assert_eq!(running(&harness, web), left, "{min}");
+            harness.settle();
+            assert!(harness.live(web).iter().all(|task| task.spec.task.container.image == "app:2"), "{min}");
         }
     }
 
     #[test]
     fn a_drain_and_an_update_together_leave_what_is_to_stay_up() {
-        let (mut bench, web, [first, _]) = bench("3", |web| web);
-        bench.drain(first);
-        bench.update_image(web, "app:2");
-        bench.pass();
-        assert_eq!(running(&bench, web), 3);
-        bench.settle();
-        assert_eq!((running(&bench, web), bench.live(web).len()), (4, 4));
-        assert!(bench.live(web).iter().all(|task| task.node != Some(first)));
+        let (mut harness, web, [first, _]) = harness("3", |web| web);
+        harness.drain(first);
+        harness.update_image(web, "app:2");
+        harness.pass();
+        assert_eq!(running(&harness, web), 3);
+        harness.settle();
+        assert_eq!((running(&harness, web), harness.live(web).len()), (4, 4));
+        assert!(harness.live(web).iter().all(|task| task.node != Some(first)));
     }
 
     #[test]
     fn what_a_drain_stops_at_its_deadline_uses_the_budget_of_other_drains_up() {
         for overdue in [0, 1] {
-            let (mut bench, web, nodes) = bench("3", |web| web);
-            bench.drain_within(nodes[overdue], Duration::from_secs(60));
-            bench.drain(nodes[1 - overdue]);
-            bench.now = bench.now + Duration::from_secs(61);
-            bench.pass();
-            assert_eq!(running(&bench, web), 2, "of the four, two had to go");
+            let (mut harness, web, nodes) = harness("3", |web| web);
+            harness.drain_within(nodes[overdue], Duration::from_secs(60));
+            harness.drain(nodes[1 - overdue]);
+            harness.now = harness.now + Duration::from_secs(61);
+            harness.pass();
+            assert_eq!(running(&harness, web), 2, "of the four, two had to go");
         }
     }
 
     #[test]
     fn a_service_that_shrinks_while_it_is_updated_keeps_up_what_is_to_stay() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         let db = service("db").replicas(10).parallelism(0).volume("data").min_available("3");
-        let db = bench.create(db);
-        bench.settle();
+        let db = harness.create(db);
+        harness.settle();
         // Where there is data the highest slots go, though the others are being updated.
-        bench.update(db, |spec| {
+        harness.update(db, |spec| {
             spec.mode = ServiceMode::Replicated { replicas: 4 };
             spec.task.container.image = "app:2".into();
         });
-        bench.pass();
-        assert_eq!(running(&bench, db), 3);
+        harness.pass();
+        assert_eq!(running(&harness, db), 3);
     }
 
     #[test]
     fn what_failed_by_itself_uses_the_budget_up() {
-        let (mut bench, web, _) = bench("3", |web| web);
-        bench.fail_one(web);
-        bench.update_image(web, "app:2");
-        bench.pass();
+        let (mut harness, web, _) = harness("3", |web| web);
+        harness.fail_one(web);
+        harness.update_image(web, "app:2");
+        harness.pass();
         // The one that failed is replaced, as it has nothing to lose; the others wait for it.
-        assert_eq!(running(&bench, web), 3);
+        assert_eq!(running(&harness, web), 3);
     }
 
     #[test]
     fn a_task_that_fails_while_a_decision_is_committed_keeps_the_others_up() {
         // With two to spare, one may fail.
         for (min, is_made) in [("3", false), ("2", true)] {
-            let (mut bench, web, _) = bench(min, |web| web.parallelism(1));
-            bench.update_image(web, "app:2");
-            let (state, now) = (&bench.state, bench.now);
-            let late = crate::reconcile::pass(state, now, &mut Others(1 << 100), &bench.liveness);
-            bench.fail_one(web);
-            let made = bench.state.apply(&late.transactions[0]);
+            let (mut harness, web, _) = harness(min, |web| web.parallelism(1));
+            harness.update_image(web, "app:2");
+            let (state, now) = (&harness.state, harness.now);
+            let late = crate::reconcile::pass(state, now, &mut Others(1 << 100), &harness.liveness);
+            harness.fail_one(web);
+            let made = harness.state.apply(&late.transactions[0]);
             assert_eq!(made.is_ok(), is_made, "{min} to stay up");
         }
     }
@@ -209,12 +209,12 @@ mod tests {
     #[test]
     fn what_a_decision_rests_on_does_not_grow_with_the_service() {
         let expected = |replicas| {
-            let mut bench = Bench::new();
-            bench.add(node(1));
-            let web = bench.create(service("web").replicas(replicas).parallelism(2).min_available("1"));
-            bench.settle();
-            bench.update_image(web, "app:2");
-            let decided = bench.pass().transactions;
+            let mut harness = TestHarness::new();
+            harness.add(node(1));
+            let web = harness.create(service("web").replicas(replicas).parallelism(2).min_available("1"));
+            harness.settle();
+            harness.update_image(web, "app:2");
+            let decided = harness.pass().transactions;
             decided.iter().map(|transaction| transaction.expect.len()).sum::<usize>()
         };
         assert_eq!(expected(4), expected(100));
@@ -222,28 +222,29 @@ mod tests {
 
     #[test]
     fn a_task_that_is_not_ready_is_updated_though_no_other_may_be() {
-        let (mut bench, web, _) = bench("3", |web| web);
-        let third = bench.live(web)[2].clone();
+        let (mut harness, web, _) = harness("3", |web| web);
+        let third = harness.live(web)[2].clone();
         let health = Some(Box::new(HealthStatus { serial: 1, ready: false, message: String::new() }));
         let status = TaskStatus { health, ..third.status.clone() };
-        bench.change(Change::ReportStatus { task: third.id, status });
-        bench.update_image(web, "app:2");
-        bench.pass();
-        let updated = bench.live(web).into_iter().filter(|task| task.spec.task.container.image == "app:2");
+        harness.change(Change::ReportStatus { task: third.id, status });
+        harness.update_image(web, "app:2");
+        harness.pass();
+        let updated = harness.live(web).into_iter().filter(|task| task.spec.task.container.image == "app:2");
         assert_eq!(updated.map(|task| task.slot).collect::<Vec<_>>(), [third.slot]);
     }
 
     #[test]
     fn a_task_that_comes_to_run_while_a_decision_is_committed_is_not_taken_down() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(2).parallelism(0).min_available("1"));
-        bench.pass();
-        bench.update_image(web, "app:2");
-        let late = crate::reconcile::pass(&bench.state, bench.now, &mut Others(1 << 100), &bench.liveness);
-        let first = bench.live(web)[0].clone();
-        bench.report(&first, TaskState::Running);
-        assert!(bench.state.apply(&late.transactions[0]).is_err());
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(2).parallelism(0).min_available("1"));
+        harness.pass();
+        harness.update_image(web, "app:2");
+        let late =
+            crate::reconcile::pass(&harness.state, harness.now, &mut Others(1 << 100), &harness.liveness);
+        let first = harness.live(web)[0].clone();
+        harness.report(&first, TaskState::Running);
+        assert!(harness.state.apply(&late.transactions[0]).is_err());
     }
 
     /// Draws ids that the bench does not.
@@ -258,77 +259,77 @@ mod tests {
 
     #[test]
     fn an_update_that_is_promoted_after_hours_waits_for_its_budget_as_long_as_any_other() {
-        let (mut bench, web, nodes) = bench("3", |web| web.update(|config| config.canary = 1));
-        bench.update_image(web, "app:2");
-        bench.run_for(Duration::from_secs(3600));
-        assert_eq!(bench.service(web).rollout.clone().unwrap().state, RolloutState::Held);
+        let (mut harness, web, nodes) = harness("3", |web| web.update(|config| config.canary = 1));
+        harness.update_image(web, "app:2");
+        harness.run_for(Duration::from_secs(3600));
+        assert_eq!(harness.service(web).rollout.clone().unwrap().state, RolloutState::Held);
         for node in nodes {
-            bench.edit_node(node, |node| node.spec.availability = Availability::Pause);
+            harness.edit_node(node, |node| node.spec.availability = Availability::Pause);
         }
-        bench.fail_one(web);
-        bench.control(web, Control::Promote).unwrap();
-        bench.run_for(Duration::from_secs(500));
-        assert_eq!(bench.service(web).rollout.clone().unwrap().state, RolloutState::Updating);
-        bench.run_for(Duration::from_secs(200));
-        assert_eq!(bench.service(web).rollout.clone().unwrap().state, RolloutState::Paused);
+        harness.fail_one(web);
+        harness.control(web, Control::Promote).unwrap();
+        harness.run_for(Duration::from_secs(500));
+        assert_eq!(harness.service(web).rollout.clone().unwrap().state, RolloutState::Updating);
+        harness.run_for(Duration::from_secs(200));
+        assert_eq!(harness.service(web).rollout.clone().unwrap().state, RolloutState::Paused);
     }
 
     #[test]
     fn where_no_successor_is_allowed_a_drain_waits_for_the_budget() {
-        let (mut bench, web, [first, _]) = bench("4", |web| {
+        let (mut harness, web, [first, _]) = harness("4", |web| {
             web.order(RolloutOrder::StartFirst).restart(|policy| policy.condition = RestartCondition::None)
         });
-        bench.drain(first);
-        bench.pass();
-        let successors = |bench: &Bench| {
-            let all = bench.live(web);
+        harness.drain(first);
+        harness.pass();
+        let successors = |harness: &TestHarness| {
+            let all = harness.live(web);
             all.into_iter().filter(|task| task.status.state < TaskState::Running).collect::<Vec<_>>()
         };
-        for task in successors(&bench) {
-            bench.report(&task, TaskState::Failed);
+        for task in successors(&harness) {
+            harness.report(&task, TaskState::Failed);
         }
-        bench.settle();
-        assert_eq!(running(&bench, web), 4);
+        harness.settle();
+        assert_eq!(running(&harness, web), 4);
     }
 
     #[test]
     fn tasks_that_are_not_ready_are_not_counted() {
-        let (mut bench, web, _) = bench("3", |web| web);
-        bench.unready_one(web);
-        bench.update_image(web, "app:2");
-        bench.pass();
-        let ready = bench.live(web).iter().filter(|task| serves(&bench.state, task)).count();
+        let (mut harness, web, _) = harness("3", |web| web);
+        harness.unready_one(web);
+        harness.update_image(web, "app:2");
+        harness.pass();
+        let ready = harness.live(web).iter().filter(|task| serves(&harness.state, task)).count();
         assert_eq!(ready, 3);
     }
 
     #[test]
     fn an_update_that_can_take_no_task_down_ends_when_its_time_is_over() {
-        let (mut bench, web, nodes) = bench("3", |web| {
+        let (mut harness, web, nodes) = harness("3", |web| {
             web.update(|config| config.failure_action = proto::model::FailureAction::Continue)
         });
         // Two can't come back, as no node takes them.
         for node in nodes {
-            bench.edit_node(node, |node| node.spec.availability = Availability::Pause);
+            harness.edit_node(node, |node| node.spec.availability = Availability::Pause);
         }
-        bench.fail_one(web);
-        bench.fail_one(web);
-        bench.update_image(web, "app:2");
-        bench.run_for(Duration::from_secs(3600));
-        assert_eq!(running(&bench, web), 2);
-        let rollout = bench.service(web).rollout.clone().unwrap();
+        harness.fail_one(web);
+        harness.fail_one(web);
+        harness.update_image(web, "app:2");
+        harness.run_for(Duration::from_secs(3600));
+        assert_eq!(running(&harness, web), 2);
+        let rollout = harness.service(web).rollout.clone().unwrap();
         assert_eq!(rollout.state, RolloutState::Paused);
         assert!(rollout.message.contains("--min-available 3"), "{}", rollout.message);
     }
 
     #[test]
     fn an_update_to_what_does_not_run_takes_no_more_down_than_it_may() {
-        let (mut bench, web, _) = bench("3", |web| {
+        let (mut harness, web, _) = harness("3", |web| {
             web.update(|config| config.failure_action = proto::model::FailureAction::Continue)
         });
-        bench.update_image(web, BROKEN_IMAGE);
+        harness.update_image(web, BROKEN_IMAGE);
         for _ in 0..50 {
-            bench.run_for(Duration::from_secs(60));
-            assert!(running(&bench, web) >= 3);
+            harness.run_for(Duration::from_secs(60));
+            assert!(running(&harness, web) >= 3);
         }
     }
 }

@@ -26,7 +26,7 @@ pub const PATIENCE: Duration = Duration::from_secs(5);
 
 /// The tasks that are drained, and how far the nodes are that have to let go of them.
 #[derive(Debug, Default)]
-pub struct Drains {
+pub struct ConnectionDrains {
     /// By the node on which they run.
     waits: BTreeMap<(NodeId, TaskId), Wait>,
     /// The networks in which something drains.
@@ -55,7 +55,7 @@ struct Progress {
     in_order: BTreeSet<(u64, NodeId)>,
 }
 
-impl Drains {
+impl ConnectionDrains {
     /// Takes in newer tables; nodes that are down are not waited for. Gives the nodes of tasks that nobody is waited
     /// for with any more.
     pub fn follow(&mut self, tables: &Tables, down: BTreeSet<NodeId>, now: Timestamp) -> BTreeSet<NodeId> {
@@ -180,14 +180,14 @@ mod tests {
     use super::*;
     use crate::{
         state::Change,
-        testing::{Bench, network_spec, node, service},
+        testing::{TestHarness, network_spec, node, service},
     };
     use proto::model::Autoscaling;
 
     const NOW: Timestamp = Timestamp(1000);
 
     struct Scene {
-        bench: Bench,
+        harness: TestHarness,
         nodes: [NodeId; 3],
         networks: [NetworkId; 2],
         /// The task that goes when the service is scaled down, and where it runs.
@@ -195,28 +195,28 @@ mod tests {
         its: NodeId,
         /// The tables then.
         tables: Tables,
-        drains: Drains,
+        drains: ConnectionDrains,
     }
 
     impl Scene {
         /// A service of two tasks in two networks, on two of three nodes; all of them have a client in both networks.
         fn new() -> Self {
-            let mut bench = Bench::new();
-            let nodes = [1, 2, 3].map(|n| bench.add(node(n)));
-            let networks = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
-            bench.create(service("client").global().network(networks[0]).network(networks[1]));
+            let mut harness = TestHarness::new();
+            let nodes = [1, 2, 3].map(|n| harness.add(node(n)));
+            let networks = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
+            harness.create(service("client").global().network(networks[0]).network(networks[1]));
             let web = service("web").replicas(2).network(networks[0]).network(networks[1]);
-            let web = bench.create(web);
-            bench.settle();
-            bench.scale(web, 1);
-            bench.pass();
-            let tables = bench.tables();
+            let web = harness.create(web);
+            harness.settle();
+            harness.scale(web, 1);
+            harness.pass();
+            let tables = harness.tables();
             let draining = tables.draining();
             assert_eq!(draining.len(), 1);
             let (&task, drained) = draining.first_key_value().unwrap();
-            let mut drains = Drains::default();
+            let mut drains = ConnectionDrains::default();
             drains.follow(&tables, BTreeSet::new(), NOW);
-            Self { bench, nodes, networks, task, its: drained.node, tables, drains }
+            Self { harness, nodes, networks, task, its: drained.node, tables, drains }
         }
 
         fn carried_out(&mut self, node: NodeId, lacking: &[NetworkId]) -> BTreeSet<NodeId> {
@@ -286,34 +286,34 @@ mod tests {
 
     #[test]
     fn the_last_task_of_a_service_is_stopped_at_once() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
-        bench.scale(web, 0);
-        bench.pass();
-        assert!(bench.tables().draining().is_empty(), "nobody else could take its connections");
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
+        harness.scale(web, 0);
+        harness.pass();
+        assert!(harness.tables().draining().is_empty(), "nobody else could take its connections");
     }
 
     #[test]
     fn the_last_task_drains_where_connections_are_held_until_there_is_another() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").network(front).idle(60));
-        bench.settle();
-        let autoscaling = Autoscaling { replicas: 0, at: bench.now, reason: "nobody connects".into() };
-        bench.change(Change::SetAutoscaling { service: web, autoscaling });
-        bench.pass();
-        assert_eq!(bench.tables().draining().len(), 1);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").network(front).idle(60));
+        harness.settle();
+        let autoscaling = Autoscaling { replicas: 0, at: harness.now, reason: "nobody connects".into() };
+        harness.change(Change::SetAutoscaling { service: web, autoscaling });
+        harness.pass();
+        assert_eq!(harness.tables().draining().len(), 1);
     }
 
     #[test]
     fn what_has_ended_is_forgotten() {
         let mut scene = Scene::new();
-        scene.bench.settle();
-        scene.drains.follow(&scene.bench.tables(), BTreeSet::new(), NOW);
+        scene.harness.settle();
+        scene.drains.follow(&scene.harness.tables(), BTreeSet::new(), NOW);
         assert!(scene.drains.waits.is_empty());
     }
 }

@@ -158,21 +158,21 @@ fn drain_of<'a>(state: &'a State, task: &Task) -> Option<&'a Node> {
 mod tests {
     use super::*;
     use crate::orchestrator::slots::is_live;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::{HealthStatus, NodeId, RolloutOrder, ServiceId, TaskStatus};
 
     /// Four tasks that run on the first of two nodes.
-    fn four_on_one_node(order: RolloutOrder, parallelism: u32) -> (Bench, ServiceId, NodeId) {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").replicas(4).order(order).parallelism(parallelism));
-        bench.settle();
-        bench.add(node(2));
-        (bench, web, first)
+    fn four_on_one_node(order: RolloutOrder, parallelism: u32) -> (TestHarness, ServiceId, NodeId) {
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").replicas(4).order(order).parallelism(parallelism));
+        harness.settle();
+        harness.add(node(2));
+        (harness, web, first)
     }
 
-    fn running_on(bench: &Bench, node: NodeId) -> usize {
-        bench
+    fn running_on(harness: &TestHarness, node: NodeId) -> usize {
+        harness
             .state
             .tasks_on(node)
             .filter(|task| is_live(task) && task.status.state == TaskState::Running)
@@ -181,60 +181,60 @@ mod tests {
 
     #[test]
     fn a_drain_moves_as_many_tasks_at_a_time_as_an_update_would() {
-        let (mut bench, _, first) = four_on_one_node(RolloutOrder::StopFirst, 2);
-        bench.drain(first);
-        bench.pass();
-        assert_eq!(running_on(&bench, first), 2);
-        bench.pass();
-        assert_eq!(running_on(&bench, first), 2);
-        bench.settle();
-        assert_eq!(running_on(&bench, first), 0);
+        let (mut harness, _, first) = four_on_one_node(RolloutOrder::StopFirst, 2);
+        harness.drain(first);
+        harness.pass();
+        assert_eq!(running_on(&harness, first), 2);
+        harness.pass();
+        assert_eq!(running_on(&harness, first), 2);
+        harness.settle();
+        assert_eq!(running_on(&harness, first), 0);
     }
 
     #[test]
     fn with_start_first_a_task_leaves_when_its_replacement_runs() {
-        let (mut bench, web, first) = four_on_one_node(RolloutOrder::StartFirst, 0);
-        bench.drain(first);
-        bench.pass();
-        assert_eq!(running_on(&bench, first), 4);
-        assert_eq!(bench.live(web).len(), 8);
-        bench.settle();
-        assert_eq!((running_on(&bench, first), bench.live(web).len()), (0, 4));
+        let (mut harness, web, first) = four_on_one_node(RolloutOrder::StartFirst, 0);
+        harness.drain(first);
+        harness.pass();
+        assert_eq!(running_on(&harness, first), 4);
+        assert_eq!(harness.live(web).len(), 8);
+        harness.settle();
+        assert_eq!((running_on(&harness, first), harness.live(web).len()), (0, 4));
     }
 
     #[test]
     fn with_start_first_a_task_on_a_drained_node_serves_until_its_replacement_is_ready() {
-        let (mut bench, web, first) = four_on_one_node(RolloutOrder::StartFirst, 1);
-        bench.drain(first);
-        while bench.live(web).iter().filter(|task| task.status.state == TaskState::Running).count() < 5 {
-            bench.pass();
-            bench.agents_obey();
+        let (mut harness, web, first) = four_on_one_node(RolloutOrder::StartFirst, 1);
+        harness.drain(first);
+        while harness.live(web).iter().filter(|task| task.status.state == TaskState::Running).count() < 5 {
+            harness.pass();
+            harness.agents_obey();
         }
-        let heir = bench.live(web).into_iter().find(|task| task.node != Some(first)).unwrap();
-        let is_ready = |bench: &mut Bench, serial, ready| {
+        let heir = harness.live(web).into_iter().find(|task| task.node != Some(first)).unwrap();
+        let is_ready = |harness: &mut TestHarness, serial, ready| {
             let health = Some(Box::new(HealthStatus { serial, ready, message: String::new() }));
             let status = TaskStatus { health, ..heir.status.clone() };
-            bench.change(Change::ReportStatus { task: heir.id, status });
-            bench.pass();
-            running_on(bench, first)
+            harness.change(Change::ReportStatus { task: heir.id, status });
+            harness.pass();
+            running_on(harness, first)
         };
-        assert_eq!(is_ready(&mut bench, 1, false), 4);
-        assert_eq!(is_ready(&mut bench, 2, true), 3);
+        assert_eq!(is_ready(&mut harness, 1, false), 4);
+        assert_eq!(is_ready(&mut harness, 2, true), 3);
     }
 
     #[test]
     fn a_replacement_on_a_drained_node_moves_though_what_it_replaces_may_stay() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").order(RolloutOrder::StartFirst));
-        bench.settle();
-        let second = bench.add(node(2));
-        bench.update_image(web, "app:2");
-        bench.pass();
-        assert!(bench.live(web).iter().any(|task| task.node == Some(second)));
-        bench.drain(second);
-        bench.settle();
-        let live = bench.live(web);
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").order(RolloutOrder::StartFirst));
+        harness.settle();
+        let second = harness.add(node(2));
+        harness.update_image(web, "app:2");
+        harness.pass();
+        assert!(harness.live(web).iter().any(|task| task.node == Some(second)));
+        harness.drain(second);
+        harness.settle();
+        let live = harness.live(web);
         let left: Vec<_> =
             live.iter().map(|task| (task.node, task.spec.task.container.image.as_str())).collect();
         assert_eq!(left, [(Some(first), "app:2")]);
@@ -242,49 +242,49 @@ mod tests {
 
     #[test]
     fn a_drained_node_empties_out_though_there_is_no_room_elsewhere() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").replicas(3));
-        bench.settle();
-        bench.drain(first);
-        bench.settle();
-        assert_eq!((running_on(&bench, first), bench.live(web).len()), (0, 3));
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").replicas(3));
+        harness.settle();
+        harness.drain(first);
+        harness.settle();
+        assert_eq!((running_on(&harness, first), harness.live(web).len()), (0, 3));
     }
 
     #[test]
     fn where_a_constraint_is_not_met_what_finds_no_place_holds_the_others_back() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1).label("disk", "ssd"));
-        let web = bench.create(service("web").replicas(3).constraint("node.labels.disk==ssd"));
-        bench.settle();
-        bench.edit_node(first, |node| node.spec.labels.clear());
-        bench.settle();
-        assert_eq!((running_on(&bench, first), bench.live(web).len()), (2, 3));
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1).label("disk", "ssd"));
+        let web = harness.create(service("web").replicas(3).constraint("node.labels.disk==ssd"));
+        harness.settle();
+        harness.edit_node(first, |node| node.spec.labels.clear());
+        harness.settle();
+        assert_eq!((running_on(&harness, first), harness.live(web).len()), (2, 3));
     }
 
     #[test]
     fn a_task_leaves_a_node_that_stops_to_meet_its_constraints() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1).label("disk", "ssd"));
-        let second = bench.add(node(2).label("disk", "ssd"));
-        bench.create(service("web").replicas(2).constraint("node.labels.disk==ssd"));
-        bench.settle();
-        bench.edit_node(first, |node| node.spec.labels.clear());
-        bench.settle();
-        assert_eq!((running_on(&bench, first), running_on(&bench, second)), (0, 2));
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1).label("disk", "ssd"));
+        let second = harness.add(node(2).label("disk", "ssd"));
+        harness.create(service("web").replicas(2).constraint("node.labels.disk==ssd"));
+        harness.settle();
+        harness.edit_node(first, |node| node.spec.labels.clear());
+        harness.settle();
+        assert_eq!((running_on(&harness, first), running_on(&harness, second)), (0, 2));
     }
 
     #[test]
     fn a_paused_node_keeps_what_it_has() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1).label("disk", "ssd"));
-        bench.create(service("web").replicas(2).constraint("node.labels.disk==ssd"));
-        bench.settle();
-        bench.edit_node(first, |node| {
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1).label("disk", "ssd"));
+        harness.create(service("web").replicas(2).constraint("node.labels.disk==ssd"));
+        harness.settle();
+        harness.edit_node(first, |node| {
             node.spec.labels.clear();
             node.spec.availability = Availability::Pause;
         });
-        bench.settle();
-        assert_eq!(running_on(&bench, first), 2);
+        harness.settle();
+        assert_eq!(running_on(&harness, first), 2);
     }
 }

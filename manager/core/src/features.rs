@@ -27,43 +27,43 @@ pub fn decide(state: &State, now: Timestamp) -> Decision {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node};
+    use crate::testing::{TestHarness, node};
 
-    fn level(bench: &Bench) -> u32 {
-        bench.state.cluster().unwrap().feature_level
+    fn level(harness: &TestHarness) -> u32 {
+        harness.state.cluster().unwrap().feature_level
     }
 
     #[test]
     fn the_level_rises_when_the_last_manager_runs_the_newer_program_and_never_falls() {
-        let mut bench = Bench::new();
-        let ids = [1, 2, 3].map(|n| bench.add(node(n).manager()));
-        let set = |bench: &mut Bench, manager: usize, level: u32| {
-            bench.edit_node(ids[manager], |node| node.description.as_mut().unwrap().feature_level = level);
+        let mut harness = TestHarness::new();
+        let ids = [1, 2, 3].map(|n| harness.add(node(n).manager()));
+        let set = |harness: &mut TestHarness, manager: usize, level: u32| {
+            harness.edit_node(ids[manager], |node| node.description.as_mut().unwrap().feature_level = level);
         };
-        bench.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL - 1);
-        set(&mut bench, 2, FEATURE_LEVEL - 1);
+        harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL - 1);
+        set(&mut harness, 2, FEATURE_LEVEL - 1);
         // Beyond what this program understands.
-        set(&mut bench, 0, FEATURE_LEVEL + 1);
-        bench.pass();
-        assert_eq!(level(&bench), FEATURE_LEVEL - 1);
-        set(&mut bench, 2, FEATURE_LEVEL);
-        bench.pass();
-        assert_eq!(level(&bench), FEATURE_LEVEL);
-        set(&mut bench, 2, FEATURE_LEVEL - 1);
-        bench.pass();
-        assert_eq!(level(&bench), FEATURE_LEVEL);
+        set(&mut harness, 0, FEATURE_LEVEL + 1);
+        harness.pass();
+        assert_eq!(level(&harness), FEATURE_LEVEL - 1);
+        set(&mut harness, 2, FEATURE_LEVEL);
+        harness.pass();
+        assert_eq!(level(&harness), FEATURE_LEVEL);
+        set(&mut harness, 2, FEATURE_LEVEL - 1);
+        harness.pass();
+        assert_eq!(level(&harness), FEATURE_LEVEL);
     }
 
     #[test]
     fn a_manager_that_has_not_registered_and_workers_say_nothing() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL - 1);
-        bench.add(node(1));
-        bench.pass();
-        assert_eq!(level(&bench), FEATURE_LEVEL - 1);
-        let manager = bench.add(node(2).manager());
-        bench.edit_node(manager, |node| node.description = None);
-        bench.pass();
-        assert_eq!(level(&bench), FEATURE_LEVEL - 1);
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL - 1);
+        harness.add(node(1));
+        harness.pass();
+        assert_eq!(level(&harness), FEATURE_LEVEL - 1);
+        let manager = harness.add(node(2).manager());
+        harness.edit_node(manager, |node| node.description = None);
+        harness.pass();
+        assert_eq!(level(&harness), FEATURE_LEVEL - 1);
     }
 }

@@ -101,7 +101,7 @@ fn noted(state: &State, node: NodeId, let_go: RemovedMember, now: Timestamp) -> 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node};
+    use crate::testing::{TestHarness, node};
     use proto::model::Generation;
 
     const ONE: NodeId = NodeId::from_bits(1);
@@ -109,76 +109,76 @@ mod tests {
 
     #[test]
     fn a_manager_that_was_let_go_is_heard_again_only_as_a_new_member() {
-        let mut bench = Bench::new();
-        assert_eq!(check(&bench.state, ONE, Some(1)), Ok(()), "nothing is known of it");
-        bench.add(node(1));
-        let noted = let_go(&bench.state, ONE, 1, bench.now).unwrap();
-        bench.apply(&noted);
-        assert_eq!(check(&bench.state, ONE, Some(0)), Err(Fenced::LetGo(ONE)));
-        assert_eq!(check(&bench.state, ONE, Some(1)), Err(Fenced::LetGo(ONE)));
-        assert_eq!(check(&bench.state, ONE, Some(2)), Ok(()));
-        assert_eq!(check(&bench.state, TWO, Some(1)), Ok(()));
-        assert_eq!(let_go(&bench.state, ONE, 0, bench.now), None, "a later one is noted already");
-        bench.remove_node(ONE);
-        assert_eq!(check(&bench.state, ONE, Some(2)), Err(Fenced::LetGo(ONE)), "its name is used up");
+        let mut harness = TestHarness::new();
+        assert_eq!(check(&harness.state, ONE, Some(1)), Ok(()), "nothing is known of it");
+        harness.add(node(1));
+        let noted = let_go(&harness.state, ONE, 1, harness.now).unwrap();
+        harness.apply(&noted);
+        assert_eq!(check(&harness.state, ONE, Some(0)), Err(Fenced::LetGo(ONE)));
+        assert_eq!(check(&harness.state, ONE, Some(1)), Err(Fenced::LetGo(ONE)));
+        assert_eq!(check(&harness.state, ONE, Some(2)), Ok(()));
+        assert_eq!(check(&harness.state, TWO, Some(1)), Ok(()));
+        assert_eq!(let_go(&harness.state, ONE, 0, harness.now), None, "a later one is noted already");
+        harness.remove_node(ONE);
+        assert_eq!(check(&harness.state, ONE, Some(2)), Err(Fenced::LetGo(ONE)), "its name is used up");
     }
 
     #[test]
     fn a_certificate_does_not_outlive_the_membership_it_was_made_for() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let issued = bench.now;
-        assert_eq!(check_certificate(&bench.state, ONE, issued), Ok(()));
-        bench.run_for(Duration::from_secs(3600));
-        let noted = let_go(&bench.state, ONE, 1, bench.now).unwrap();
-        bench.apply(&noted);
-        assert_eq!(check_certificate(&bench.state, ONE, issued), Err(Fenced::Void(ONE)));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let issued = harness.now;
+        assert_eq!(check_certificate(&harness.state, ONE, issued), Ok(()));
+        harness.run_for(Duration::from_secs(3600));
+        let noted = let_go(&harness.state, ONE, 1, harness.now).unwrap();
+        harness.apply(&noted);
+        assert_eq!(check_certificate(&harness.state, ONE, issued), Err(Fenced::Void(ONE)));
         // Promoted at once, by a manager whose clock is behind.
-        let anew = issued_from(&bench.state, ONE).unwrap();
-        assert!(anew > bench.now + CLOCKS_APART_MAX);
-        assert_eq!(check_certificate(&bench.state, ONE, anew), Ok(()));
-        assert_eq!(check_certificate(&bench.state, TWO, issued), Ok(()), "nothing is known of it");
-        bench.remove_node(ONE);
-        assert_eq!(check_certificate(&bench.state, ONE, issued), Err(Fenced::LetGo(ONE)));
+        let anew = issued_from(&harness.state, ONE).unwrap();
+        assert!(anew > harness.now + CLOCKS_APART_MAX);
+        assert_eq!(check_certificate(&harness.state, ONE, anew), Ok(()));
+        assert_eq!(check_certificate(&harness.state, TWO, issued), Ok(()), "nothing is known of it");
+        harness.remove_node(ONE);
+        assert_eq!(check_certificate(&harness.state, ONE, issued), Err(Fenced::LetGo(ONE)));
     }
 
     #[test]
     fn a_manager_that_lost_its_log_keeps_its_certificate() {
-        let mut bench = Bench::new();
-        bench.add(node(1).manager());
-        let noted = let_go(&bench.state, ONE, 1, bench.now).unwrap();
-        bench.apply(&noted);
-        assert_eq!(check(&bench.state, ONE, Some(1)), Err(Fenced::LetGo(ONE)));
-        assert_eq!(check_certificate(&bench.state, ONE, Timestamp(0)), Ok(()));
+        let mut harness = TestHarness::new();
+        harness.add(node(1).manager());
+        let noted = let_go(&harness.state, ONE, 1, harness.now).unwrap();
+        harness.apply(&noted);
+        assert_eq!(check(&harness.state, ONE, Some(1)), Err(Fenced::LetGo(ONE)));
+        assert_eq!(check_certificate(&harness.state, ONE, Timestamp(0)), Ok(()));
     }
 
     #[test]
     fn who_was_promoted_and_never_entered_the_group_is_not_heard_after_its_demotion() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let noted = dismissed(&bench.state, ONE, bench.now).unwrap();
-        bench.apply(&noted);
-        assert_eq!(check_certificate(&bench.state, ONE, bench.now), Err(Fenced::Void(ONE)));
-        bench.remove_node(ONE);
-        assert_eq!(check(&bench.state, ONE, Some(0)), Err(Fenced::LetGo(ONE)));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let noted = dismissed(&harness.state, ONE, harness.now).unwrap();
+        harness.apply(&noted);
+        assert_eq!(check_certificate(&harness.state, ONE, harness.now), Err(Fenced::Void(ONE)));
+        harness.remove_node(ONE);
+        assert_eq!(check(&harness.state, ONE, Some(0)), Err(Fenced::LetGo(ONE)));
     }
 
     #[test]
     fn nobody_speaks_under_the_number_of_another_node() {
-        assert_eq!(check(&Bench::new().state, ONE, None), Err(Fenced::Foreign(ONE)));
+        assert_eq!(check(&TestHarness::new().state, ONE, None), Err(Fenced::Foreign(ONE)));
     }
 
     #[test]
     fn who_is_promoted_after_a_founding_is_heard_by_a_member_that_knows_the_founding_only() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let now = bench.now;
-        bench.edit_cluster(|cluster| {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let now = harness.now;
+        harness.edit_cluster(|cluster| {
             cluster.generation = Generation { number: 2, since: Some(now), ..Generation::default() }
         });
-        let founding = bench.state.clone();
-        bench.edit_node(ONE, |node| node.spec.role = Role::Manager);
-        let issued = issued_from(&bench.state, ONE).unwrap();
+        let founding = harness.state.clone();
+        harness.edit_node(ONE, |node| node.spec.role = Role::Manager);
+        let issued = issued_from(&harness.state, ONE).unwrap();
         assert_eq!(check_certificate(&founding, ONE, issued), Ok(()));
         assert_eq!(check_certificate(&founding, ONE, now), Err(Fenced::Void(ONE)));
     }

@@ -287,138 +287,141 @@ pub(crate) fn orphan(task: &Task, message: &str, now: Timestamp) -> Change {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     const PERIOD_MS: u64 = 1000;
 
     /// A cluster of one node that runs a task and was heard from just now.
-    fn bench() -> (Bench, NodeId) {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        bench.create(service("web").replicas(1));
-        bench.settle();
-        (bench, node)
+    fn harness() -> (TestHarness, NodeId) {
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        harness.create(service("web").replicas(1));
+        harness.settle();
+        (harness, node)
     }
 
     /// The node's state after so many milliseconds without a word.
-    fn after(bench: &mut Bench, node: NodeId, ms: u64) -> NodeState {
-        bench.now = bench.now + Duration::from_millis(ms);
-        let (now, liveness) = (bench.now, bench.liveness.clone());
-        bench.decide(|state, _, _| decide(state, now, &liveness, &mut Calm::default(), 0));
-        bench.state.node(node).unwrap().status.state
+    fn after(harness: &mut TestHarness, node: NodeId, ms: u64) -> NodeState {
+        harness.now = harness.now + Duration::from_millis(ms);
+        let (now, liveness) = (harness.now, harness.liveness.clone());
+        harness.decide(|state, _, _| decide(state, now, &liveness, &mut Calm::default(), 0));
+        harness.state.node(node).unwrap().status.state
     }
 
     #[test]
     fn a_silent_node_is_down_after_three_periods() {
-        let (mut bench, node) = bench();
-        assert_eq!(after(&mut bench, node, 3 * PERIOD_MS - 1), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
-        assert!(bench.state.node(node).unwrap().status.message.contains("nothing was heard from it for 3s"));
+        let (mut harness, node) = harness();
+        assert_eq!(after(&mut harness, node, 3 * PERIOD_MS - 1), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
+        assert!(
+            harness.state.node(node).unwrap().status.message.contains("nothing was heard from it for 3s")
+        );
     }
 
     #[test]
     fn a_node_that_was_told_to_call_less_often_is_given_the_time() {
-        let (mut bench, node) = bench();
-        bench.contact(node).period = Duration::from_millis(5 * PERIOD_MS);
-        assert_eq!(after(&mut bench, node, 15 * PERIOD_MS - 1), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        let (mut harness, node) = harness();
+        harness.contact(node).period = Duration::from_millis(5 * PERIOD_MS);
+        assert_eq!(after(&mut harness, node, 15 * PERIOD_MS - 1), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn a_node_whose_manager_is_gone_has_time_to_call_another_one() {
-        let (mut bench, node) = bench();
+        let (mut harness, node) = harness();
         let manager = NodeId::from_bits(7);
-        bench.contact(node).via = Some(manager);
-        bench.liveness.late = [manager].into();
-        assert_eq!(after(&mut bench, node, 10 * PERIOD_MS - 1), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        harness.contact(node).via = Some(manager);
+        harness.liveness.late = [manager].into();
+        assert_eq!(after(&mut harness, node, 10 * PERIOD_MS - 1), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn a_silent_node_whose_manager_answers_is_down_as_soon_as_any_other() {
-        let (mut bench, node) = bench();
+        let (mut harness, node) = harness();
         let manager = NodeId::from_bits(7);
-        bench.contact(node).via = Some(manager);
-        bench.liveness.late = [manager].into();
-        assert_eq!(after(&mut bench, node, 4 * PERIOD_MS), NodeState::Ready);
-        bench.liveness.late.clear();
-        assert_eq!(after(&mut bench, node, 0), NodeState::Down);
+        harness.contact(node).via = Some(manager);
+        harness.liveness.late = [manager].into();
+        assert_eq!(after(&mut harness, node, 4 * PERIOD_MS), NodeState::Ready);
+        harness.liveness.late.clear();
+        assert_eq!(after(&mut harness, node, 0), NodeState::Down);
     }
 
     #[test]
     fn a_manager_that_is_gone_is_not_waited_for_as_a_node() {
-        let (mut bench, node) = bench();
-        bench.contact(node).via = Some(node);
-        bench.liveness.late = [node].into();
-        assert_eq!(after(&mut bench, node, 3 * PERIOD_MS), NodeState::Down);
+        let (mut harness, node) = harness();
+        harness.contact(node).via = Some(node);
+        harness.liveness.late = [node].into();
+        assert_eq!(after(&mut harness, node, 3 * PERIOD_MS), NodeState::Down);
     }
 
     #[test]
     fn a_node_whose_connection_broke_is_down_sooner() {
-        let (mut bench, node) = bench();
-        bench.contact(node).connected = false;
-        assert_eq!(after(&mut bench, node, PERIOD_MS + 499), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        let (mut harness, node) = harness();
+        harness.contact(node).connected = false;
+        assert_eq!(after(&mut harness, node, PERIOD_MS + 499), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn a_planned_restart_is_waited_for() {
-        let (mut bench, node) = bench();
-        *bench.contact(node) = Contact { connected: false, goodbye: true, ..*bench.contact(node) };
-        assert_eq!(after(&mut bench, node, 59_999), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        let (mut harness, node) = harness();
+        *harness.contact(node) = Contact { connected: false, goodbye: true, ..*harness.contact(node) };
+        assert_eq!(after(&mut harness, node, 59_999), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn nodes_stay_ready_while_they_look_for_a_new_leader() {
-        let (mut bench, node) = bench();
-        bench.liveness = Liveness { leader_since: bench.now, ..Liveness::default() };
-        assert_eq!(after(&mut bench, node, 10 * PERIOD_MS - 1), NodeState::Ready);
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        let (mut harness, node) = harness();
+        harness.liveness = Liveness { leader_since: harness.now, ..Liveness::default() };
+        assert_eq!(after(&mut harness, node, 10 * PERIOD_MS - 1), NodeState::Ready);
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn a_new_leader_does_not_take_a_node_for_up_that_was_down() {
-        let (mut bench, node) = bench();
-        after(&mut bench, node, 3 * PERIOD_MS);
-        bench.liveness = Liveness { leader_since: bench.now, ..Liveness::default() };
-        assert_eq!(after(&mut bench, node, 1), NodeState::Down);
+        let (mut harness, node) = harness();
+        after(&mut harness, node, 3 * PERIOD_MS);
+        harness.liveness = Liveness { leader_since: harness.now, ..Liveness::default() };
+        assert_eq!(after(&mut harness, node, 1), NodeState::Down);
     }
 
     #[test]
     fn a_node_that_calls_again_is_ready() {
-        let (mut bench, node) = bench();
-        after(&mut bench, node, 3 * PERIOD_MS);
-        bench.hear(node);
-        assert_eq!(after(&mut bench, node, 0), NodeState::Ready);
+        let (mut harness, node) = harness();
+        after(&mut harness, node, 3 * PERIOD_MS);
+        harness.hear(node);
+        assert_eq!(after(&mut harness, node, 0), NodeState::Ready);
     }
 
     #[test]
     fn a_connection_that_breaks_is_no_sign_that_a_node_is_back() {
-        let (mut bench, node) = bench();
-        after(&mut bench, node, 3 * PERIOD_MS);
-        bench.hear(node);
-        bench.contact(node).connected = false;
-        assert_eq!(after(&mut bench, node, 0), NodeState::Down);
+        let (mut harness, node) = harness();
+        after(&mut harness, node, 3 * PERIOD_MS);
+        harness.hear(node);
+        harness.contact(node).connected = false;
+        assert_eq!(after(&mut harness, node, 0), NodeState::Down);
     }
 
     #[test]
     fn a_node_that_never_registered_is_not_ready() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1).unregistered());
-        bench.hear(node);
-        assert_eq!(after(&mut bench, node, 0), NodeState::Unknown);
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1).unregistered());
+        harness.hear(node);
+        assert_eq!(after(&mut harness, node, 0), NodeState::Unknown);
     }
 
     #[test]
     fn the_tasks_of_a_node_that_is_down_for_a_day_are_orphaned() {
-        let (mut bench, node) = bench();
-        after(&mut bench, node, 3 * PERIOD_MS);
-        let states =
-            |bench: &Bench| bench.state.tasks_on(node).map(|task| task.status.state).collect::<Vec<_>>();
-        after(&mut bench, node, 24 * 3600 * 1000 - 1);
-        assert_eq!(states(&bench), [TaskState::Running]);
-        after(&mut bench, node, 1);
-        assert_eq!(states(&bench), [TaskState::Orphaned]);
+        let (mut harness, node) = harness();
+        after(&mut harness, node, 3 * PERIOD_MS);
+        let states = |harness: &TestHarness| {
+            harness.state.tasks_on(node).map(|task| task.status.state).collect::<Vec<_>>()
+        };
+        after(&mut harness, node, 24 * 3600 * 1000 - 1);
+        assert_eq!(states(&harness), [TaskState::Running]);
+        after(&mut harness, node, 1);
+        assert_eq!(states(&harness), [TaskState::Orphaned]);
     }
 }

@@ -34,7 +34,7 @@ pub fn rotate(state: &State, now: Timestamp, key: String) -> Result<Transaction,
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, cluster};
+    use crate::testing::{TestHarness, cluster};
 
     fn set(cluster: &Cluster, autolock: bool, key: &str) -> Cluster {
         with_settings(cluster, ClusterSpec { autolock, ..cluster.spec.clone() }, || key.into())
@@ -52,11 +52,11 @@ mod tests {
 
     #[test]
     fn only_a_key_that_there_is_can_be_changed() {
-        let mut bench = Bench::new();
-        assert_eq!(rotate(&bench.state, bench.now, "new".into()), Err(LockError::NotLocked));
-        bench.edit_cluster(|cluster| *cluster = set(cluster, true, "old"));
-        let rotated = rotate(&bench.state, bench.now, "new".into()).unwrap();
-        bench.apply(&rotated);
-        assert_eq!(bench.state.cluster().unwrap().lock.key, "new");
+        let mut harness = TestHarness::new();
+        assert_eq!(rotate(&harness.state, harness.now, "new".into()), Err(LockError::NotLocked));
+        harness.edit_cluster(|cluster| *cluster = set(cluster, true, "old"));
+        let rotated = rotate(&harness.state, harness.now, "new".into()).unwrap();
+        harness.apply(&rotated);
+        assert_eq!(harness.state.cluster().unwrap().lock.key, "new");
     }
 }

@@ -7,7 +7,7 @@
 use crate::{
     decision::CHANGES_MAX,
     liveness,
-    state::{Change, Deed, Expect, ObjectId, State, Transaction},
+    state::{AuditEvent, Change, Expect, ObjectId, State, Transaction},
 };
 use proto::model::{Node, NodeId, NodeState, Role, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
@@ -110,7 +110,7 @@ pub fn check_removal(node: &Node, force: bool) -> Result<(), MembershipError> {
 
 /// Returns the audit event for a node that leaves; only once, although the node retries after a leader change.
 pub fn record_of_leaving(state: &State, node: &Node, now: Timestamp) -> Option<Change> {
-    let deed = || Deed::by_root(node, "Leave", format!("node {}", name_of(node)), now);
+    let deed = || AuditEvent::by_root(node, "Leave", format!("node {}", name_of(node)), now);
     (state.cluster().is_some() && node.status.message != LEFT).then(|| Change::Audit(Box::new(deed())))
 }
 
@@ -158,54 +158,54 @@ fn managers(state: &State) -> impl Iterator<Item = &Node> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::TaskState;
     use proto::model::cluster::FEATURE_LEVEL;
 
-    fn managers_bench(count: u32) -> (Bench, Vec<NodeId>) {
-        let mut bench = Bench::new();
-        let ids = (1..=count).map(|n| bench.add(node(n).manager())).collect();
-        (bench, ids)
+    fn managers_bench(count: u32) -> (TestHarness, Vec<NodeId>) {
+        let mut harness = TestHarness::new();
+        let ids = (1..=count).map(|n| harness.add(node(n).manager())).collect();
+        (harness, ids)
     }
 
-    fn demote(bench: &Bench, node: NodeId, reachable: &[NodeId]) -> Result<(), MembershipError> {
+    fn demote(harness: &TestHarness, node: NodeId, reachable: &[NodeId]) -> Result<(), MembershipError> {
         let reachable = reachable.iter().copied().collect();
-        check_demotion(&bench.state, bench.state.node(node).unwrap(), &reachable).map(drop)
+        check_demotion(&harness.state, harness.state.node(node).unwrap(), &reachable).map(drop)
     }
 
     #[test]
     fn the_last_manager_stays() {
-        let (bench, ids) = managers_bench(1);
-        assert_eq!(demote(&bench, ids[0], &ids), Err(MembershipError::LastManager("node-1".into())));
+        let (harness, ids) = managers_bench(1);
+        assert_eq!(demote(&harness, ids[0], &ids), Err(MembershipError::LastManager("node-1".into())));
     }
 
     #[test]
     fn a_demotion_that_loses_the_majority_is_refused() {
-        let (bench, ids) = managers_bench(3);
-        assert_eq!(demote(&bench, ids[0], &ids), Ok(()));
-        let refused = demote(&bench, ids[0], &ids[..2]).unwrap_err();
+        let (harness, ids) = managers_bench(3);
+        assert_eq!(demote(&harness, ids[0], &ids), Ok(()));
+        let refused = demote(&harness, ids[0], &ids[..2]).unwrap_err();
         assert_eq!(
             refused,
             MembershipError::QuorumLost { node: "node-1".into(), left: 2, reachable: 1, needed: 2 }
         );
         // The one that can't be reached may go.
-        assert_eq!(demote(&bench, ids[2], &ids[..2]), Ok(()));
+        assert_eq!(demote(&harness, ids[2], &ids[..2]), Ok(()));
     }
 
     #[test]
     fn a_node_with_too_old_a_program_is_not_promoted() {
-        let mut bench = Bench::new();
-        let old = bench.add(node(1));
-        bench.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
-        let refused = check_promotion(&bench.state, bench.state.node(old).unwrap());
+        let mut harness = TestHarness::new();
+        let old = harness.add(node(1));
+        harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
+        let refused = check_promotion(&harness.state, harness.state.node(old).unwrap());
         assert_eq!(refused, Err(MembershipError::TooOld { node: "node-1".into() }));
     }
 
     #[test]
     fn only_a_worker_that_is_down_is_removed_without_force() {
-        let (mut bench, managers) = managers_bench(1);
-        let worker = bench.add(node(2));
-        let check = |id, force| check_removal(bench.state.node(id).unwrap(), force);
+        let (mut harness, managers) = managers_bench(1);
+        let worker = harness.add(node(2));
+        let check = |id, force| check_removal(harness.state.node(id).unwrap(), force);
         assert_eq!(check(managers[0], true), Err(MembershipError::IsManager("node-1".into())));
         assert_eq!(check(worker, false), Err(MembershipError::NotDown("node-2".into())));
         assert_eq!(check(worker, true), Ok(()));
@@ -213,59 +213,60 @@ mod tests {
 
     #[test]
     fn a_removed_node_releases_what_its_tasks_held() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").replicas(1).host_port(80));
-        bench.settle();
-        for transaction in removal(&bench.state, bench.state.node(first).unwrap(), bench.now) {
-            bench.apply(&transaction);
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").replicas(1).host_port(80));
+        harness.settle();
+        for transaction in removal(&harness.state, harness.state.node(first).unwrap(), harness.now) {
+            harness.apply(&transaction);
         }
-        assert!(bench.state.node(first).is_none());
-        bench.add(node(2));
-        bench.settle();
-        let mut states = bench.states(web);
+        assert!(harness.state.node(first).is_none());
+        harness.add(node(2));
+        harness.settle();
+        let mut states = harness.states(web);
         states.sort();
         assert_eq!(states, [TaskState::Running, TaskState::Orphaned]);
     }
 
     #[test]
     fn a_node_that_left_runs_nothing_and_its_tasks_are_made_elsewhere() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
-        bench.edit_node(first, |node| node.status.state = NodeState::Down);
-        for transaction in departure(&bench.state, bench.state.node(first).unwrap(), bench.now) {
-            bench.apply(&transaction);
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
+        harness.edit_node(first, |node| node.status.state = NodeState::Down);
+        for transaction in departure(&harness.state, harness.state.node(first).unwrap(), harness.now) {
+            harness.apply(&transaction);
         }
-        assert_eq!(bench.states(web), [TaskState::Orphaned]);
-        bench.add(node(2));
-        bench.settle();
-        assert!(bench.states(web).contains(&TaskState::Running));
+        assert_eq!(harness.states(web), [TaskState::Orphaned]);
+        harness.add(node(2));
+        harness.settle();
+        assert!(harness.states(web).contains(&TaskState::Running));
     }
 
     #[test]
     fn a_node_that_leaves_is_written_down_once() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let record =
-            |bench: &Bench| record_of_leaving(&bench.state, bench.state.node(id).unwrap(), bench.now);
-        let deed = Deed {
-            at: bench.now,
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let record = |harness: &TestHarness| {
+            record_of_leaving(&harness.state, harness.state.node(id).unwrap(), harness.now)
+        };
+        let deed = AuditEvent {
+            at: harness.now,
             who: "root".into(),
             from: "node node-1".into(),
             call: "Leave".into(),
             objects: vec!["node node-1".into()],
         };
-        assert_eq!(record(&bench), Some(Change::Audit(Box::new(deed))));
-        bench.edit_node(id, |node| node.status.message = LEFT.into());
-        assert_eq!(record(&bench), None, "it asks again");
+        assert_eq!(record(&harness), Some(Change::Audit(Box::new(deed))));
+        harness.edit_node(id, |node| node.status.message = LEFT.into());
+        assert_eq!(record(&harness), None, "it asks again");
     }
 
     #[test]
     fn managers_vote_once_their_address_is_known() {
-        let (mut bench, ids) = managers_bench(2);
-        bench.edit_node(ids[1], |node| node.manager = None);
-        assert_eq!(desired_voters(&bench.state).into_keys().collect::<Vec<_>>(), [ids[0]]);
+        let (mut harness, ids) = managers_bench(2);
+        harness.edit_node(ids[1], |node| node.manager = None);
+        assert_eq!(desired_voters(&harness.state).into_keys().collect::<Vec<_>>(), [ids[0]]);
     }
 }

@@ -1,17 +1,17 @@
 //! What nodes are to know of networks under one leadership, and which tasks are held until they do.
 
-use crate::{drains::Drains, networks::Tables, state::State, under_way::Reached};
+use crate::{drains::ConnectionDrains, networks::Tables, state::State, under_way::Reached};
 use proto::model::{NodeId, NodeState, TaskId, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The tables of the newest state that was looked at, and how far nodes are with them.
 #[derive(Debug, Default)]
-pub struct NetworkNews {
+pub struct NetworkUpdates {
     newest: Arc<Tables>,
-    drains: Drains,
+    drains: ConnectionDrains,
 }
 
-impl NetworkNews {
+impl NetworkUpdates {
     /// The tables of a state, and the nodes to which something of them is news, which are named only to
     /// whoever looks at the state first.
     pub fn follow(&mut self, state: &State, now: Timestamp) -> (Arc<Tables>, BTreeSet<NodeId>) {
@@ -49,40 +49,40 @@ impl NetworkNews {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, network_spec, node, service};
+    use crate::testing::{TestHarness, network_spec, node, service};
 
     const NOW: Timestamp = Timestamp(0);
 
     #[test]
     fn who_has_to_be_told_is_named_once_and_an_older_state_takes_nothing_back() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let before = bench.state.clone();
-        let front = bench.add_network(network_spec("front"));
-        bench.create(service("web").network(front));
-        bench.settle();
-        let mut news = NetworkNews::default();
-        let (tables, concerned) = news.follow(&bench.state, NOW);
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let before = harness.state.clone();
+        let front = harness.add_network(network_spec("front"));
+        harness.create(service("web").network(front));
+        harness.settle();
+        let mut news = NetworkUpdates::default();
+        let (tables, concerned) = news.follow(&harness.state, NOW);
         assert_eq!((tables.of_node(id).count(), concerned), (1, BTreeSet::from([id])));
-        assert_eq!(news.follow(&bench.state, NOW).1, BTreeSet::new());
+        assert_eq!(news.follow(&harness.state, NOW).1, BTreeSet::new());
         let (older, concerned) = news.follow(&before, NOW);
         assert_eq!((older.of_node(id).count(), concerned), (0, BTreeSet::new()));
-        assert!(Arc::ptr_eq(&news.follow(&bench.state, NOW).0, &tables));
+        assert!(Arc::ptr_eq(&news.follow(&harness.state, NOW).0, &tables));
     }
 
     #[test]
     fn a_task_that_drains_is_held_until_its_nodes_answer_and_anew_under_a_new_leader() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").replicas(2).network(front));
-        bench.settle();
-        bench.scale(web, 1);
-        bench.pass();
-        let held = |news: &NetworkNews| news.held(id, NOW).0.len();
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").replicas(2).network(front));
+        harness.settle();
+        harness.scale(web, 1);
+        harness.pass();
+        let held = |news: &NetworkUpdates| news.held(id, NOW).0.len();
         for _leader in 0..2 {
-            let mut news = NetworkNews::default();
-            let version = news.follow(&bench.state, NOW).0.version();
+            let mut news = NetworkUpdates::default();
+            let version = news.follow(&harness.state, NOW).0.version();
             assert_eq!(held(&news), 1);
             let reached = Reached { version, ..Reached::default() };
             assert_eq!(news.carried_out(id, &reached), BTreeSet::from([id]));

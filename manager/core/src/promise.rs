@@ -12,7 +12,7 @@ pub type EntryId = (u64, u64, u64);
 
 /// What a manager is bound to.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Promise {
+pub struct RaftWatermark {
     /// The last vote that it gave, or the leader that it follows.
     pub vote: VoteId,
     /// The last entry that it had acknowledged then.
@@ -20,7 +20,7 @@ pub struct Promise {
 }
 
 /// What a manager has to make up for that shows less than it has promised; `None` if it does not.
-pub fn forgotten(promised: &Promise, shown: &Promise) -> Option<Forgotten> {
+pub fn forgotten(promised: &RaftWatermark, shown: &RaftWatermark) -> Option<Forgotten> {
     (shown < promised).then(|| Forgotten {
         vote: (shown.vote < promised.vote).then_some(promised.vote),
         log: (shown.log < promised.log).then_some(promised.log),
@@ -40,8 +40,8 @@ pub struct Forgotten {
 mod tests {
     use super::*;
 
-    fn promise(term: u64, log: EntryId) -> Promise {
-        Promise { vote: (term, 1), log }
+    fn promise(term: u64, log: EntryId) -> RaftWatermark {
+        RaftWatermark { vote: (term, 1), log }
     }
 
     #[test]

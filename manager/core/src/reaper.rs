@@ -91,85 +91,85 @@ fn trim_history(state: &State, slot: &SlotTasks<'_>, limit: usize, decision: &mu
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::{RestartCondition, TaskState};
 
-    fn bench(history_limit: u32) -> Bench {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.spec.task_history_limit = history_limit);
-        bench.add(node(1));
-        bench
+    fn harness(history_limit: u32) -> TestHarness {
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| cluster.spec.task_history_limit = history_limit);
+        harness.add(node(1));
+        harness
     }
 
     #[test]
     fn the_oldest_ended_tasks_of_a_slot_are_forgotten_beyond_the_limit() {
-        let mut bench = bench(2);
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
+        let mut harness = harness(2);
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
         for _ in 0..4 {
-            bench.fail_one(web);
-            bench.settle();
+            harness.fail_one(web);
+            harness.settle();
         }
-        let mut states = bench.states(web);
+        let mut states = harness.states(web);
         states.sort();
         assert_eq!(states, [TaskState::Running, TaskState::Failed, TaskState::Failed]);
     }
 
     #[test]
     fn the_last_task_of_a_slot_that_was_given_up_is_kept() {
-        let mut bench = bench(0);
-        let web = bench
+        let mut harness = harness(0);
+        let web = harness
             .create(service("web").replicas(1).restart(|policy| policy.condition = RestartCondition::None));
-        bench.settle();
-        bench.fail_one(web);
-        bench.settle();
-        assert_eq!(bench.states(web), [TaskState::Failed]);
+        harness.settle();
+        harness.fail_one(web);
+        harness.settle();
+        assert_eq!(harness.states(web), [TaskState::Failed]);
     }
 
     #[test]
     fn a_task_is_kept_until_its_node_confirms_the_end() {
-        let mut bench = bench(5);
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
-        bench.scale(web, 0);
-        bench.pass();
-        assert_eq!(bench.states(web), [TaskState::Running]);
-        bench.settle();
-        assert_eq!(bench.states(web), []);
+        let mut harness = harness(5);
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
+        harness.scale(web, 0);
+        harness.pass();
+        assert_eq!(harness.states(web), [TaskState::Running]);
+        harness.settle();
+        assert_eq!(harness.states(web), []);
     }
 
     #[test]
     fn a_service_goes_when_its_last_task_has_ended() {
-        let mut bench = bench(5);
-        let web = bench.create(service("web").replicas(2));
-        bench.settle();
-        bench.remove(web);
-        bench.pass();
-        assert!(bench.state.service(web).is_some());
-        bench.settle();
-        assert!(bench.state.service(web).is_none());
+        let mut harness = harness(5);
+        let web = harness.create(service("web").replicas(2));
+        harness.settle();
+        harness.remove(web);
+        harness.pass();
+        assert!(harness.state.service(web).is_some());
+        harness.settle();
+        assert!(harness.state.service(web).is_none());
     }
 
     #[test]
     fn the_name_of_a_service_that_is_being_removed_is_free() {
-        let mut bench = bench(5);
-        let old = bench.create(service("web").replicas(1));
-        bench.settle();
-        bench.remove(old);
-        let new = bench.create(service("web").replicas(1));
-        assert_eq!(bench.state.service_named(&"web".parse().unwrap()).unwrap().id, new);
-        bench.settle();
-        assert!(bench.state.service(old).is_none());
-        assert_eq!(bench.state.service_named(&"web".parse().unwrap()).unwrap().id, new);
+        let mut harness = harness(5);
+        let old = harness.create(service("web").replicas(1));
+        harness.settle();
+        harness.remove(old);
+        let new = harness.create(service("web").replicas(1));
+        assert_eq!(harness.state.service_named(&"web".parse().unwrap()).unwrap().id, new);
+        harness.settle();
+        assert!(harness.state.service(old).is_none());
+        assert_eq!(harness.state.service_named(&"web".parse().unwrap()).unwrap().id, new);
     }
 
     #[test]
     fn a_task_that_never_had_a_node_is_forgotten_as_soon_as_it_is_stopped() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
-        bench.scale(web, 0);
-        bench.pass();
-        assert_eq!(bench.states(web), []);
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
+        harness.scale(web, 0);
+        harness.pass();
+        assert_eq!(harness.states(web), []);
     }
 }

@@ -4,7 +4,7 @@
 //! are workers from now on, and nobody listens to them as managers any more: some of them may come back. Join tokens of a backup
 //! let nobody in, since nobody knows who has come to have them.
 
-use crate::state::{Change, Deed, State, Transaction};
+use crate::state::{AuditEvent, Change, State, Transaction};
 use proto::model::{
     Cluster, Generation, JoinTokens, Node, NodeId, NodeState, NodeStatus, RemovedMember, Role, Timestamp,
     cluster::FEATURE_LEVEL,
@@ -35,7 +35,7 @@ pub fn refounded(
         true => ("RestoreBackup", "the cluster, from a backup"),
         false => ("Init", "the cluster, founded anew"),
     };
-    let deed = Deed::by_root(&founder, call, done.to_owned(), now);
+    let deed = AuditEvent::by_root(&founder, call, done.to_owned(), now);
     let mut changed = Cluster::clone(cluster);
     if let Some(tokens) = tokens {
         if let Some(rotation) = &mut changed.root_rotation {
@@ -114,53 +114,53 @@ mod tests {
     use super::*;
     use crate::{
         fence::{self, Fenced},
-        testing::{Bench, node, service},
+        testing::{TestHarness, node, service},
     };
     use proto::model::{LimitedJoinToken, ManagerStatus, PersonId, TokenDigest, User, UserRole};
 
     /// A cluster of three managers and two workers that runs something, and its managers.
-    fn bench() -> (Bench, Vec<NodeId>) {
-        let mut bench = Bench::new();
-        let managers: Vec<NodeId> = (1..=3).map(|number| bench.add(node(number).manager())).collect();
+    fn harness() -> (TestHarness, Vec<NodeId>) {
+        let mut harness = TestHarness::new();
+        let managers: Vec<NodeId> = (1..=3).map(|number| harness.add(node(number).manager())).collect();
         for (number, &id) in (1..).zip(&managers) {
             let place = ManagerStatus { raft_id: number, addr: format!("192.0.2.{number}:2377") };
-            bench.edit_node(id, |node| node.manager = Some(place));
+            harness.edit_node(id, |node| node.manager = Some(place));
         }
-        bench.add(node(4));
-        bench.add(node(5));
-        bench.create(service("web").replicas(6));
-        bench.settle();
-        (bench, managers)
+        harness.add(node(4));
+        harness.add(node(5));
+        harness.create(service("web").replicas(6));
+        harness.settle();
+        (harness, managers)
     }
 
-    fn anew(bench: &Bench, managers: &[NodeId]) -> State {
-        let founder = Node::clone(bench.state.node(managers[0]).unwrap());
+    fn anew(harness: &TestHarness, managers: &[NodeId]) -> State {
+        let founder = Node::clone(harness.state.node(managers[0]).unwrap());
         let former = managers.iter().map(|&id| (id, 2)).collect();
-        refounded(&bench.state, founder, &former, None, bench.now).unwrap()
+        refounded(&harness.state, founder, &former, None, harness.now).unwrap()
     }
 
     #[test]
     fn one_manager_goes_on_with_all_services_and_tasks_and_nothing_is_moved() {
-        let (mut bench, managers) = bench();
-        let before = bench.state.clone();
-        bench.state = anew(&bench, &managers);
+        let (mut harness, managers) = harness();
+        let before = harness.state.clone();
+        harness.state = anew(&harness, &managers);
         let roles: Vec<_> =
-            bench.state.nodes().map(|node| (node.spec.role, node.manager.is_some())).collect();
+            harness.state.nodes().map(|node| (node.spec.role, node.manager.is_some())).collect();
         let worker = (Role::Worker, false);
         assert_eq!(roles, [(Role::Manager, true), worker, worker, worker, worker]);
-        assert!(bench.state.tasks().eq(before.tasks()));
+        assert!(harness.state.tasks().eq(before.tasks()));
         // All nodes call again, the former managers too.
-        bench.liveness.contacts = Default::default();
-        bench.liveness.leader_since = bench.now;
-        bench.settle();
+        harness.liveness.contacts = Default::default();
+        harness.liveness.leader_since = harness.now;
+        harness.settle();
         let places = |state: &State| state.tasks().map(|task| (task.id, task.node)).collect::<Vec<_>>();
-        assert_eq!(places(&bench.state), places(&before));
+        assert_eq!(places(&harness.state), places(&before));
     }
 
     #[test]
     fn the_managers_that_are_given_up_are_not_heard_and_the_founder_is() {
-        let (bench, managers) = bench();
-        let state = anew(&bench, &managers);
+        let (harness, managers) = harness();
+        let state = anew(&harness, &managers);
         assert_eq!(fence::check(&state, managers[0], Some(2)), Ok(()));
         assert_eq!(fence::check(&state, managers[1], Some(2)), Err(Fenced::LetGo(managers[1])));
         assert_eq!(fence::check(&state, managers[1], Some(3)), Ok(()), "it may become a manager anew");
@@ -174,7 +174,7 @@ mod tests {
 
     #[test]
     fn join_tokens_of_a_backup_let_nobody_in_and_its_people_stay() {
-        let (mut bench, managers) = bench();
+        let (mut harness, managers) = harness();
         let old = JoinTokens { worker: "old-worker".into(), manager: "old-manager".into() };
         let eve = User {
             id: PersonId::from_bits(1),
@@ -182,23 +182,23 @@ mod tests {
             level: UserRole::Viewer,
             stacks: Default::default(),
             token: TokenDigest([7; 32]),
-            created_at: bench.now,
+            created_at: harness.now,
         };
         let grant = LimitedJoinToken {
             token: TokenDigest([8; 32]),
             role: Role::Manager,
-            created_at: bench.now,
+            created_at: harness.now,
             expires_at: None,
             uses_left: None,
         };
-        bench.edit_cluster(|cluster| {
+        harness.edit_cluster(|cluster| {
             cluster.join_tokens = old.clone();
             cluster.grants.push(grant.clone());
             cluster.people.insert(eve.id, eve.clone());
         });
-        let founder = || Node::clone(bench.state.node(managers[0]).unwrap());
+        let founder = || Node::clone(harness.state.node(managers[0]).unwrap());
         let founded = |tokens| {
-            let state = refounded(&bench.state, founder(), &BTreeMap::new(), tokens, bench.now).unwrap();
+            let state = refounded(&harness.state, founder(), &BTreeMap::new(), tokens, harness.now).unwrap();
             Cluster::clone(state.cluster().unwrap())
         };
         let new = JoinTokens { worker: "new-worker".into(), manager: "new-manager".into() };
@@ -210,71 +210,74 @@ mod tests {
 
     #[test]
     fn a_founding_is_written_down_after_what_was_done_before() {
-        let (mut bench, managers) = bench();
+        let (mut harness, managers) = harness();
         let deed = |state: &State| state.last_audit().map(|record| (record.number, record.deed.clone()));
-        bench.state = anew(&bench, &managers);
-        let founded = Deed {
-            at: bench.now,
+        harness.state = anew(&harness, &managers);
+        let founded = AuditEvent {
+            at: harness.now,
             who: "root".into(),
             from: "node node-1".into(),
             call: "Init".into(),
             objects: vec!["the cluster, founded anew".into()],
         };
-        assert_eq!(deed(&bench.state), Some((1, founded.clone())));
-        let founder = Node::clone(bench.state.node(managers[0]).unwrap());
+        assert_eq!(deed(&harness.state), Some((1, founded.clone())));
+        let founder = Node::clone(harness.state.node(managers[0]).unwrap());
         let tokens = Some(JoinTokens { worker: "new-worker".into(), manager: "new-manager".into() });
-        let restored = refounded(&bench.state, founder, &BTreeMap::new(), tokens, bench.now).unwrap();
+        let restored = refounded(&harness.state, founder, &BTreeMap::new(), tokens, harness.now).unwrap();
         let objects = vec!["the cluster, from a backup".into()];
-        assert_eq!(deed(&restored), Some((2, Deed { call: "RestoreBackup".into(), objects, ..founded })));
+        assert_eq!(
+            deed(&restored),
+            Some((2, AuditEvent { call: "RestoreBackup".into(), objects, ..founded }))
+        );
     }
 
     #[test]
     fn each_founding_is_a_generation_and_leaves_out_what_may_have_been_given_out() {
-        let (mut bench, managers) = bench();
-        let before = bench.state.clone();
-        bench.state = anew(&bench, &managers);
+        let (mut harness, managers) = harness();
+        let before = harness.state.clone();
+        harness.state = anew(&harness, &managers);
         let last_vni = |state: &State| state.cluster().unwrap().last_vni;
-        assert_eq!(last_vni(&bench.state), last_vni(&before) + NETWORK_NUMBERS_SKIPPED);
-        assert!(bench.state.version() > before.version());
+        assert_eq!(last_vni(&harness.state), last_vni(&before) + NETWORK_NUMBERS_SKIPPED);
+        assert!(harness.state.version() > before.version());
         let generation = |state: &State| state.cluster().unwrap().generation.number;
-        assert!(generation(&bench.state) < generation(&anew(&bench, &managers)));
-        assert!(refounded(&State::default(), node(1).build(), &BTreeMap::new(), None, bench.now).is_none());
+        assert!(generation(&harness.state) < generation(&anew(&harness, &managers)));
+        assert!(refounded(&State::default(), node(1).build(), &BTreeMap::new(), None, harness.now).is_none());
     }
 
     #[test]
     fn a_founder_remembers_where_the_others_were_until_they_have_called() {
-        let (mut bench, managers) = bench();
-        bench.state = anew(&bench, &managers);
-        let absent = |bench: &Bench| absent(&bench.state, bench.now);
-        assert_eq!(absent(&bench), ["192.0.2.2:2377", "192.0.2.3:2377"]);
-        bench.offline.insert(managers[2]);
-        bench.run_for(2 * CALL_TIME_MAX);
-        assert_eq!(absent(&bench), ["192.0.2.3:2377"]);
+        let (mut harness, managers) = harness();
+        harness.state = anew(&harness, &managers);
+        let absent = |harness: &TestHarness| absent(&harness.state, harness.now);
+        assert_eq!(absent(&harness), ["192.0.2.2:2377", "192.0.2.3:2377"]);
+        harness.offline.insert(managers[2]);
+        harness.run_for(2 * CALL_TIME_MAX);
+        assert_eq!(absent(&harness), ["192.0.2.3:2377"]);
         // A second founding forgets nobody.
-        bench.state = anew(&bench, &managers[..1]);
-        bench.run_for(2 * CALL_TIME_MAX);
-        assert_eq!(absent(&bench), ["192.0.2.3:2377"]);
+        harness.state = anew(&harness, &managers[..1]);
+        harness.run_for(2 * CALL_TIME_MAX);
+        assert_eq!(absent(&harness), ["192.0.2.3:2377"]);
         // Two managers don't give way to one that was away.
         let second = ManagerStatus { raft_id: 9, addr: "192.0.2.2:2377".into() };
-        bench.edit_node(managers[1], |node| node.manager = Some(second));
-        assert_eq!(absent(&bench), [""; 0]);
-        bench.edit_node(managers[1], |node| node.manager = None);
-        bench.remove_node(managers[2]);
-        assert_eq!(absent(&bench), [""; 0]);
+        harness.edit_node(managers[1], |node| node.manager = Some(second));
+        assert_eq!(absent(&harness), [""; 0]);
+        harness.edit_node(managers[1], |node| node.manager = None);
+        harness.remove_node(managers[2]);
+        assert_eq!(absent(&harness), [""; 0]);
     }
 
     #[test]
     fn a_node_that_does_not_call_is_down_after_a_minute() {
-        let (mut bench, managers) = bench();
+        let (mut harness, managers) = harness();
         let lost = managers[1];
-        bench.state = anew(&bench, &managers);
-        bench.offline.insert(lost);
-        bench.liveness.contacts = Default::default();
-        bench.liveness.leader_since = bench.now;
-        let state = |bench: &Bench| bench.state.node(lost).unwrap().status.state;
-        bench.run_for(CALL_TIME_MAX - Duration::from_millis(1));
-        assert_eq!(state(&bench), NodeState::Ready);
-        bench.run_for(Duration::from_millis(2));
-        assert_eq!(state(&bench), NodeState::Down);
+        harness.state = anew(&harness, &managers);
+        harness.offline.insert(lost);
+        harness.liveness.contacts = Default::default();
+        harness.liveness.leader_since = harness.now;
+        let state = |harness: &TestHarness| harness.state.node(lost).unwrap().status.state;
+        harness.run_for(CALL_TIME_MAX - Duration::from_millis(1));
+        assert_eq!(state(&harness), NodeState::Ready);
+        harness.run_for(Duration::from_millis(2));
+        assert_eq!(state(&harness), NodeState::Down);
     }
 }

@@ -37,40 +37,40 @@ pub fn noted(state: &State, node: NodeId, shown: Timestamp, given: Timestamp) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node};
+    use crate::testing::{TestHarness, node};
 
     const ONE: NodeId = NodeId::from_bits(1);
 
     /// A cluster whose node has renewed its certificate so often, by the times at which they were issued.
-    fn after(issued: &[i64]) -> Bench {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+    fn after(issued: &[i64]) -> TestHarness {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         for pair in issued.windows(2) {
-            if let Some(noted) = noted(&bench.state, ONE, Timestamp(pair[0]), Timestamp(pair[1])) {
-                bench.apply(&noted);
+            if let Some(noted) = noted(&harness.state, ONE, Timestamp(pair[0]), Timestamp(pair[1])) {
+                harness.apply(&noted);
             }
         }
-        bench
+        harness
     }
 
-    fn counts(bench: &Bench, issued: i64) -> bool {
-        check(&bench.state, ONE, Timestamp(issued)).is_ok()
+    fn counts(harness: &TestHarness, issued: i64) -> bool {
+        check(&harness.state, ONE, Timestamp(issued)).is_ok()
     }
 
     #[test]
     fn the_last_certificate_gets_another_one_for_ever_and_those_of_older_copies_do_not() {
         assert!(counts(&after(&[10]), 10), "it has had no other");
-        let bench = after(&[10, 20, 30]);
-        assert!(counts(&bench, 30));
-        assert!(counts(&bench, 20), "the answer may have been lost");
-        assert!(!counts(&bench, 10));
-        assert_eq!(noted(&bench.state, ONE, Timestamp(20), Timestamp(40)), None, "it asks again");
+        let harness = after(&[10, 20, 30]);
+        assert!(counts(&harness, 30));
+        assert!(counts(&harness, 20), "the answer may have been lost");
+        assert!(!counts(&harness, 10));
+        assert_eq!(noted(&harness.state, ONE, Timestamp(20), Timestamp(40)), None, "it asks again");
     }
 
     #[test]
     fn a_leader_whose_clock_was_ahead_does_not_end_what_comes_after_it() {
-        let bench = after(&[10, 9_000, 30]);
-        assert!(counts(&bench, 30) && !counts(&bench, 10));
+        let harness = after(&[10, 9_000, 30]);
+        assert!(counts(&harness, 30) && !counts(&harness, 10));
         assert!(counts(&after(&[10, 9_000, 30, 40]), 40));
     }
 }

@@ -142,7 +142,7 @@ fn name(node: &Node) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node};
+    use crate::testing::{TestHarness, node};
     use proto::model::{JoinTokens, ManagerStatus, NodeId, RootCa};
 
     const HOUR: Duration = Duration::from_secs(3600);
@@ -159,87 +159,87 @@ mod tests {
     }
 
     /// Three nodes, and a rotation that has just begun.
-    fn rotating() -> (Bench, [NodeId; 3]) {
-        let mut bench = Bench::new();
-        let nodes = [node(1).manager(), node(2), node(3)].map(|node| bench.add(node));
-        bench.edit_cluster(|cluster| cluster.root_ca.cert_pem = "old root".into());
-        let begun = begin(&bench.state, rotation(bench.now), false).unwrap().unwrap();
-        bench.apply(&begun);
-        (bench, nodes)
+    fn rotating() -> (TestHarness, [NodeId; 3]) {
+        let mut harness = TestHarness::new();
+        let nodes = [node(1).manager(), node(2), node(3)].map(|node| harness.add(node));
+        harness.edit_cluster(|cluster| cluster.root_ca.cert_pem = "old root".into());
+        let begun = begin(&harness.state, rotation(harness.now), false).unwrap().unwrap();
+        harness.apply(&begun);
+        (harness, nodes)
     }
 
-    fn renew(bench: &mut Bench, node: NodeId) {
-        bench.edit_node(node, |node| node.description.as_mut().unwrap().certificate_issuer = "new".into());
+    fn renew(harness: &mut TestHarness, node: NodeId) {
+        harness.edit_node(node, |node| node.description.as_mut().unwrap().certificate_issuer = "new".into());
     }
 
     /// What the cluster's root is after the rule was asked once more.
-    fn root(bench: &mut Bench) -> String {
-        let now = bench.now;
-        bench.decide(|state, _, _| decide(state, now, Timestamp(0)));
-        bench.state.cluster().unwrap().root_ca.cert_pem.clone()
+    fn root(harness: &mut TestHarness) -> String {
+        let now = harness.now;
+        harness.decide(|state, _, _| decide(state, now, Timestamp(0)));
+        harness.state.cluster().unwrap().root_ca.cert_pem.clone()
     }
 
     #[test]
     fn the_new_root_takes_over_when_the_last_node_has_a_certificate_by_it() {
-        let (mut bench, nodes) = rotating();
+        let (mut harness, nodes) = rotating();
         for node in nodes {
-            assert_eq!(root(&mut bench), "old root");
-            assert_eq!(bench.state.cluster().unwrap().trusted_roots(), "new root\nold root");
-            renew(&mut bench, node);
+            assert_eq!(root(&mut harness), "old root");
+            assert_eq!(harness.state.cluster().unwrap().trusted_roots(), "new root\nold root");
+            renew(&mut harness, node);
         }
-        assert_eq!(root(&mut bench), "new root");
-        let cluster = bench.state.cluster().unwrap();
+        assert_eq!(root(&mut harness), "new root");
+        let cluster = harness.state.cluster().unwrap();
         assert_eq!((cluster.trusted_roots().as_str(), &cluster.root_rotation), ("new root", &None));
         assert_eq!(cluster.join_tokens.worker, "new worker");
     }
 
     #[test]
     fn a_node_that_is_up_is_waited_for_without_end_and_one_that_is_down_until_the_deadline() {
-        let (mut bench, [one, two, three]) = rotating();
-        renew(&mut bench, one);
-        bench.edit_node(three, |node| node.status.state = NodeState::Down);
-        bench.now = bench.now + 2 * HOUR;
-        assert_eq!(root(&mut bench), "old root");
+        let (mut harness, [one, two, three]) = rotating();
+        renew(&mut harness, one);
+        harness.edit_node(three, |node| node.status.state = NodeState::Down);
+        harness.now = harness.now + 2 * HOUR;
+        assert_eq!(root(&mut harness), "old root");
         let expected = Progress { renewed: 1, waiting: vec!["node-2".into()], down: vec!["node-3".into()] };
-        assert_eq!(progress(&bench.state), Some(expected));
-        renew(&mut bench, two);
-        let later = set_deadline(&bench.state, bench.now, bench.now + HOUR).unwrap();
-        bench.apply(&later);
-        assert_eq!(root(&mut bench), "old root");
-        bench.now = bench.now + HOUR;
-        let back = bench.now + Duration::from_millis(1);
-        assert!(decide(&bench.state, back, back).transactions.is_empty(), "it could not come before");
+        assert_eq!(progress(&harness.state), Some(expected));
+        renew(&mut harness, two);
+        let later = set_deadline(&harness.state, harness.now, harness.now + HOUR).unwrap();
+        harness.apply(&later);
+        assert_eq!(root(&mut harness), "old root");
+        harness.now = harness.now + HOUR;
+        let back = harness.now + Duration::from_millis(1);
+        assert!(decide(&harness.state, back, back).transactions.is_empty(), "it could not come before");
         let member = ManagerStatus { raft_id: 3, addr: "node-3:2377".into() };
-        bench.edit_node(three, |node| node.manager = Some(member));
-        assert_eq!(root(&mut bench), "old root", "the group can't do without its members");
-        bench.edit_node(three, |node| node.manager = None);
-        assert_eq!(root(&mut bench), "new root");
-        let status = &bench.state.node(three).unwrap().status;
+        harness.edit_node(three, |node| node.manager = Some(member));
+        assert_eq!(root(&mut harness), "old root", "the group can't do without its members");
+        harness.edit_node(three, |node| node.manager = None);
+        assert_eq!(root(&mut harness), "new root");
+        let status = &harness.state.node(three).unwrap().status;
         assert!(status.state == NodeState::Down && status.message.contains("join it again"), "{status:?}");
     }
 
     #[test]
     fn a_second_rotation_joins_the_first() {
-        let (bench, _) = rotating();
-        assert_eq!(begin(&bench.state, rotation(bench.now + HOUR), false), Ok(None));
+        let (harness, _) = rotating();
+        assert_eq!(begin(&harness.state, rotation(harness.now + HOUR), false), Ok(None));
     }
 
     #[test]
     fn another_incoming_root_takes_the_place_of_the_first_if_that_is_asked_for() {
-        let (mut bench, _) = rotating();
-        let mut other = rotation(bench.now);
+        let (mut harness, _) = rotating();
+        let mut other = rotation(harness.now);
         other.root_ca.cert_pem = "other root".into();
-        let replaced = begin(&bench.state, other, true).unwrap().unwrap();
-        bench.apply(&replaced);
-        assert_eq!(bench.state.cluster().unwrap().trusted_roots(), "other root\nold root");
+        let replaced = begin(&harness.state, other, true).unwrap().unwrap();
+        harness.apply(&replaced);
+        assert_eq!(harness.state.cluster().unwrap().trusted_roots(), "other root\nold root");
     }
 
     #[test]
     fn a_backup_is_made_as_soon_as_the_old_root_is_gone() {
-        let (mut bench, nodes) = rotating();
-        bench.edit_cluster(|cluster| cluster.backups.key = "key".into());
-        nodes.into_iter().for_each(|node| renew(&mut bench, node));
-        root(&mut bench);
-        assert_eq!(bench.state.cluster().unwrap().backups.last_at, Some(bench.now));
+        let (mut harness, nodes) = rotating();
+        harness.edit_cluster(|cluster| cluster.backups.key = "key".into());
+        nodes.into_iter().for_each(|node| renew(&mut harness, node));
+        root(&mut harness);
+        assert_eq!(harness.state.cluster().unwrap().backups.last_at, Some(harness.now));
     }
 }

@@ -14,7 +14,7 @@ pub struct Reached {
 
 /// The assignments of a session and the versions of the state that they tell of.
 #[derive(Debug, Default)]
-pub struct UnderWay {
+pub struct NetworkAcks {
     /// Those that the node has not spoken of, by their sequence, and the version of the state up to which they tell.
     sent: VecDeque<(u64, u64)>,
     /// The last that it has spoken of, likewise.
@@ -23,7 +23,7 @@ pub struct UnderWay {
     lacking: BTreeSet<NetworkId>,
 }
 
-impl UnderWay {
+impl NetworkAcks {
     /// Notes assignments that tell of networks, and so all there is in a version of the state.
     pub fn told(&mut self, sequence: u64, version: u64) {
         self.sent.push_back((sequence, version));
@@ -85,7 +85,7 @@ mod tests {
 
     #[test]
     fn what_is_carried_out_reaches_as_far_as_the_last_assignments_tell() {
-        let mut under_way = UnderWay::default();
+        let mut under_way = NetworkAcks::default();
         assert_eq!(under_way.nothing_to_tell(9), None, "it was told nothing yet");
         under_way.told(1, 10);
         under_way.told(2, 12);
@@ -97,7 +97,7 @@ mod tests {
 
     #[test]
     fn a_network_that_is_lacking_keeps_the_others_from_nothing_and_may_come_later() {
-        let mut under_way = UnderWay::default();
+        let mut under_way = NetworkAcks::default();
         for sequence in 1..=3 {
             under_way.told(sequence, 10 * sequence);
         }
@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn words_of_assignments_that_were_never_sent_reach_what_was() {
-        let mut under_way = UnderWay::default();
+        let mut under_way = NetworkAcks::default();
         assert_eq!(under_way.carried_out(all(9)), []);
         under_way.told(1, 10);
         assert_eq!(under_way.carried_out(CarriedOut::default()), []);

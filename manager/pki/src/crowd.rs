@@ -24,32 +24,32 @@ pub fn site(addr: IpAddr) -> IpAddr {
 
 /// Counts the connections of one kind of callers. Clones share the count.
 #[derive(Debug, Clone)]
-pub struct Crowd {
+pub struct ConnectionLimit {
     from_one_max: usize,
     counts: Arc<Mutex<HashMap<IpAddr, usize>>>,
 }
 
 /// One connection's place; free again when dropped.
 #[derive(Debug)]
-pub struct Seat {
-    crowd: Crowd,
+pub struct Permit {
+    crowd: ConnectionLimit,
     site: IpAddr,
 }
 
-impl Default for Crowd {
+impl Default for ConnectionLimit {
     fn default() -> Self {
         Self::new(FROM_ONE_MAX)
     }
 }
 
-impl Crowd {
+impl ConnectionLimit {
     /// Callers of whom one site may have so many connections.
     pub fn new(from_one_max: usize) -> Self {
         Self { from_one_max, counts: Arc::default() }
     }
 
     /// A place for a connection; `None` if its site has too many already, or all together have.
-    pub fn enter(&self, addr: IpAddr) -> Option<Seat> {
+    pub fn enter(&self, addr: IpAddr) -> Option<Permit> {
         let site = site(addr);
         let mut counts = self.counts();
         if counts.get(&site).is_some_and(|count| *count >= self.from_one_max)
@@ -58,7 +58,7 @@ impl Crowd {
             return None;
         }
         *counts.entry(site).or_default() += 1;
-        Some(Seat { crowd: self.clone(), site })
+        Some(Permit { crowd: self.clone(), site })
     }
 
     fn counts(&self) -> MutexGuard<'_, HashMap<IpAddr, usize>> {
@@ -66,7 +66,7 @@ impl Crowd {
     }
 }
 
-impl Drop for Seat {
+impl Drop for Permit {
     fn drop(&mut self) {
         let mut counts = self.crowd.counts();
         if let Some(count) = counts.get_mut(&self.site) {
@@ -84,12 +84,12 @@ mod tests {
 
     #[test]
     fn a_site_has_its_places_and_gives_them_back() {
-        let crowd = Crowd::default();
+        let crowd = ConnectionLimit::default();
         let addr = |text: &str| text.parse::<IpAddr>().unwrap();
         for (one, same, other) in
             [("10.0.0.1", "::ffff:10.0.0.1", "10.0.0.2"), ("fd00::1", "fd00::2", "fd00:0:0:1::1")]
         {
-            let mut seats: Vec<Seat> = (0..FROM_ONE_MAX).map(|_| crowd.enter(addr(one)).unwrap()).collect();
+            let mut seats: Vec<Permit> = (0..FROM_ONE_MAX).map(|_| crowd.enter(addr(one)).unwrap()).collect();
             assert!(crowd.enter(addr(same)).is_none());
             assert!(crowd.enter(addr(other)).is_some());
             seats.pop();
@@ -100,9 +100,9 @@ mod tests {
 
     #[test]
     fn many_sites_together_have_no_more_than_there_is_room_for() {
-        let crowd = Crowd::default();
+        let crowd = ConnectionLimit::default();
         let from = |number: usize| IpAddr::from((number as u32).to_be_bytes());
-        let seats: Vec<Seat> = (0..2 * ALL_MAX).map_while(|number| crowd.enter(from(number))).collect();
+        let seats: Vec<Permit> = (0..2 * ALL_MAX).map_while(|number| crowd.enter(from(number))).collect();
         assert_eq!(seats.len(), ALL_MAX);
     }
 }

@@ -27,7 +27,7 @@ pub mod token;
 pub mod transport;
 
 pub use authority::Authority;
-pub use crowd::{Crowd, Seat, site};
+pub use crowd::{ConnectionLimit, Permit, site};
 pub use handshakes::Handshakes;
 pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words};
 pub use issue::{Issue, IssueToPerson, Wanted};

@@ -1,7 +1,7 @@
 //! Accepting TLS connections, and who is at the other end.
 
 use crate::{
-    crowd::{Crowd, Seat, site},
+    crowd::{ConnectionLimit, Permit, site},
     handshakes::Handshakes,
     identity::Identity,
     material::Credentials,
@@ -74,7 +74,7 @@ pub struct Connection {
     /// When a stranger is hung up on, or a node that showed a certificate that had ended: it has another one by now.
     ends: Option<Pin<Box<Sleep>>>,
     /// Nodes need none.
-    _seat: Option<Seat>,
+    _seat: Option<Permit>,
     _kept: Option<Box<dyn Any + Send>>,
 }
 
@@ -97,8 +97,8 @@ impl Connection {
 struct House {
     credentials: Credentials,
     /// Apart from each other, so that strangers keep nobody out who has a certificate.
-    people: Crowd,
-    strangers: Crowd,
+    people: ConnectionLimit,
+    strangers: ConnectionLimit,
     stranger_time: Duration,
 }
 
@@ -116,7 +116,12 @@ fn incoming_for(
     credentials: Credentials,
     stranger_time: Duration,
 ) -> impl Stream<Item = io::Result<Connection>> {
-    let house = House { credentials, people: Crowd::default(), strangers: Crowd::default(), stranger_time };
+    let house = House {
+        credentials,
+        people: ConnectionLimit::default(),
+        strangers: ConnectionLimit::default(),
+        stranger_time,
+    };
     let state = (listener, house, Handshakes::default(), FuturesUnordered::new());
     futures::stream::unfold(state, |(listener, house, mut handshakes, mut under_way)| async move {
         loop {

@@ -1,6 +1,6 @@
 //! What people do with containers.
 
-use super::rule::{Place, Rule, Who, stream};
+use super::rule::{Rule, ServedBy, Who, stream};
 
 pub(super) const RULES: &[Rule] =
-    &[stream("/shoal.v1.Containers/Open", Who::Operator, Place::Leader).by_stack()];
+    &[stream("/shoal.v1.Containers/Open", Who::Operator, ServedBy::Leader).by_stack()];

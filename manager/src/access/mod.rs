@@ -12,7 +12,7 @@ mod raft;
 mod rule;
 mod trust;
 
-pub use rule::{Body, Place, Rule, Who};
+pub use rule::{Body, Rule, ServedBy, Who};
 
 use crate::access::caller::CallerKind;
 use proto::model::{Name, Role, User, UserRole};

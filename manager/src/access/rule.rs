@@ -34,7 +34,7 @@ impl Who {
 
 /// Where a call is answered.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ServedBy {
     /// On the manager that is called.
     Here,
     /// On the leader, wherever it is called.
@@ -58,7 +58,7 @@ pub struct Rule {
     /// Who may call it.
     pub who: Who,
     /// Where it is answered.
-    pub place: Place,
+    pub place: ServedBy,
     /// What is sent in it.
     pub body: Body,
     /// Whether it only reads, so that it may run twice.
@@ -100,7 +100,7 @@ impl Rule {
     }
 }
 
-pub(super) const fn rule(path: &'static str, who: Who, place: Place) -> Rule {
+pub(super) const fn rule(path: &'static str, who: Who, place: ServedBy) -> Rule {
     let (bytes_max, time_max) = (BYTES_MAX, Some(TIME_MAX));
     Rule {
         path,
@@ -115,10 +115,10 @@ pub(super) const fn rule(path: &'static str, who: Who, place: Place) -> Rule {
     }
 }
 
-pub(super) const fn read(path: &'static str, who: Who, place: Place) -> Rule {
+pub(super) const fn read(path: &'static str, who: Who, place: ServedBy) -> Rule {
     Rule { reads: true, ..rule(path, who, place) }
 }
 
-pub(super) const fn stream(path: &'static str, who: Who, place: Place) -> Rule {
+pub(super) const fn stream(path: &'static str, who: Who, place: ServedBy) -> Rule {
     Rule { body: Body::Stream, time_max: None, ..rule(path, who, place) }
 }

@@ -63,7 +63,7 @@ pub struct Prometheus(OnceLock<Client>);
 
 #[derive(Debug, Deserialize)]
 #[serde(tag = "status", rename_all = "lowercase")]
-enum Answer {
+enum PrometheusResponse {
     Success { data: Data },
     Error { error: String },
 }
@@ -137,9 +137,11 @@ fn read(url: &str, status: StatusCode, body: &[u8]) -> Result<f64, QueryError> {
     }
     let foreign = || QueryError::Foreign { url: url.to_owned(), status };
     let values = match serde_json::from_slice(body).map_err(|_| foreign())? {
-        Answer::Success { data: Data::Scalar((_, value)) } => vec![value],
-        Answer::Success { data: Data::Vector(series) } => series.into_iter().map(|one| one.value.1).collect(),
-        Answer::Error { error } => {
+        PrometheusResponse::Success { data: Data::Scalar((_, value)) } => vec![value],
+        PrometheusResponse::Success { data: Data::Vector(series) } => {
+            series.into_iter().map(|one| one.value.1).collect()
+        }
+        PrometheusResponse::Error { error } => {
             let why = error.chars().filter(|char| !char.is_control()).take(WORDS_MAX).collect();
             return Err(QueryError::Refused { url: url.to_owned(), why });
         }

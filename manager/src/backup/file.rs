@@ -18,7 +18,7 @@ use chacha20poly1305::{
         stream::{DecryptorBE32, EncryptorBE32},
     },
 };
-use manager_core::state::{Image, ImageError, State};
+use manager_core::state::{State, StateSnapshot, StateSnapshotError};
 use proto::model::{ClusterId, Timestamp, cluster::FEATURE_LEVEL};
 use serde::{Deserialize, Serialize};
 
@@ -104,7 +104,7 @@ pub enum BackupError {
     Decode(#[from] rmp_serde::decode::Error),
     /// The state is not whole.
     #[error(transparent)]
-    Image(#[from] ImageError),
+    Image(#[from] StateSnapshotError),
     /// No random bytes.
     #[error("the system gives no random bytes")]
     Random(#[from] getrandom::Error),
@@ -193,7 +193,7 @@ pub fn open(file: &[u8], key: &BackupKey) -> Result<(Header, State), BackupError
     }
     let damaged = |_| BackupError::Damaged((begin + last) as u64);
     image.extend(opener.decrypt_last(Payload { msg: &sealed[last..], aad }).map_err(damaged)?);
-    let state = State::from_image(rmp_serde::from_slice::<Image>(&image)?)?;
+    let state = State::from_image(rmp_serde::from_slice::<StateSnapshot>(&image)?)?;
     // What the header says of it is for those without the key.
     match state.cluster().map(|cluster| cluster.feature_level) {
         None => Err(BackupError::NoCluster),
@@ -205,7 +205,7 @@ pub fn open(file: &[u8], key: &BackupKey) -> Result<(Header, State), BackupError
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
     use proptest::prelude::*;
     use proto::testing::{damaged, near, read_frugally};
     use std::sync::LazyLock;
@@ -218,14 +218,14 @@ mod tests {
 
     /// A state of several pieces, with a secret in it.
     fn state() -> State {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.create(service("web"));
-        bench.add_secret("password", SECRET);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.create(service("web"));
+        harness.add_secret("password", SECRET);
         for number in 0..60 {
-            bench.add_secret(&format!("filler{number}"), &"x".repeat(3000));
+            harness.add_secret(&format!("filler{number}"), &"x".repeat(3000));
         }
-        State::from_image(bench.state.to_image()).unwrap()
+        State::from_image(harness.state.to_image()).unwrap()
     }
 
     #[test]
@@ -267,9 +267,9 @@ mod tests {
 
     #[test]
     fn a_backup_of_a_newer_program_is_refused_with_what_to_do() {
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
-        let file = seal(&bench.state, &key("a"), Timestamp(7)).unwrap();
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
+        let file = seal(&harness.state, &key("a"), Timestamp(7)).unwrap();
         assert!(matches!(open(&file, &key("a")), Err(BackupError::NewerLevel(_))));
         let newer = [MAGIC, b"{\"format\":2,\"all\":\"new\"}\n"].concat();
         assert!(matches!(open(&newer, &key("a")), Err(BackupError::NewerFormat(2))));
@@ -277,9 +277,9 @@ mod tests {
 
     /// A backup of little, whose header makes up a good part of it.
     static SMALL: LazyLock<Vec<u8>> = LazyLock::new(|| {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        seal(&bench.state, &key("a"), Timestamp(7)).unwrap()
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        seal(&harness.state, &key("a"), Timestamp(7)).unwrap()
     });
 
     proptest! {

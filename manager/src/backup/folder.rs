@@ -91,7 +91,7 @@ fn name(at: Timestamp) -> String {
 mod tests {
     use super::*;
     use crate::backup::{BackupKey, seal};
-    use manager_core::testing::Bench;
+    use manager_core::testing::TestHarness;
     use std::os::unix::fs::PermissionsExt;
 
     #[test]
@@ -100,15 +100,15 @@ mod tests {
         let folder = Folder::new(dir.path().join("backups"));
         assert!(folder.list().unwrap().is_empty());
         let key = BackupKey::of_secret("a");
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for minute in 0..4 {
             let at = Timestamp(minute * 60_000);
-            folder.write(at, &seal(&bench.state, &key, at).unwrap()).unwrap();
+            folder.write(at, &seal(&harness.state, &key, at).unwrap()).unwrap();
         }
-        let cluster = bench.state.cluster().unwrap().id;
+        let cluster = harness.state.cluster().unwrap().id;
         // Of a cluster that this node was in before.
-        bench.edit_cluster(|cluster| cluster.id = ClusterId::from_bits(99));
-        let other = folder.write(Timestamp(5), &seal(&bench.state, &key, Timestamp(5)).unwrap()).unwrap();
+        harness.edit_cluster(|cluster| cluster.id = ClusterId::from_bits(99));
+        let other = folder.write(Timestamp(5), &seal(&harness.state, &key, Timestamp(5)).unwrap()).unwrap();
         fs::write(folder.path().join("notes.backup"), "mine").unwrap();
         folder.keep(cluster, 2).unwrap();
         let left: Vec<i64> = folder.list().unwrap().iter().map(|stored| stored.header.created_at.0).collect();
@@ -123,12 +123,12 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let folder = Folder::new(dir.path().join("backups"));
         let key = BackupKey::of_secret("a");
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for (generation, at) in [(0, Timestamp(60_000)), (1, Timestamp(5))] {
-            bench.edit_cluster(|cluster| cluster.generation.number = generation);
-            folder.write(at, &seal(&bench.state, &key, at).unwrap()).unwrap();
+            harness.edit_cluster(|cluster| cluster.generation.number = generation);
+            folder.write(at, &seal(&harness.state, &key, at).unwrap()).unwrap();
         }
-        folder.keep(bench.state.cluster().unwrap().id, 1).unwrap();
+        folder.keep(harness.state.cluster().unwrap().id, 1).unwrap();
         let left: Vec<u64> = folder.list().unwrap().iter().map(|stored| stored.header.generation).collect();
         assert_eq!(left, [1]);
     }

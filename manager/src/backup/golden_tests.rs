@@ -6,7 +6,7 @@
 use crate::backup::{BackupKey, Header, open, seal};
 use manager_core::{
     state::State,
-    testing::{Bench, node, service},
+    testing::{TestHarness, node, service},
 };
 use proto::model::{ClusterId, Content, Timestamp};
 use std::{
@@ -26,13 +26,13 @@ fn secret() -> String {
 }
 
 fn sample() -> State {
-    let mut bench = Bench::new();
-    bench.edit_cluster(|cluster| cluster.generation.number = 3);
-    bench.add(node(1));
-    bench.add_secret("password", &secret());
-    bench.create(service("web"));
-    bench.settle();
-    bench.state
+    let mut harness = TestHarness::new();
+    harness.edit_cluster(|cluster| cluster.generation.number = 3);
+    harness.add(node(1));
+    harness.add_secret("password", &secret());
+    harness.create(service("web"));
+    harness.settle();
+    harness.state
 }
 
 fn golden_path(format: u32, extension: &str) -> PathBuf {

@@ -109,21 +109,21 @@ async fn write_once(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::Bench;
+    use manager_core::testing::TestHarness;
 
     #[tokio::test]
     async fn the_last_backup_is_written_and_kept_though_a_leaders_clock_was_ahead() {
         let dir = tempfile::tempdir().unwrap();
         let folder = Folder::new(dir.path().join("backups"));
-        let mut bench = Bench::new();
-        bench.edit_cluster(|cluster| cluster.spec.backups_kept = 1);
-        let ahead = bench.now + Duration::from_secs(3600);
-        let begun = backups::begin(&bench.state, ahead, || "key".into()).unwrap();
-        bench.apply(&begun);
-        let cluster = bench.state.cluster().unwrap().clone();
-        write_once(bench.state.clone(), &cluster, ahead, folder.clone()).await.unwrap();
+        let mut harness = TestHarness::new();
+        harness.edit_cluster(|cluster| cluster.spec.backups_kept = 1);
+        let ahead = harness.now + Duration::from_secs(3600);
+        let begun = backups::begin(&harness.state, ahead, || "key".into()).unwrap();
+        harness.apply(&begun);
+        let cluster = harness.state.cluster().unwrap().clone();
+        write_once(harness.state.clone(), &cluster, ahead, folder.clone()).await.unwrap();
 
-        write_last(bench.state.clone(), bench.now, folder.clone()).await;
+        write_last(harness.state.clone(), harness.now, folder.clone()).await;
         let left: Vec<_> = folder.list().unwrap().iter().map(|stored| stored.header.created_at).collect();
         assert_eq!(left, [ahead + Duration::from_millis(1)]);
     }

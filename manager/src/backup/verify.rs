@@ -5,7 +5,7 @@ use crate::{
     clock::new_id,
     manager::{StartError, open_disk_with},
     raft::{AddressBook, Entry, Feed, Member, Network, Raft, StateMachine, raft_id_of, settings},
-    refounding::{RefoundError, write},
+    refounding::{ForceNewClusterError, write},
 };
 use futures::future::BoxFuture;
 use manager_core::state::State;
@@ -59,7 +59,7 @@ pub enum VerifyError {
     Start(#[from] StartError),
     /// The database can't be written.
     #[error(transparent)]
-    Refound(#[from] RefoundError),
+    Refound(#[from] ForceNewClusterError),
     /// No certificates can be made with what is in it.
     #[error("the certificate authority in the backup can't be used: {0}")]
     Authority(String),
@@ -128,10 +128,11 @@ async fn try_in(dir: &Path, state: &State) -> Result<(), VerifyError> {
     write(open_disk().await?, me, member, None, state).await?;
 
     let disk = open_disk().await?;
-    let log = LogStore::open(disk.clone()).await.map_err(RefoundError::Log)?;
+    let log = LogStore::open(disk.clone()).await.map_err(ForceNewClusterError::Log)?;
     let feed = Feed::default();
-    let machine =
-        StateMachine::open(SnapshotStore::new(disk), feed.clone()).await.map_err(RefoundError::Storage)?;
+    let machine = StateMachine::open(SnapshotStore::new(disk), feed.clone())
+        .await
+        .map_err(ForceNewClusterError::Storage)?;
     let group = |error: &dyn std::fmt::Display| VerifyError::Group(error.to_string());
     let settings = settings(&cluster.id.to_string()).map_err(|error| group(&error))?;
     let network = Network::new(credentials, AddressBook::default());
@@ -177,15 +178,15 @@ fn credentials(cluster: &Cluster, node: NodeId) -> Result<Credentials, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node};
+    use manager_core::testing::{TestHarness, node};
     use std::fs;
 
     #[tokio::test]
     async fn the_database_that_a_backup_is_tried_in_has_no_key_beside_it() {
         let dir = tempfile::tempdir().unwrap();
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let state = State::from_image(bench.state.to_image()).unwrap();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let state = State::from_image(harness.state.to_image()).unwrap();
         try_in(dir.path(), &state).await.unwrap();
         let left: Vec<_> = fs::read_dir(dir.path()).unwrap().map(|file| file.unwrap().file_name()).collect();
         assert_eq!(left, ["db"]);

@@ -89,17 +89,17 @@ fn in_words(state: &State, address: NetworkAddress) -> wire::NetworkAddress {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_in, node, service};
+    use manager_core::testing::{TestHarness, network_in, node, service};
 
     #[test]
     fn a_network_is_found_by_its_name_and_one_that_is_not_there_is_named() {
-        let mut bench = Bench::new();
-        let front = bench.add_network(network_in("front", "10.7.0.0/24"));
+        let mut harness = TestHarness::new();
+        let front = harness.add_network(network_in("front", "10.7.0.0/24"));
         let mut spec = wire::ServiceSpec::from(&service("web").build());
         let named = |name: &str| wire::NetworkAttachment { network: name.into(), ..Default::default() };
         spec.task.as_mut().unwrap().attachments = vec![named("front"), named("back")];
         let mut problems = Problems::default();
-        find_networks(&bench.state, &mut spec, &mut problems);
+        find_networks(&harness.state, &mut spec, &mut problems);
         assert_eq!(problems.to_string(), "--network: network back not found");
         let found: Vec<String> = spec.task.unwrap().attachments.into_iter().map(|it| it.network).collect();
         assert_eq!(found, [front.to_string()]);
@@ -107,14 +107,14 @@ mod tests {
 
     #[test]
     fn addresses_are_written_with_the_prefix_of_their_network() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_in("front", "10.7.0.0/24"));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
-        let task = task_view(&bench.state, &bench.live(web)[0]);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_in("front", "10.7.0.0/24"));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
+        let task = task_view(&harness.state, &harness.live(web)[0]);
         assert_eq!(task.addresses[0].ipv4, "10.7.0.3/24");
-        let vips = of_service(&bench.state, &bench.service(web));
+        let vips = of_service(&harness.state, &harness.service(web));
         assert_eq!((vips[0].ipv4.as_str(), vips[0].ipv6.as_str()), ("10.7.0.254/24", ""));
     }
 }

@@ -121,15 +121,15 @@ fn tasks_of_target(state: &State, target: &str) -> Result<BTreeMap<NodeId, Vec<T
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
 
     #[test]
     fn a_service_that_is_followed_has_new_tasks_until_it_is_removed() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
-        let (states, mut seen) = watch::channel(bench.state.clone());
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
+        let (states, mut seen) = watch::channel(harness.state.clone());
         let mut known = BTreeSet::new();
         let mut new = || new_tasks(web, &mut seen, &mut known).now_or_never();
         let count = |new: Option<Option<BTreeMap<NodeId, Vec<TaskId>>>>| {
@@ -137,13 +137,13 @@ mod tests {
         };
         assert_eq!(count(new()), Some(Some(1)));
         assert_eq!(count(new()), None, "there is no other yet");
-        bench.scale(web, 3);
-        bench.settle();
-        states.send_replace(bench.state.clone());
+        harness.scale(web, 3);
+        harness.settle();
+        states.send_replace(harness.state.clone());
         assert_eq!(count(new()), Some(Some(2)));
-        bench.remove(web);
-        bench.settle();
-        states.send_replace(bench.state.clone());
+        harness.remove(web);
+        harness.settle();
+        states.send_replace(harness.state.clone());
         assert_eq!(count(new()), Some(None));
     }
 }

@@ -21,4 +21,4 @@ mod stacks;
 mod tasks;
 mod watch;
 
-pub use service::{ControlService, Means};
+pub use service::{ControlDeps, ControlService};

@@ -77,15 +77,15 @@ fn compared(state: &State, found: Vec<NetworkFinding>, expected: &[NetworkId]) -
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_spec};
+    use manager_core::testing::{TestHarness, network_spec};
 
     #[test]
     fn networks_that_a_node_lacks_or_should_not_have_any_more_are_named() {
-        let mut bench = Bench::new();
-        let [front, back] = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
+        let mut harness = TestHarness::new();
+        let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
         let told = |id: &str| NetworkFinding { network_id: id.to_owned(), ..NetworkFinding::default() };
         let found = vec![told(""), told(&back.to_string())];
-        let compared = compared(&bench.state, found, &[front]);
+        let compared = compared(&harness.state, found, &[front]);
         let said = |id: &str| {
             let of_id = compared.iter().find(|finding| finding.network_id == id);
             of_id.map(|finding| finding.differences.join("; ")).unwrap_or_default()

@@ -114,19 +114,19 @@ mod tests {
     use super::*;
     use manager_core::{
         requests::attachment::{Wanted, attach},
-        testing::{Bench, macvlan_in, network_in, network_spec, node, service},
+        testing::{TestHarness, macvlan_in, network_in, network_spec, node, service},
     };
     use proto::model::TaskId;
 
     #[test]
     fn a_network_is_shown_with_its_nodes_and_users() {
-        let mut bench = Bench::new();
-        bench.add(node(1).data_path("192.0.2.9"));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").network(front).ingress_port(80));
-        bench.settle();
-        let shown = |id| view(&bench.state, bench.state.network(id).unwrap());
-        let ingress = networks::ingress(&bench.state).unwrap().id;
+        let mut harness = TestHarness::new();
+        harness.add(node(1).data_path("192.0.2.9"));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").network(front).ingress_port(80));
+        harness.settle();
+        let shown = |id| view(&harness.state, harness.state.network(id).unwrap());
+        let ingress = networks::ingress(&harness.state).unwrap().id;
         for network in [shown(front), shown(ingress)] {
             assert_eq!(network.service_ids, [web.to_string()]);
             assert_eq!(network.nodes[0].data_path_addr, "192.0.2.9");
@@ -137,14 +137,15 @@ mod tests {
 
     #[test]
     fn containers_of_no_service_are_shown_with_their_addresses() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let front = bench.add_network(NetworkSpec { attachable: true, ..network_in("front", "10.7.0.0/24") });
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let front =
+            harness.add_network(NetworkSpec { attachable: true, ..network_in("front", "10.7.0.0/24") });
         let wanted = Wanted { network: front, aliases: Default::default(), number: None };
         let (id, name) = (TaskId::from_bits(7), "shell".parse().unwrap());
-        let attached = attach(&bench.state, bench.now, node, id, &name, &[wanted]).unwrap();
-        bench.apply(&attached.transaction.unwrap());
-        let shown = view(&bench.state, bench.state.network(front).unwrap());
+        let attached = attach(&harness.state, harness.now, node, id, &name, &[wanted]).unwrap();
+        harness.apply(&attached.transaction.unwrap());
+        let shown = view(&harness.state, harness.state.network(front).unwrap());
         let container = &shown.containers[0];
         let address = container.address.clone().unwrap().ipv4;
         assert_eq!((container.name.as_str(), address.as_str()), ("shell", "10.7.0.3/24"));
@@ -154,12 +155,12 @@ mod tests {
 
     #[test]
     fn of_a_network_on_a_link_of_the_nodes_their_own_addresses_are_used() {
-        let mut bench = Bench::new();
-        bench.add(node(1).data_path("192.0.2.2"));
-        let lan = bench.add_network(macvlan_in("lan", "192.0.2.0/29"));
-        bench.create(service("web").network(lan).replicas(9));
-        bench.settle();
-        let shown = view(&bench.state, bench.state.network(lan).unwrap());
+        let mut harness = TestHarness::new();
+        harness.add(node(1).data_path("192.0.2.2"));
+        let lan = harness.add_network(macvlan_in("lan", "192.0.2.0/29"));
+        harness.create(service("web").network(lan).replicas(9));
+        harness.settle();
+        let shown = view(&harness.state, harness.state.network(lan).unwrap());
         // Eight without the first, the last and the gateway, one of which is the node's.
         assert_eq!((shown.addresses_used, shown.addresses_total), (5, 5));
     }

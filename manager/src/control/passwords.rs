@@ -6,7 +6,7 @@ use proto::{
 };
 
 /// What people are answered.
-pub(super) trait Answer {
+pub(super) trait RedactPasswords {
     /// The specs of services in it.
     fn specs(&mut self) -> Vec<&mut ServiceSpec> {
         Vec::new()
@@ -14,7 +14,7 @@ pub(super) trait Answer {
 }
 
 /// An answer as the caller may read it; `None` is root or a manager.
-pub(super) fn shown<T: Answer>(mut answer: T, caller: Option<&User>) -> T {
+pub(super) fn shown<T: RedactPasswords>(mut answer: T, caller: Option<&User>) -> T {
     if caller.is_some_and(|person| person.level < UserRole::Admin) {
         answer.specs().into_iter().for_each(hide_passwords);
     }
@@ -34,17 +34,17 @@ fn hide_passwords(spec: &mut ServiceSpec) {
 /// Messages with parts that are answers too, or specs.
 macro_rules! of_parts {
     ($($message:ident { $($part:ident),* })*) => {$(
-        impl Answer for wire::$message {
+        impl RedactPasswords for wire::$message {
             fn specs(&mut self) -> Vec<&mut ServiceSpec> {
                 let mut specs = Vec::new();
-                $(specs.extend(self.$part.iter_mut().flat_map(Answer::specs));)*
+                $(specs.extend(self.$part.iter_mut().flat_map(RedactPasswords::specs));)*
                 specs
             }
         }
     )*};
 }
 
-impl Answer for ServiceSpec {
+impl RedactPasswords for ServiceSpec {
     fn specs(&mut self) -> Vec<&mut ServiceSpec> {
         vec![self]
     }
@@ -68,7 +68,7 @@ of_parts! {
 
 /// Messages without specs.
 macro_rules! of_others {
-    ($($message:ident)*) => {$(impl Answer for wire::$message {})*};
+    ($($message:ident)*) => {$(impl RedactPasswords for wire::$message {})*};
 }
 
 of_others! {
@@ -98,7 +98,7 @@ of_others! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, service};
+    use manager_core::testing::{TestHarness, service};
     use proto::model::{MountKind, PersonId, Timestamp, TokenDigest, VolumeDevice, VolumeOptions};
 
     #[test]
@@ -106,9 +106,10 @@ mod tests {
         let options = "username=me,password=hunter2".to_owned();
         let device = VolumeDevice { kind: "cifs".into(), source: "//nas/a".into(), options };
         let options = VolumeOptions { device: Some(device), ..VolumeOptions::default() };
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").mount(MountKind::Volume { name: Some("nas".into()), options }));
-        bench.update_image(web, "other:1");
+        let mut harness = TestHarness::new();
+        let web =
+            harness.create(service("web").mount(MountKind::Volume { name: Some("nas".into()), options }));
+        harness.update_image(web, "other:1");
         let person = |level| User {
             id: PersonId::from_bits(1),
             name: "eve".parse().unwrap(),
@@ -118,7 +119,7 @@ mod tests {
             created_at: Timestamp(0),
         };
         let told = |caller: Option<&User>| {
-            let services = vec![wire::Service::from(&*bench.service(web))];
+            let services = vec![wire::Service::from(&*harness.service(web))];
             let answer = shown(wire::ListServicesResponse { services }, caller);
             let service = &answer.services[0];
             [&service.spec, &service.previous_spec].map(|spec| {

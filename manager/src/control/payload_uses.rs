@@ -68,37 +68,37 @@ fn find_one(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, service};
+    use manager_core::testing::{TestHarness, service};
     use proto::model::Roll;
 
-    fn found(bench: &Bench, uses: Vec<wire::PayloadUse>) -> Result<Vec<wire::PayloadUse>, String> {
+    fn found(harness: &TestHarness, uses: Vec<wire::PayloadUse>) -> Result<Vec<wire::PayloadUse>, String> {
         let mut spec = wire::ServiceSpec::from(&service("web").build());
         let container = spec.task.as_mut().unwrap().container.as_mut().unwrap();
         container.secrets = uses;
         let mut problems = Problems::default();
-        find(&bench.state, &mut spec, &mut problems);
+        find(&harness.state, &mut spec, &mut problems);
         let secrets = spec.task.unwrap().container.unwrap().secrets;
         problems.finish(secrets).map_err(|problems| problems.to_string())
     }
 
     #[test]
     fn a_secret_is_found_by_its_name_and_its_newest_content_is_used_unless_another_is_named() {
-        let mut bench = Bench::new();
-        let key = bench.add_secret("key", "one");
-        let used = bench.payload(key);
-        bench.create(service("web").secret(&used));
-        bench.update_payload(key, "two", Roll::Restart);
+        let mut harness = TestHarness::new();
+        let key = harness.add_secret("key", "one");
+        let used = harness.payload(key);
+        harness.create(service("web").secret(&used));
+        harness.update_payload(key, "two", Roll::Restart);
         let named = |payload: &str, edition| wire::PayloadUse {
             payload: payload.into(),
             edition,
             ..Default::default()
         };
         for name in ["key".to_owned(), key.to_string(), key.to_string()[..10].to_owned()] {
-            let used = &found(&bench, vec![named(&name, 0)]).unwrap()[0];
+            let used = &found(&harness, vec![named(&name, 0)]).unwrap()[0];
             assert_eq!((&used.payload, used.name.as_str(), used.edition), (&key.to_string(), "key", 2));
         }
-        assert_eq!(found(&bench, vec![named("key", 1)]).unwrap()[0].edition, 1);
-        let refused = found(&bench, vec![named("key", 7), named("nope", 0)]).unwrap_err();
+        assert_eq!(found(&harness, vec![named("key", 1)]).unwrap()[0].edition, 1);
+        let refused = found(&harness, vec![named("key", 7), named("nope", 0)]).unwrap_err();
         assert_eq!(
             refused,
             "--secret: secret `key` has no content of version 7 any more: leave the version out for the newest\n\

@@ -184,22 +184,22 @@ fn with_users(state: &State, payload: &Payload) -> wire::Payload {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, service};
+    use manager_core::testing::{TestHarness, service};
 
     #[test]
     fn a_secret_is_shown_with_its_users_and_without_its_content() {
-        let mut bench = Bench::new();
-        let key = bench.add_secret("key", "hunter2");
-        let used = bench.payload(key);
-        bench.create(service("web").secret(&used));
-        let shown = view(&bench.state, &used);
+        let mut harness = TestHarness::new();
+        let key = harness.add_secret("key", "hunter2");
+        let used = harness.payload(key);
+        harness.create(service("web").secret(&used));
+        let shown = view(&harness.state, &used);
         assert_eq!((shown.content, shown.services), (None, vec!["web".to_owned()]));
         let config = Payload {
             spec: PayloadSpec { kind: PayloadKind::Config, ..used.spec.clone() },
             ..(*used).clone()
         };
         assert_eq!(
-            view(&bench.state, &config).content.map(|content| content.data),
+            view(&harness.state, &config).content.map(|content| content.data),
             Some(b"hunter2".to_vec())
         );
     }

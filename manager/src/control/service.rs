@@ -25,11 +25,11 @@ pub struct ControlService {
     /// The state, which is changed in the name of whoever makes a call.
     pub store: Store,
     /// The rest, which all calls share.
-    pub means: Arc<Means>,
+    pub means: Arc<ControlDeps>,
 }
 
 /// What calls are answered with besides the state.
-pub struct Means {
+pub struct ControlDeps {
     /// Who leads.
     pub leadership: Leadership,
     /// The agents' sessions.
@@ -47,9 +47,9 @@ pub struct Means {
 }
 
 impl Deref for ControlService {
-    type Target = Means;
+    type Target = ControlDeps;
 
-    fn deref(&self) -> &Means {
+    fn deref(&self) -> &ControlDeps {
         &self.means
     }
 }

@@ -41,13 +41,13 @@ pub(super) fn find(state: &State, own: &Ids, spec: &mut wire::ServiceSpec, probl
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, service, stack};
+    use manager_core::testing::{TestHarness, service, stack};
 
     #[test]
     fn services_find_what_the_stack_makes_and_what_is_there_and_all_else_is_named() {
-        let mut bench = Bench::new();
-        let there = bench.add_secret("there", "x");
-        let known = bench.add_secret("shop_known", "x");
+        let mut harness = TestHarness::new();
+        let there = harness.add_secret("there", "x");
+        let known = harness.add_secret("shop_known", "x");
         let stack =
             stack("shop").secret("shop_new", "a").secret("shop_known", "b").service(service("shop_web"));
         let spec = wire::StackSpec::from(&stack.build());
@@ -58,7 +58,7 @@ mod tests {
             spec.task.as_mut().unwrap().container.as_mut().unwrap().secrets =
                 names.iter().map(used).collect();
             let mut problems = Problems::default();
-            find(&bench.state, &own, &mut spec, &mut problems);
+            find(&harness.state, &own, &mut spec, &mut problems);
             let secrets = spec.task.unwrap().container.unwrap().secrets;
             let ids: Vec<String> = secrets.into_iter().map(|used| used.payload).collect();
             problems.finish(ids).map_err(|problems| problems.to_string())

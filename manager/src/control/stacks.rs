@@ -108,7 +108,7 @@ impl ControlService {
             };
             let own =
                 foreseen.iter().filter(|one| change.kind() == Kind::Service && one.service == service.id);
-            let planned = |one: &stacks::Foreseen| wire::PlannedTask {
+            let planned = |one: &stacks::DryRunTask| wire::PlannedTask {
                 name: format!("{}.{}", change.name, one.slot),
                 replaces: one.replaces.map(|task| task.to_string()).unwrap_or_default(),
                 node_id: one.node.map(|node| node.to_string()).unwrap_or_default(),
@@ -287,12 +287,12 @@ fn view(state: &State, stack: &Stack) -> wire::Stack {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_spec, service, stack as a_stack};
+    use manager_core::testing::{TestHarness, network_spec, service, stack as a_stack};
 
     #[test]
     fn services_find_the_stacks_new_networks_and_those_of_the_cluster() {
-        let mut bench = Bench::new();
-        let back = bench.add_network(network_spec("back"));
+        let mut harness = TestHarness::new();
+        let back = harness.add_network(network_spec("back"));
         let spec = a_stack("shop").network("shop_front").service(service("shop_web")).build();
         let mut wanted = wire::StackSpec::from(&spec);
         let attach = |wanted: &mut wire::StackSpec, names: &[&str]| {
@@ -303,12 +303,12 @@ mod tests {
         };
         attach(&mut wanted, &["shop_front", "back"]);
         let new = new_networks(&wanted);
-        let found = checked(&bench.state, wanted.clone(), &new, &Default::default()).unwrap();
+        let found = checked(&harness.state, wanted.clone(), &new, &Default::default()).unwrap();
         let networks: Vec<NetworkId> =
             found.services[0].spec.task.attachments.iter().map(|attachment| attachment.network).collect();
         assert_eq!(networks, [new[&"shop_front".parse().unwrap()], back], "in the order of the file");
         attach(&mut wanted, &["gone", "host"]);
-        let refused = checked(&bench.state, wanted, &new, &Default::default()).unwrap_err();
+        let refused = checked(&harness.state, wanted, &new, &Default::default()).unwrap_err();
         assert_eq!(
             refused.message(),
             "service shop_web: --network: network gone not found\nservice shop_web: --network: host is a network of each node's own, and is used alone"

@@ -64,19 +64,19 @@ fn candidates<'a>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_spec, node, service};
+    use manager_core::testing::{TestHarness, network_spec, node, service};
 
     #[test]
     fn who_asks_for_a_network_or_for_what_runs_gets_no_other_tasks_and_no_whole_specs() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        bench.create(service("web").network(front).replicas(2));
-        bench.create(service("db"));
-        bench.create(service("nowhere").constraint("node.hostname==nowhere"));
-        bench.settle();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        harness.create(service("web").network(front).replicas(2));
+        harness.create(service("db"));
+        harness.create(service("nowhere").constraint("node.hostname==nowhere"));
+        harness.settle();
         let specs = |request: ListTasksRequest| {
-            let tasks = list(&bench.state, &request).unwrap().tasks;
+            let tasks = list(&harness.state, &request).unwrap().tasks;
             tasks.into_iter().map(|task| task.spec.unwrap()).collect::<Vec<_>>()
         };
         let named = |name: &str| wire::ServiceSpec { name: name.to_owned(), ..Default::default() };

@@ -94,28 +94,28 @@ fn show(state: &State, service: &Arc<Service>, before: Option<&State>) -> Servic
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
     use proto::model::TaskState;
 
     #[test]
     fn who_knows_a_service_is_told_what_is_news() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(3));
-        bench.create(service("db"));
-        bench.settle();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(3));
+        harness.create(service("db"));
+        harness.settle();
         let ids = |view: &ServiceView| view.tasks.iter().map(|task| task.id.clone()).collect::<Vec<_>>();
-        let before = bench.state.clone();
-        let all = show(&before, &bench.service(web), None);
+        let before = harness.state.clone();
+        let all = show(&before, &harness.service(web), None);
         assert_eq!((all.only_news, all.tasks.len(), all.gone_task_ids.len()), (false, 3, 0));
         assert!(all.tasks.iter().flat_map(|task| &task.spec).all(|spec| spec.task.is_none()));
-        let failed = bench.live(web)[1].clone();
-        bench.report(&failed, TaskState::Failed);
-        let news = show(&bench.state, &bench.service(web), Some(&before));
+        let failed = harness.live(web)[1].clone();
+        harness.report(&failed, TaskState::Failed);
+        let news = show(&harness.state, &harness.service(web), Some(&before));
         assert_eq!((news.only_news, ids(&news)), (true, vec![failed.id.to_string()]));
-        bench.remove(web);
-        bench.pass();
-        let news = show(&bench.state, &bench.service(web), Some(&before));
+        harness.remove(web);
+        harness.pass();
+        let news = show(&harness.state, &harness.service(web), Some(&before));
         assert_eq!(news.gone_task_ids, [failed.id.to_string()]);
     }
 }

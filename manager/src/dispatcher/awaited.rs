@@ -10,9 +10,9 @@ use tokio::sync::watch;
 
 /// Those that were not looked at yet. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Awaited(watch::Sender<BTreeSet<ServiceId>>);
+pub struct WakeRequests(watch::Sender<BTreeSet<ServiceId>>);
 
-impl Awaited {
+impl WakeRequests {
     /// Notes what a node says. It has nothing to say of services in networks that it takes no part in.
     pub(super) fn heard(&self, tables: &Tables, node: NodeId, said: &AwaitedServices) {
         let is_held = |id: &ServiceId| tables.of_node(node).any(|(_, table)| table.holds(*id));
@@ -39,17 +39,17 @@ impl Awaited {
 mod tests {
     use super::*;
     use futures::FutureExt;
-    use manager_core::testing::{Bench, network_spec, node, service};
+    use manager_core::testing::{TestHarness, network_spec, node, service};
 
     #[test]
     fn a_node_is_believed_of_services_that_it_holds_connections_of() {
-        let mut bench = Bench::new();
-        let [inside, outside] = [1, 2].map(|number| bench.add(node(number)));
-        let front = bench.add_network(network_spec("front"));
+        let mut harness = TestHarness::new();
+        let [inside, outside] = [1, 2].map(|number| harness.add(node(number)));
+        let front = harness.add_network(network_spec("front"));
         let here = |name| service(name).constraint("node.hostname==node-1").network(front);
-        let (web, plain) = (bench.create(here("web").idle(60)), bench.create(here("plain")));
-        bench.settle();
-        let (awaited, tables) = (Awaited::default(), bench.tables());
+        let (web, plain) = (harness.create(here("web").idle(60)), harness.create(here("plain")));
+        harness.settle();
+        let (awaited, tables) = (WakeRequests::default(), harness.tables());
         let said = AwaitedServices { service_ids: vec![web.to_string(), plain.to_string(), "?".into()] };
         awaited.heard(&tables, outside, &said);
         assert_eq!(awaited.next().now_or_never(), None);

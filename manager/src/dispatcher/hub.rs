@@ -1,9 +1,9 @@
 //! The sessions that are open, and when each node was last heard.
 
-use super::{awaited::Awaited, loads::Loads, tables::SharedTables, turns::Turns};
+use super::{awaited::WakeRequests, loads::Loads, tables::SharedTables, turns::FanoutLimit};
 use crate::{clock::Clock, raft::Changes, store::Store};
 use manager_core::{
-    audience::{Audience, Concerned, News},
+    audience::{AffectedNodes, Concerned, News},
     liveness,
     networks::Tables,
     state::{Event, EventKind, ObjectId, State},
@@ -51,9 +51,9 @@ pub struct Hub {
     has_news: Arc<AtomicBool>,
     tables: SharedTables,
     loads: Loads,
-    awaited: Awaited,
+    awaited: WakeRequests,
     /// Of who finds out what is new for an agent.
-    pub(crate) turns: Turns,
+    pub(crate) turns: FanoutLimit,
     /// When this process was last seen running.
     awake_at: Arc<Mutex<Option<Timestamp>>>,
 }
@@ -216,7 +216,7 @@ impl Hub {
     }
 
     /// Services that clients wait for.
-    pub fn awaited(&self) -> &Awaited {
+    pub fn awaited(&self) -> &WakeRequests {
         &self.awaited
     }
 
@@ -278,7 +278,7 @@ impl Hub {
 
     /// Wakes the sessions that changes of the state concern, until there are no more changes.
     pub async fn follow(self, store: Store, mut changes: broadcast::Receiver<Changes>, clock: Clock) {
-        let mut audience = Audience::default();
+        let mut audience = AffectedNodes::default();
         loop {
             let events = match changes.recv().await {
                 Ok(events) => events,
@@ -289,7 +289,7 @@ impl Hub {
             if self.has_sessions() {
                 self.wake(audience.of(&store.latest(), events.as_deref()));
             } else {
-                audience = Audience::default();
+                audience = AffectedNodes::default();
             }
             self.forget_removed(events.as_deref().unwrap_or_default());
             // A task's change concerns the other nodes of its networks as well.

@@ -3,10 +3,10 @@
 use super::*;
 use futures::FutureExt;
 use manager_core::{
-    assignments::Told,
+    assignments::SentAssignments,
     reconcile,
     state::{Change, Transaction},
-    testing::{Bench, network_in, network_spec, node, service},
+    testing::{TestHarness, network_in, network_spec, node, service},
 };
 use proto::model::{IdSource, NetworkId, ServiceId, TaskState, TaskStatus};
 
@@ -15,10 +15,10 @@ const SMALL: u32 = 5;
 
 /// A leader with a session for each of its nodes.
 struct Leader {
-    bench: Bench,
+    harness: TestHarness,
     hub: Hub,
-    sessions: BTreeMap<NodeId, (Seat, Told)>,
-    audience: Audience,
+    sessions: BTreeMap<NodeId, (Seat, SentAssignments)>,
+    audience: AffectedNodes,
     ids: Counted,
 }
 
@@ -45,32 +45,33 @@ struct Cost {
 }
 
 impl Leader {
-    fn new(bench: Bench) -> Self {
+    fn new(harness: TestHarness) -> Self {
         let hub = Hub::default();
-        let open = |id| (id, (hub.open(id, None, 1, mpsc::channel(1).0, Timestamp(0)), Told::default()));
-        let sessions = bench.state.nodes().map(|node| open(node.id)).collect();
-        let (audience, ids) = (Audience::default(), Counted(1 << 20));
-        let mut leader = Self { bench, hub, sessions, audience, ids };
+        let open =
+            |id| (id, (hub.open(id, None, 1, mpsc::channel(1).0, Timestamp(0)), SentAssignments::default()));
+        let sessions = harness.state.nodes().map(|node| open(node.id)).collect();
+        let (audience, ids) = (AffectedNodes::default(), Counted(1 << 20));
+        let mut leader = Self { harness, hub, sessions, audience, ids };
         leader.hub.wake_all();
         leader.tell(&mut BTreeMap::new(), &mut 0);
         leader
     }
 
     fn apply(&mut self, transaction: &Transaction) {
-        let events = self.bench.state.apply(transaction).unwrap().events;
-        self.hub.wake(self.audience.of(&self.bench.state, Some(&events)));
-        self.hub.tables(&self.bench.state, Timestamp(0));
+        let events = self.harness.state.apply(transaction).unwrap().events;
+        self.hub.wake(self.audience.of(&self.harness.state, Some(&events)));
+        self.hub.tables(&self.harness.state, Timestamp(0));
     }
 
     /// Lets every session that was woken say what is to be said, as `Session::tell` does.
     fn tell(&mut self, messages: &mut BTreeMap<NodeId, usize>, idle_wakes: &mut usize) {
-        let tables = self.hub.tables(&self.bench.state, Timestamp(0));
+        let tables = self.hub.tables(&self.harness.state, Timestamp(0));
         for (&node, (seat, told)) in &mut self.sessions {
             if seat.wake.notified().now_or_never().is_none() {
                 continue;
             }
             let (held, _) = self.hub.held(node, Timestamp(0));
-            match told.tell(&self.bench.state, &tables, node, &seat.news(), |task| held.contains(&task)) {
+            match told.tell(&self.harness.state, &tables, node, &seat.news(), |task| held.contains(&task)) {
                 Some(_) => *messages.entry(node).or_default() += 1,
                 None => *idle_wakes += 1,
             }
@@ -80,15 +81,15 @@ impl Leader {
     /// Starts one task more of a service, and follows it until it runs.
     fn start_one(&mut self, web: ServiceId) -> Cost {
         let (mut messages, mut idle_wakes) = (BTreeMap::new(), 0);
-        let before: BTreeSet<_> = self.bench.tasks(web).iter().map(|task| task.id).collect();
-        self.bench.scale(web, before.len() as u32 + 1);
+        let before: BTreeSet<_> = self.harness.tasks(web).iter().map(|task| task.id).collect();
+        self.harness.scale(web, before.len() as u32 + 1);
         let decision =
-            reconcile::pass(&self.bench.state, self.bench.now, &mut self.ids, &self.bench.liveness);
+            reconcile::pass(&self.harness.state, self.harness.now, &mut self.ids, &self.harness.liveness);
         for transaction in &decision.transactions {
             self.apply(transaction);
         }
         self.tell(&mut messages, &mut idle_wakes);
-        let tasks = self.bench.tasks(web);
+        let tasks = self.harness.tasks(web);
         let task = tasks.iter().find(|task| !before.contains(&task.id)).unwrap();
         let own = task.node.unwrap();
         for state in [
@@ -98,7 +99,7 @@ impl Leader {
             TaskState::Starting,
             TaskState::Running,
         ] {
-            let status = TaskStatus { state, ..TaskStatus::new(self.bench.now) };
+            let status = TaskStatus { state, ..TaskStatus::new(self.harness.now) };
             self.apply(&Transaction::of(vec![Change::ReportStatus { task: task.id, status }]));
             self.tell(&mut messages, &mut idle_wakes);
         }
@@ -111,20 +112,20 @@ impl Leader {
 
 /// A cluster whose nodes are all in one network, and a few of them in another one.
 fn cluster(nodes: u32) -> (Leader, ServiceId, ServiceId) {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     for number in 1..=nodes {
         let node = node(number);
-        bench.add(if number <= SMALL { node.label("few", "yes") } else { node });
+        harness.add(if number <= SMALL { node.label("few", "yes") } else { node });
     }
     let (wide, small) =
-        (bench.add_network(network_in("wide", "10.96.0.0/16")), bench.add_network(network_spec("small")));
+        (harness.add_network(network_in("wide", "10.96.0.0/16")), harness.add_network(network_spec("small")));
     let on = |name: &str, network: NetworkId| service(name).network(network);
-    bench.create(on("everywhere", wide).global());
-    bench.create(on("there", small).global().constraint("node.labels.few==yes"));
-    let web = bench.create(on("web", wide).replicas(1));
-    let few = bench.create(on("few", small).replicas(1).constraint("node.labels.few==yes"));
-    bench.settle();
-    (Leader::new(bench), web, few)
+    harness.create(on("everywhere", wide).global());
+    harness.create(on("there", small).global().constraint("node.labels.few==yes"));
+    let web = harness.create(on("web", wide).replicas(1));
+    let few = harness.create(on("few", small).replicas(1).constraint("node.labels.few==yes"));
+    harness.settle();
+    (Leader::new(harness), web, few)
 }
 
 #[test]
@@ -152,14 +153,16 @@ fn a_tasks_start_costs_the_leader_the_same_messages_for_each_node_concerned_in_c
 #[test]
 fn a_node_is_told_of_its_own_networks_however_many_there_are() {
     for networks in [1, 100, 1000] {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        (1..networks).for_each(|number| _ = bench.add_network(network_spec(&format!("other{number}"))));
-        bench.create(service("web").network(front));
-        bench.settle();
-        let tables = Hub::default().tables(&bench.state, Timestamp(0));
-        let told = Told::default().tell(&bench.state, &tables, id, &News::default(), |_| false).unwrap();
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        (1..networks).for_each(|number| _ = harness.add_network(network_spec(&format!("other{number}"))));
+        harness.create(service("web").network(front));
+        harness.settle();
+        let tables = Hub::default().tables(&harness.state, Timestamp(0));
+        let told = SentAssignments::default()
+            .tell(&harness.state, &tables, id, &News::default(), |_| false)
+            .unwrap();
         let told: Vec<NetworkId> = told.networks.iter().map(|update| update.info.id).collect();
         assert_eq!(told, [front], "of {networks}");
     }

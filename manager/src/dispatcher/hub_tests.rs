@@ -4,7 +4,7 @@ use super::*;
 use futures::FutureExt;
 use manager_core::{
     state::{Change, Transaction},
-    testing::{Bench, network_spec, node, service},
+    testing::{TestHarness, network_spec, node, service},
 };
 
 const NODE: NodeId = NodeId::from_bits(1);
@@ -75,16 +75,16 @@ fn a_node_that_left_is_not_known_until_it_stays_or_calls_again() {
 
 #[test]
 fn the_nodes_of_a_network_are_woken_when_a_task_in_it_changes_on_another_one() {
-    let mut bench = Bench::new();
-    let ids = [1, 2, 3].map(|n| bench.add(node(n)));
-    let front = bench.add_network(network_spec("front"));
-    let web = bench.create(service("web").replicas(2).max_per_node(1).network(front));
-    bench.settle();
+    let mut harness = TestHarness::new();
+    let ids = [1, 2, 3].map(|n| harness.add(node(n)));
+    let front = harness.add_network(network_spec("front"));
+    let web = harness.create(service("web").replicas(2).max_per_node(1).network(front));
+    harness.settle();
     let hub = Hub::default();
-    hub.tables(&bench.state, Timestamp(0));
+    hub.tables(&harness.state, Timestamp(0));
     let seats = ids.map(|id| hub.open(id, None, 1, mpsc::channel(1).0, Timestamp(0)));
-    bench.fail_one(web);
-    let tables = hub.tables(&bench.state, Timestamp(0));
+    harness.fail_one(web);
+    let tables = hub.tables(&harness.state, Timestamp(0));
     let inside: Vec<bool> = ids.iter().map(|&id| tables.of_node(id).count() > 0).collect();
     let woken: Vec<bool> = seats.iter().map(|seat| seat.wake.notified().now_or_never().is_some()).collect();
     assert_eq!((inside.iter().filter(|it| **it).count(), woken), (2, inside));
@@ -92,12 +92,12 @@ fn the_nodes_of_a_network_are_woken_when_a_task_in_it_changes_on_another_one() {
 
 #[test]
 fn a_node_that_is_removed_is_forgotten_once_its_session_was_woken() {
-    let mut bench = Bench::new();
-    assert_eq!(bench.add(node(1)), NODE);
+    let mut harness = TestHarness::new();
+    assert_eq!(harness.add(node(1)), NODE);
     let hub = Hub::default();
     let seat = opened(&hub, 1);
-    let events = bench.state.apply(&Transaction::of(vec![Change::DeleteNode(NODE)])).unwrap().events;
-    hub.wake(Audience::default().of(&bench.state, Some(&events)));
+    let events = harness.state.apply(&Transaction::of(vec![Change::DeleteNode(NODE)])).unwrap().events;
+    hub.wake(AffectedNodes::default().of(&harness.state, Some(&events)));
     hub.forget_removed(&events);
     assert!(seat.wake.notified().now_or_never().is_some() && hub.contacts().is_empty());
 }

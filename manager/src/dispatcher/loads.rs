@@ -116,7 +116,7 @@ pub(super) fn demand(state: &State, node: NodeId) -> UsageDemand {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
     use proto::{
         model::Autoscale,
         wire::{ServiceConnections, TaskUsage},
@@ -124,57 +124,62 @@ mod tests {
 
     #[test]
     fn nodes_are_asked_for_tasks_that_are_scaled_by_load_and_believed_of_their_own() {
-        let mut bench = Bench::new();
-        let (one, other) = (bench.add(node(1)), bench.add(node(2)));
-        bench.create(service("plain").replicas(4));
-        bench.settle();
-        assert_eq!(demand(&bench.state, one), UsageDemand::default());
+        let mut harness = TestHarness::new();
+        let (one, other) = (harness.add(node(1)), harness.add(node(2)));
+        harness.create(service("plain").replicas(4));
+        harness.settle();
+        assert_eq!(demand(&harness.state, one), UsageDemand::default());
         let by_cpu = Autoscale { cpu: Some(70), ..Autoscale::between(2, 9) };
-        let web = bench.create(service("web").cpus(100).autoscale(by_cpu));
-        bench.settle();
-        let of = |node| demand(&bench.state, node).task_ids;
+        let web = harness.create(service("web").cpus(100).autoscale(by_cpu));
+        harness.settle();
+        let of = |node| demand(&harness.state, node).task_ids;
         assert_eq!((of(one).len(), of(other).len()), (1, 1));
 
         let loads = Loads::default();
         let used = |id: &String| TaskUsage { task_id: id.clone(), ..Default::default() };
         let tasks = of(one).iter().chain(&of(other)).map(used).collect();
-        loads.heard(&bench.state, one, UsageReport { tasks, services: Vec::new() }, bench.now);
-        let known: Vec<String> = loads.usage(bench.now).tasks.keys().map(ToString::to_string).collect();
+        loads.heard(&harness.state, one, UsageReport { tasks, services: Vec::new() }, harness.now);
+        let known: Vec<String> = loads.usage(harness.now).tasks.keys().map(ToString::to_string).collect();
         assert_eq!(known, of(one));
-        assert_eq!(loads.usage(bench.now + KEPT), Arc::default());
-        assert_eq!(bench.live(web).len(), 2);
+        assert_eq!(loads.usage(harness.now + KEPT), Arc::default());
+        assert_eq!(harness.live(web).len(), 2);
     }
 
     #[test]
     fn of_a_service_that_is_only_to_be_idle_nodes_tell_who_is_connected_and_not_what_it_uses() {
-        let mut bench = Bench::new();
-        let one = bench.add(node(1));
-        let web = bench.create(service("web").ingress_port(80).idle(60));
-        bench.settle();
-        let asked = demand(&bench.state, one);
+        let mut harness = TestHarness::new();
+        let one = harness.add(node(1));
+        let web = harness.create(service("web").ingress_port(80).idle(60));
+        harness.settle();
+        let asked = demand(&harness.state, one);
         assert_eq!((asked.task_ids.len(), asked.idle_task_ids.len()), (0, 1));
         assert!(asked.period_ms > 0);
-        bench.unready_one(web);
-        assert_eq!(demand(&bench.state, one), UsageDemand::default(), "nobody can connect to it");
+        harness.unready_one(web);
+        assert_eq!(demand(&harness.state, one), UsageDemand::default(), "nobody can connect to it");
     }
 
     #[test]
     fn every_node_tells_of_connections_to_a_port_that_it_answers_at() {
-        let mut bench = Bench::new();
-        let (one, other) = (bench.add(node(1)), bench.add(node(2)));
+        let mut harness = TestHarness::new();
+        let (one, other) = (harness.add(node(1)), harness.add(node(2)));
         let by_connections = Autoscale { connections: Some(50.0), ..Autoscale::between(1, 9) };
-        let web = bench.create(service("web").ingress_port(80).autoscale(by_connections));
-        let plain = bench.create(service("plain").ingress_port(81));
-        bench.settle();
+        let web = harness.create(service("web").ingress_port(80).autoscale(by_connections));
+        let plain = harness.create(service("plain").ingress_port(81));
+        harness.settle();
         for node in [one, other] {
-            let demand = demand(&bench.state, node);
+            let demand = demand(&harness.state, node);
             assert_eq!((demand.service_ids, demand.task_ids), (vec![web.to_string()], Vec::new()));
         }
         let loads = Loads::default();
         let told = [(web, 20.0), (web, f64::NAN), (plain, 20.0)];
         let told = told.map(|(id, per_second)| ServiceConnections { service_id: id.to_string(), per_second });
-        loads.heard(&bench.state, one, UsageReport { tasks: Vec::new(), services: told.to_vec() }, bench.now);
-        let expected = NewConnections { per_second: 20.0, at: bench.now };
-        assert_eq!(loads.usage(bench.now).connections, [((web, one), expected)].into());
+        loads.heard(
+            &harness.state,
+            one,
+            UsageReport { tasks: Vec::new(), services: told.to_vec() },
+            harness.now,
+        );
+        let expected = NewConnections { per_second: 20.0, at: harness.now };
+        assert_eq!(loads.usage(harness.now).connections, [((web, one), expected)].into());
     }
 }

@@ -17,7 +17,7 @@ mod session;
 mod tables;
 mod turns;
 
-pub use awaited::Awaited;
+pub use awaited::WakeRequests;
 pub use containers::{Containers, Inputs, Outputs};
 pub use hub::{AWAKE_PERIOD, Hub};
 pub use loads::Loads;

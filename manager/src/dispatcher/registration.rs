@@ -46,7 +46,7 @@ pub async fn record(
 
 /// Records what a node says of itself by a heartbeat, if that is news.
 pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -> Result<(), Status> {
-    let told = Told {
+    let told = NodeReport {
         certificate_issuer: heartbeat.certificate_issuer,
         disk: heartbeat.disk.map(Into::into),
         volume_plugins: heartbeat.volume_plugins.map(|plugins| plugins.names.into_iter().collect()),
@@ -57,7 +57,7 @@ pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -
 }
 
 /// What changes of a node while its session goes on. Older agents do not tell all of it.
-struct Told {
+struct NodeReport {
     certificate_issuer: String,
     disk: Option<DiskCondition>,
     volume_plugins: Option<BTreeSet<String>>,
@@ -68,7 +68,7 @@ fn malformed(error: WireError) -> Status {
     Status::invalid_argument(error.to_string())
 }
 
-impl Told {
+impl NodeReport {
     fn check(&self) -> Result<(), Status> {
         let said = NodeDescription {
             disk: self.disk.clone().unwrap_or_default(),
@@ -173,7 +173,7 @@ fn explained(state: &State, mut node: Node) -> Node {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, network_in, node};
+    use manager_core::testing::{TestHarness, network_in, node};
     use proto::model::{ManagerStatus, parse_generic_resources};
     use std::net::Ipv4Addr;
 
@@ -228,7 +228,7 @@ mod tests {
     #[test]
     fn volume_plugins_come_from_heartbeats_and_survive_registration() {
         let plugins = |node: &Node| node.description.as_ref().unwrap().volume_plugins.clone();
-        let told = |names: Option<&str>| Told {
+        let told = |names: Option<&str>| NodeReport {
             certificate_issuer: String::new(),
             disk: None,
             volume_plugins: names.map(|names| names.split(' ').map(str::to_owned).collect()),
@@ -243,8 +243,12 @@ mod tests {
     #[test]
     fn devices_that_come_and_go_are_told_by_heartbeats() {
         let generic = |texts: &[&str]| parse_generic_resources(texts.iter().copied()).unwrap();
-        let told =
-            |generic| Told { certificate_issuer: String::new(), disk: None, volume_plugins: None, generic };
+        let told = |generic| NodeReport {
+            certificate_issuer: String::new(),
+            disk: None,
+            volume_plugins: None,
+            generic,
+        };
         let offered = |node: &Node| node.description.as_ref().unwrap().generic.clone();
         let known = told(Some(generic(&["a.example/x=b"]))).noted(&node(1).build());
         assert_eq!(offered(&known), generic(&["a.example/x=b"]));
@@ -258,9 +262,9 @@ mod tests {
 
     #[test]
     fn a_node_whose_address_lies_in_a_network_says_so() {
-        let mut bench = Bench::new();
-        bench.add_network(network_in("front", "10.9.0.0/24"));
-        let message = |addr: &str| explained(&bench.state, node(1).data_path(addr).build()).status.message;
+        let mut harness = TestHarness::new();
+        harness.add_network(network_in("front", "10.9.0.0/24"));
+        let message = |addr: &str| explained(&harness.state, node(1).data_path(addr).build()).status.message;
         assert_eq!(message("10.9.1.7"), "registered");
         let said = message("10.9.0.7");
         assert!(said.contains("10.9.0.7 lies in the subnet of network `front`"), "{said}");

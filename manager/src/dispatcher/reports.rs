@@ -35,20 +35,20 @@ fn change(state: &State, node: NodeId, told: TaskReport) -> Option<Change> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
 
     #[test]
     fn a_report_that_is_repeated_has_nothing_written() {
-        let mut bench = Bench::new();
-        let on = bench.add(node(1));
-        let web = bench.create(service("web"));
-        bench.pass();
-        let task = bench.live(web)[0].id;
-        let status = TaskStatus { state: TaskState::Running, ..TaskStatus::new(bench.now) };
+        let mut harness = TestHarness::new();
+        let on = harness.add(node(1));
+        let web = harness.create(service("web"));
+        harness.pass();
+        let task = harness.live(web)[0].id;
+        let status = TaskStatus { state: TaskState::Running, ..TaskStatus::new(harness.now) };
         let report = || vec![TaskReport { task_id: task.to_string(), status: Some((&status).into()) }];
-        let first = changes(&bench.state, on, report());
+        let first = changes(&harness.state, on, report());
         assert_eq!(first, [Change::ReportStatus { task, status: status.clone() }]);
-        first.into_iter().for_each(|change| bench.change(change));
-        assert_eq!(changes(&bench.state, on, report()), []);
+        first.into_iter().for_each(|change| harness.change(change));
+        assert_eq!(changes(&harness.state, on, report()), []);
     }
 }

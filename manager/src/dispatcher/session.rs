@@ -6,10 +6,10 @@ use super::{
     service::DispatcherService,
 };
 use manager_core::{
-    assignments::Told,
+    assignments::SentAssignments,
     requests::registry_login::login_for,
     state::{State, Transaction},
-    under_way::UnderWay,
+    under_way::NetworkAcks,
 };
 use proto::{
     model::{CarriedOut, DesiredState, NodeId, Role, Task, TaskState, Timestamp},
@@ -62,8 +62,8 @@ enum End {
 /// What the agent was told so far.
 #[derive(Default)]
 struct Sent {
-    tasks: Told,
-    under_way: UnderWay,
+    tasks: SentAssignments,
+    under_way: NetworkAcks,
     managers: Option<wire::ManagerList>,
     usage: wire::UsageDemand,
 }
@@ -89,7 +89,7 @@ impl Session {
         self.say(Kind::Registered(Registered { heartbeat_period_ms, generation: self.generation })).await?;
         let mut sent = Sent::default();
         loop {
-            let again = self.tell(&mut sent).await?;
+            let again = self.send_assignments(&mut sent).await?;
             self.listen(&mut inbound, &mut sent, again).await?;
         }
     }
@@ -107,7 +107,7 @@ impl Session {
                 () = self.seat.wake.notified() => return Ok(()),
                 () = self.wait_until(until) => return Ok(()),
                 // Cancel safe: tonic keeps a half-read message in the stream.
-                message = inbound.message() => self.hear(message, sent).await?,
+                message = inbound.message() => self.handle_message(message, sent).await?,
             }
         }
     }
@@ -120,7 +120,7 @@ impl Session {
     }
 
     /// Tells the agent what it does not know yet; says when there may be more.
-    async fn tell(&self, sent: &mut Sent) -> Result<Option<Timestamp>, End> {
+    async fn send_assignments(&self, sent: &mut Sent) -> Result<Option<Timestamp>, End> {
         loop {
             let again = self.tell_once(sent).await?;
             if !sent.tasks.has_more() {
@@ -203,7 +203,11 @@ impl Session {
         })
     }
 
-    async fn hear(&self, message: Result<Option<AgentMessage>, Status>, sent: &mut Sent) -> Result<(), End> {
+    async fn handle_message(
+        &self,
+        message: Result<Option<AgentMessage>, Status>,
+        sent: &mut Sent,
+    ) -> Result<(), End> {
         let message = message?.ok_or(End::HungUp)?;
         self.service.hub.heard(self.node, self.service.clock.now(), self.period);
         match message.kind {

@@ -1,7 +1,7 @@
 //! What nodes know of networks, and which tasks are held until they do; worked out once for each state,
 //! whatever the number of sessions.
 
-use manager_core::{network_news::NetworkNews, networks::Tables, state::State, under_way::Reached};
+use manager_core::{network_news::NetworkUpdates, networks::Tables, state::State, under_way::Reached};
 use proto::model::{NodeId, TaskId, Timestamp};
 use std::{
     collections::BTreeSet,
@@ -10,7 +10,7 @@ use std::{
 
 /// The news of one leadership. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(super) struct SharedTables(Arc<Mutex<NetworkNews>>);
+pub(super) struct SharedTables(Arc<Mutex<NetworkUpdates>>);
 
 impl SharedTables {
     /// The tables of a state, and the nodes to which something of them is news, which are named only to
@@ -34,7 +34,7 @@ impl SharedTables {
 
     /// Forgets how far nodes are, and so all the rest.
     pub fn clear(&self) {
-        *self.lock() = NetworkNews::default();
+        *self.lock() = NetworkUpdates::default();
     }
 
     /// Notes what a node's kernel has; gives the nodes that have news.
@@ -52,7 +52,7 @@ impl SharedTables {
         self.lock().silent(node, task)
     }
 
-    fn lock(&self) -> MutexGuard<'_, NetworkNews> {
+    fn lock(&self) -> MutexGuard<'_, NetworkUpdates> {
         // A panic leaves what was there before, from which all else can be worked out.
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }

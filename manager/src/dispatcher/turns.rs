@@ -24,7 +24,7 @@ const SLOW_TURN: Duration = Duration::from_millis(1);
 /// at the same moment, whatever else there is to do would wait for that long behind them: connections would not be answered,
 /// and agents would take this manager for lost.
 #[derive(Clone)]
-pub struct Turns(Arc<Shared>);
+pub struct FanoutLimit(Arc<Shared>);
 
 struct Shared {
     turns: Semaphore,
@@ -33,15 +33,15 @@ struct Shared {
 }
 
 /// Has turns come slowly for as long as it is kept.
-pub struct Brake(Turns);
+pub struct Throttle(FanoutLimit);
 
-impl Default for Turns {
+impl Default for FanoutLimit {
     fn default() -> Self {
         Self(Arc::new(Shared { turns: Semaphore::new(AT_ONCE), brakes: AtomicUsize::new(0) }))
     }
 }
 
-impl Turns {
+impl FanoutLimit {
     /// Waits for a turn, which ends when what is returned is dropped. Nobody may wait for an agent meanwhile.
     pub async fn take(&self) -> Option<SemaphorePermit<'_>> {
         // It is never closed, which would be the only error.
@@ -56,13 +56,13 @@ impl Turns {
 
     /// Has turns come slowly while a decision of many entries is written. Each of these has a task or two for thousands of nodes,
     /// and a message costs more than all that is in it: who waits for a turn is told of several entries at once, and answers once.
-    pub fn brake(&self) -> Brake {
+    pub fn brake(&self) -> Throttle {
         self.0.brakes.fetch_add(1, Ordering::Relaxed);
-        Brake(self.clone())
+        Throttle(self.clone())
     }
 }
 
-impl Drop for Brake {
+impl Drop for Throttle {
     fn drop(&mut self) {
         self.0.0.brakes.fetch_sub(1, Ordering::Relaxed);
     }
@@ -77,7 +77,7 @@ mod tests {
 
     #[tokio::test]
     async fn turns_come_slowly_for_as_long_as_somebody_brakes() {
-        let turns = Turns::default();
+        let turns = FanoutLimit::default();
         let (brake, begun) = (turns.brake(), Instant::now());
         join_all((0..20 * AT_ONCE).map(|_| turns.take().map(drop))).await;
         assert!(begun.elapsed() >= 20 * SLOW_TURN);

@@ -4,10 +4,10 @@
 //! what it is bound to. Until it has got the entries again it votes only for who has them, as it would if it had them
 //! itself, and it does not stand.
 
-use super::{Voter, succession::news_of, voter::CANVASS_TIME_MAX};
+use super::{PreVoter, succession::news_of, voter::CANVASS_TIME_MAX};
 use crate::raft::{RaftId, vote_id};
 use futures::future::join_all;
-use manager_core::promise::{EntryId, Forgotten, Promise, VoteId, forgotten};
+use manager_core::promise::{EntryId, Forgotten, RaftWatermark, VoteId, forgotten};
 use proto::wire::ManagerPromise;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::sabotage::Sabotage;
@@ -16,14 +16,14 @@ use tracing::{error, info};
 
 /// What a manager has forgotten. Clones share it.
 #[derive(Clone, Default)]
-pub(super) struct Memory {
+pub(super) struct RollbackGuard {
     /// The end of the log that it had acknowledged, as long as it has not got it again.
     owed: Arc<Mutex<Option<EntryId>>>,
     /// Whether it has asked the others since it was started.
     inquired: Arc<OnceCell<()>>,
 }
 
-impl Voter {
+impl PreVoter {
     /// Asks all others what this manager is bound to, once after each start. Who waits for the leader to say it might vote
     /// before that.
     pub async fn inquire(&self) {
@@ -64,12 +64,12 @@ impl Voter {
         // Read before the vote: a later leader may replace the end of the log.
         let Some(log) = self.network.on_disk() else { return };
         let vote = vote_id(&self.raft.server_metrics().borrow().vote);
-        if promised <= (Promise { vote, log }) || Sabotage::ForgottenPromises.is_on() {
+        if promised <= (RaftWatermark { vote, log }) || Sabotage::ForgottenPromises.is_on() {
             return;
         }
         // The metrics may be late.
         let Ok(vote) = self.raft.with_raft_state(|state| vote_id(state.vote_ref())).await else { return };
-        if let Some(forgotten) = forgotten(&promised, &Promise { vote, log }) {
+        if let Some(forgotten) = forgotten(&promised, &RaftWatermark { vote, log }) {
             self.make_up_for(promised.vote, forgotten).await;
         }
     }

@@ -11,7 +11,7 @@ use tokio::{sync::Notify, time::Instant};
 
 /// The last sign of a leader, or of one who stands for election, and what has happened since. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub struct Signs {
+pub struct FailureDetector {
     noticed: Arc<Mutex<Noticed>>,
     /// Told when a manager has hung up.
     hung_up: Arc<Notify>,
@@ -21,14 +21,14 @@ pub struct Signs {
 struct Noticed {
     heard: Instant,
     /// What came of asking the leader since it was heard.
-    found: Option<Found>,
+    found: Option<LeaderProbe>,
     /// The managers that have connections open here, or had since the leader was heard.
     callers: BTreeMap<NodeId, usize>,
 }
 
 /// What came of asking the leader.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Found {
+pub(super) enum LeaderProbe {
     /// Since then it is known that its process is gone, or that it does not lead.
     Gone(Instant),
     /// It has not answered.
@@ -42,7 +42,7 @@ impl Default for Noticed {
     }
 }
 
-impl Signs {
+impl FailureDetector {
     fn noticed(&self) -> MutexGuard<'_, Noticed> {
         // Nothing that panics is done under the lock.
         self.noticed.lock().unwrap_or_else(PoisonError::into_inner)
@@ -67,7 +67,7 @@ impl Signs {
     }
 
     /// Notes what came of asking the leader, unless one was heard after this moment.
-    pub(super) fn found(&self, what: Found, after: Instant) {
+    pub(super) fn found(&self, what: LeaderProbe, after: Instant) {
         let mut noticed = self.noticed();
         if noticed.heard <= after {
             noticed.found = Some(what);
@@ -78,8 +78,8 @@ impl Signs {
     pub(super) fn of_leader(&self, node: NodeId) -> Leader {
         let noticed = self.noticed();
         match noticed.found {
-            Some(Found::Gone(at)) => Leader::Gone { since: at.elapsed() },
-            Some(Found::Silent) => Leader::Silent,
+            Some(LeaderProbe::Gone(at)) => Leader::Gone { since: at.elapsed() },
+            Some(LeaderProbe::Silent) => Leader::Silent,
             None if noticed.callers.get(&node) == Some(&0) => Leader::HungUp,
             None => Leader::Heard,
         }
@@ -101,7 +101,7 @@ impl Signs {
 #[derive(Debug)]
 pub struct Call {
     node: NodeId,
-    signs: Signs,
+    signs: FailureDetector,
 }
 
 impl Drop for Call {
@@ -121,7 +121,7 @@ mod tests {
 
     #[test]
     fn a_leader_has_hung_up_once_none_of_its_connections_is_left() {
-        let (signs, node, other) = (Signs::default(), NodeId::from_bits(1), NodeId::from_bits(2));
+        let (signs, node, other) = (FailureDetector::default(), NodeId::from_bits(1), NodeId::from_bits(2));
         assert_eq!(signs.of_leader(node), Leader::Heard, "it may not have called yet");
         let calls = (signs.called_by(node), signs.called_by(node), signs.called_by(other));
         drop((calls.0, calls.2));
@@ -134,7 +134,8 @@ mod tests {
 
     #[test]
     fn what_is_found_of_a_leader_counts_until_one_is_heard() {
-        let (signs, node, found) = (Signs::default(), NodeId::from_bits(1), Found::Gone(Instant::now()));
+        let (signs, node, found) =
+            (FailureDetector::default(), NodeId::from_bits(1), LeaderProbe::Gone(Instant::now()));
         signs.found(found, signs.last() - Duration::from_millis(1));
         assert_eq!(signs.of_leader(node), Leader::Heard, "one was heard after it was asked");
         signs.found(found, signs.last());

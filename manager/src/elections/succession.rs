@@ -3,7 +3,7 @@
 //! The leader takes no more calls, waits until its successor has the whole log, and asks it to take over. That one stands for
 //! election like any other. Nothing here can do harm: who has not got everything is not elected.
 
-use super::Voter;
+use super::PreVoter;
 use crate::{
     leadership::Leadership,
     raft::{Member, Raft, RaftId, TypeConfig},
@@ -37,16 +37,16 @@ const ELECTION_TIME_MAX: Duration = Duration::from_secs(1);
 
 /// Has another manager lead in the place of this one.
 #[derive(Clone)]
-pub struct Succession {
+pub struct LeaderTransfer {
     /// This manager.
-    pub voter: Voter,
+    pub voter: PreVoter,
     /// The state.
     pub store: Store,
     /// Who leads.
     pub leadership: Leadership,
 }
 
-impl Succession {
+impl LeaderTransfer {
     /// Hands the lead over, if this manager leads and another one can; tells whether that came about. Calls and proposals
     /// wait meanwhile.
     pub async fn hand_over(&self, why: &str) -> bool {
@@ -124,7 +124,7 @@ impl Succession {
 
 /// Leads in the place of the leader, who has asked for it; tells whether that came about. Who reaches no majority would only
 /// unseat it.
-pub async fn take_over(voter: &Voter) -> bool {
+pub async fn take_over(voter: &PreVoter) -> bool {
     if !voter.remembers_all().await || !voter.is_answered().await {
         return false;
     }
@@ -155,7 +155,7 @@ pub(super) fn news_of(term: u64, whose: RaftId) -> AppendEntriesRequest<TypeConf
 
 /// Makes others forget the leader, whose lease would have them refuse any vote. Each takes note of the term in which this manager is
 /// about to stand, as it does with any message of a higher term, and the old leader ends its lead by that.
-pub(super) async fn release(voter: &Voter, whom: &BTreeSet<RaftId>) {
+pub(super) async fn release(voter: &PreVoter, whom: &BTreeSet<RaftId>) {
     let term = voter.raft.server_metrics().borrow().vote.leader_id().term + 1;
     let request = news_of(term, voter.me);
     let mut messages = FuturesUnordered::new();

@@ -1,6 +1,6 @@
 //! What the managers ask each other before one stands for election.
 
-use super::{Signs, memory::Memory, signs::Found};
+use super::{FailureDetector, memory::RollbackGuard, signs::LeaderProbe};
 use crate::raft::{Member, Network, Raft, RaftId, entry_id};
 use futures::{StreamExt, stream::FuturesUnordered};
 use manager_core::{
@@ -44,7 +44,7 @@ const ASK_PAUSE: Duration = Duration::from_millis(20);
 
 /// A manager as a voter. Clones share what it has heard.
 #[derive(Clone)]
-pub struct Voter {
+pub struct PreVoter {
     /// Its number in the group.
     pub me: RaftId,
     /// The group.
@@ -52,17 +52,17 @@ pub struct Voter {
     /// The way to the others.
     pub network: Network,
     /// When it has heard a leader.
-    pub signs: Signs,
+    pub signs: FailureDetector,
     /// Set while it leads and should not.
     pub resigns: Arc<AtomicBool>,
     /// Since when openraft owes an answer.
     asked: Arc<Mutex<Option<Instant>>>,
     /// What it has forgotten.
-    pub(super) memory: Memory,
+    pub(super) memory: RollbackGuard,
 }
 
 /// What another manager answers.
-pub(super) enum Answer {
+pub(super) enum PreVoteResponse {
     /// That it leads.
     Leads,
     /// Whether it would vote for this one.
@@ -78,17 +78,17 @@ pub(super) enum Answer {
 /// The managers who vote; two groups while one takes the other's place.
 pub(super) type Groups = Vec<BTreeSet<RaftId>>;
 
-impl Voter {
+impl PreVoter {
     /// A member of this group.
     pub fn new(me: RaftId, raft: Raft, network: Network) -> Self {
         Self {
             me,
             raft,
             network,
-            signs: Signs::default(),
+            signs: FailureDetector::default(),
             resigns: Arc::default(),
             asked: Arc::default(),
-            memory: Memory::default(),
+            memory: RollbackGuard::default(),
         }
     }
 
@@ -195,16 +195,16 @@ impl Voter {
         is_there
     }
 
-    pub(super) async fn ask(&self, id: RaftId, member: &Member) -> Answer {
-        let Ok(mut client) = self.network.client(id, member) else { return Answer::Silent };
+    pub(super) async fn ask(&self, id: RaftId, member: &Member) -> PreVoteResponse {
+        let Ok(mut client) = self.network.client(id, member) else { return PreVoteResponse::Silent };
         match client.canvass(self.question()).await.map(tonic::Response::into_inner) {
             Ok(answer) => {
                 self.network.promises.hear(answer.promises);
-                if answer.leads { Answer::Leads } else { Answer::Would(answer.would_vote) }
+                if answer.leads { PreVoteResponse::Leads } else { PreVoteResponse::Would(answer.would_vote) }
             }
-            Err(status) if status.code() == Code::Unimplemented => Answer::Older,
-            Err(status) if is_refused(&status) => Answer::Gone,
-            Err(_) => Answer::Silent,
+            Err(status) if status.code() == Code::Unimplemented => PreVoteResponse::Older,
+            Err(status) if is_refused(&status) => PreVoteResponse::Gone,
+            Err(_) => PreVoteResponse::Silent,
         }
     }
 
@@ -235,14 +235,14 @@ impl Voter {
     pub(super) async fn ask_leader(&self, id: RaftId, longest: Duration) {
         let heard = self.signs.last();
         let Some((_, member)) = self.others().into_iter().find(|(other, _)| *other == id) else {
-            return self.signs.found(Found::Gone(Instant::now()), heard);
+            return self.signs.found(LeaderProbe::Gone(Instant::now()), heard);
         };
         let (until, mut answers) = (sleep(longest), FuturesUnordered::new());
         tokio::pin!(until);
         let mut again = interval(ASK_PERIOD);
         let found = loop {
             let answer = tokio::select! {
-                () = &mut until => break Found::Silent,
+                () = &mut until => break LeaderProbe::Silent,
                 _ = again.tick() => {
                     answers.push(self.ask(id, &member));
                     continue;
@@ -250,11 +250,11 @@ impl Voter {
                 Some(answer) = answers.next() => answer,
             };
             match answer {
-                Answer::Leads => return self.signs.heard(),
-                Answer::Gone | Answer::Would(_) => break Found::Gone(Instant::now()),
-                Answer::Older => break Found::Silent,
+                PreVoteResponse::Leads => return self.signs.heard(),
+                PreVoteResponse::Gone | PreVoteResponse::Would(_) => break LeaderProbe::Gone(Instant::now()),
+                PreVoteResponse::Older => break LeaderProbe::Silent,
                 // The connection has ended, perhaps with the process.
-                Answer::Silent => again.reset_after(ASK_PAUSE),
+                PreVoteResponse::Silent => again.reset_after(ASK_PAUSE),
             }
         };
         self.signs.found(found, heard);
@@ -267,25 +267,27 @@ impl Voter {
 
     /// The same of another group, whose members vote already.
     pub async fn is_answered_by(&self, groups: &[BTreeSet<RaftId>]) -> bool {
-        let says = |_: RaftId, answer: Answer| Some(!matches!(answer, Answer::Gone | Answer::Silent));
+        let says = |_: RaftId, answer: PreVoteResponse| {
+            Some(!matches!(answer, PreVoteResponse::Gone | PreVoteResponse::Silent))
+        };
         self.has_majority(groups, ANSWER_TIME_MAX, says).await
     }
 
     /// Those who say that they would vote for this manager; `None` if it has no majority, or a leader objects.
     pub(super) async fn backers(&self) -> Option<BTreeSet<RaftId>> {
         let (mut backers, asked) = (BTreeSet::new(), Instant::now());
-        let backs = |id: RaftId, answer: Answer| match answer {
-            Answer::Leads => {
+        let backs = |id: RaftId, answer: PreVoteResponse| match answer {
+            PreVoteResponse::Leads => {
                 self.signs.heard();
                 None
             }
-            Answer::Would(true) => {
+            PreVoteResponse::Would(true) => {
                 backers.insert(id);
                 Some(true)
             }
             // An older manager goes by its own lease when it is asked for its vote.
-            Answer::Older => Some(true),
-            Answer::Would(false) | Answer::Gone | Answer::Silent => Some(false),
+            PreVoteResponse::Older => Some(true),
+            PreVoteResponse::Would(false) | PreVoteResponse::Gone | PreVoteResponse::Silent => Some(false),
         };
         let is_backed = self.has_majority(&self.groups(), CANVASS_TIME_MAX, backs).await;
         // What they said before this process stood still does not hold any more.
@@ -297,7 +299,7 @@ impl Voter {
         &self,
         groups: &[BTreeSet<RaftId>],
         longest: Duration,
-        mut counts: impl FnMut(RaftId, Answer) -> Option<bool>,
+        mut counts: impl FnMut(RaftId, PreVoteResponse) -> Option<bool>,
     ) -> bool {
         let others = self.others();
         let mut counted = BTreeSet::from([self.me]);

@@ -82,21 +82,21 @@ impl AddressBook {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node};
+    use manager_core::testing::{TestHarness, node};
     use proto::model::NodeId;
 
     #[test]
     fn what_a_member_says_counts_until_the_state_has_news_of_it() {
-        let mut bench = Bench::new();
-        let one = bench.add(node(1).manager());
+        let mut harness = TestHarness::new();
+        let one = harness.add(node(1).manager());
         let (book, at) = (AddressBook::default(), |addr: &str| Member { node: one, addr: addr.into() });
-        book.read_from(&bench.state);
+        book.read_from(&harness.state);
         assert_eq!(book.find(1), Some(at("node-1:2377")));
         assert!(book.found(1, at("192.0.2.7:2377")) && !book.found(1, at("192.0.2.7:2377")));
-        book.read_from(&bench.state);
+        book.read_from(&harness.state);
         assert_eq!(book.find(1), Some(at("192.0.2.7:2377")), "the state has only what was before");
-        bench.edit_node(one, |node| node.manager.as_mut().unwrap().addr = "192.0.2.8:2377".into());
-        book.read_from(&bench.state);
+        harness.edit_node(one, |node| node.manager.as_mut().unwrap().addr = "192.0.2.8:2377".into());
+        book.read_from(&harness.state);
         assert_eq!(book.find(1), Some(at("192.0.2.8:2377")));
     }
 
@@ -108,9 +108,9 @@ mod tests {
         assert!(book.found(1, member.clone()));
         assert_eq!(book.find(1).as_ref(), Some(&member));
         // What is read from the log is older than what it says.
-        let mut bench = Bench::new();
-        bench.add(node(1).manager());
-        book.read_from(&bench.state);
+        let mut harness = TestHarness::new();
+        harness.add(node(1).manager());
+        book.read_from(&harness.state);
         assert_eq!(book.find(1), Some(member));
     }
 }

@@ -17,7 +17,7 @@ use std::{
 };
 
 /// What another manager answers to entries.
-pub(super) type Answer = Result<AppendEntriesResponse<RaftId>, Failure<RaftError<RaftId>>>;
+pub(super) type AppendResult = Result<AppendEntriesResponse<RaftId>, Failure<RaftError<RaftId>>>;
 
 /// The entries that are on their way to one manager.
 #[derive(Default)]
@@ -28,7 +28,7 @@ struct Sending {
     before: Option<LogId<RaftId>>,
     last: LogId<RaftId>,
     /// Only one task uses it, which openraft does not know.
-    answer: Mutex<BoxFuture<'static, Answer>>,
+    answer: Mutex<BoxFuture<'static, AppendResult>>,
 }
 
 impl Appending {
@@ -38,9 +38,9 @@ impl Appending {
         &mut self,
         request: AppendEntriesRequest<TypeConfig>,
         send: impl FnOnce(AppendEntriesRequest<TypeConfig>) -> F,
-    ) -> Answer
+    ) -> AppendResult
     where
-        F: Future<Output = Answer> + Send + 'static,
+        F: Future<Output = AppendResult> + Send + 'static,
     {
         let Some(last) = request.entries.last().map(|entry| entry.log_id) else {
             return send(request).await;

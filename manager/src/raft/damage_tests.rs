@@ -3,7 +3,7 @@
 use super::{Entry, Member, Promises, RaftId, TypeConfig, Written};
 use manager_core::{
     state::{Change, Transaction},
-    testing::{Bench, node, service},
+    testing::{TestHarness, node, service},
 };
 use openraft::{
     CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
@@ -38,10 +38,10 @@ fn membership() -> Membership<RaftId, Member> {
 
 /// An entry with changes in both forms, one about the group's members and an empty one.
 fn entries() -> AppendEntriesRequest<TypeConfig> {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    bench.create(service("web"));
-    let service = bench.state.services().next().unwrap().as_ref().clone();
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    harness.create(service("web"));
+    let service = harness.state.services().next().unwrap().as_ref().clone();
     let changes = Transaction::of(vec![Change::PutService(Box::new(service))]);
     let batch = [Written::new(changes.clone()).0, Written::from(changes)];
     let payloads = [

@@ -2,14 +2,14 @@
 
 use super::{
     AddressBook, Contacts, Dial, Member, Promises, RaftId, TypeConfig,
-    appending::{Answer, Appending},
+    appending::{AppendResult, Appending},
     entry_id,
-    line::{Line, within},
-    news::News,
-    pieces::{Pieces, Taken},
+    line::{AppendStream, within},
+    news::CommitNotice,
+    pieces::{SnapshotProgress, Taken},
     vote_id,
 };
-use manager_core::promise::{EntryId, Promise};
+use manager_core::promise::{EntryId, RaftWatermark};
 use manager_store::raft::Synced;
 use openraft::{
     LogId,
@@ -59,7 +59,7 @@ pub struct Network {
     /// The connections that are open.
     open: Arc<Mutex<BTreeMap<RaftId, Open>>>,
     /// What the others have of the snapshots that this manager sends them.
-    pieces: Pieces,
+    pieces: SnapshotProgress,
 }
 
 /// An address, and the connection to it.
@@ -75,7 +75,7 @@ impl Network {
             promises: Promises::default(),
             synced: None,
             open: Arc::default(),
-            pieces: Pieces::default(),
+            pieces: SnapshotProgress::default(),
         }
     }
 
@@ -112,31 +112,36 @@ impl RaftNetworkFactory<TypeConfig> for Network {
     type Network = Connection;
 
     async fn new_client(&mut self, target: RaftId, member: &Member) -> Connection {
-        let way = Way { network: self.clone(), target, member: member.clone(), line: Line::default() };
-        Connection { way, appending: Appending::default(), news: News::default() }
+        let way = PeerChannel {
+            network: self.clone(),
+            target,
+            member: member.clone(),
+            line: AppendStream::default(),
+        };
+        Connection { way, appending: Appending::default(), news: CommitNotice::default() }
     }
 }
 
 /// What openraft sends to one manager.
 pub struct Connection {
-    way: Way,
+    way: PeerChannel,
     appending: Appending,
-    news: News,
+    news: CommitNotice,
 }
 
 /// A way to one manager; its connection is opened again when its address changes.
 #[derive(Clone)]
-struct Way {
+struct PeerChannel {
     network: Network,
     target: RaftId,
     member: Member,
-    line: Line,
+    line: AppendStream,
 }
 
 /// Why a message to another manager has no answer.
 pub(super) type Failure<E> = RPCError<RaftId, Member, E>;
 
-impl Way {
+impl PeerChannel {
     async fn call<Q, A, E, F>(
         &self,
         request: &Q,
@@ -165,7 +170,7 @@ impl Way {
     }
 }
 
-impl Way {
+impl PeerChannel {
     /// What another manager may be told to be committed, as far as this one's disk is by then.
     async fn committed(&self, committed: Option<LogId<RaftId>>, longest: Duration) -> Option<LogId<RaftId>> {
         match self.network.synced.as_ref().filter(|_| !Sabotage::EarlyCommits.is_on()) {
@@ -174,7 +179,7 @@ impl Way {
         }
     }
 
-    async fn append(self, mut request: AppendEntriesRequest<TypeConfig>, time_max: Duration) -> Answer {
+    async fn append(self, mut request: AppendEntriesRequest<TypeConfig>, time_max: Duration) -> AppendResult {
         // Entries are not to wait: the others write them at the same time.
         let longest = if request.entries.is_empty() { SYNC_TIME_MAX } else { Duration::ZERO };
         request.leader_commit = self.committed(request.leader_commit, longest).await;
@@ -208,7 +213,7 @@ impl RaftNetwork<TypeConfig> for Connection {
             AppendEntriesResponse::Conflict | AppendEntriesResponse::HigherVote(_) => return Ok(answer),
         };
         self.news.heard(vote, acknowledged, sent);
-        let promise = Promise { vote: vote_id(&vote), log: entry_id(acknowledged) };
+        let promise = RaftWatermark { vote: vote_id(&vote), log: entry_id(acknowledged) };
         self.way.network.promises.note(self.way.target, promise);
         Ok(answer)
     }
@@ -245,7 +250,7 @@ impl RaftNetwork<TypeConfig> for Connection {
             .await?;
         if answer.vote_granted {
             // The end of its log may yet be replaced.
-            let promise = Promise { vote: vote_id(&request.vote), log: EntryId::default() };
+            let promise = RaftWatermark { vote: vote_id(&request.vote), log: EntryId::default() };
             self.way.network.promises.note(self.way.target, promise);
         }
         Ok(answer)

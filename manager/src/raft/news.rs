@@ -27,7 +27,7 @@ const HEARD_FOR: Duration = Duration::from_millis(75);
 
 /// What one follower was told last. News that it was not told yet is dropped with this.
 #[derive(Default)]
-pub(super) struct News {
+pub(super) struct CommitNotice {
     heard: Option<Heard>,
     waiting: Arc<Mutex<Waiting>>,
 }
@@ -53,7 +53,7 @@ struct Message {
     send: BoxFuture<'static, ()>,
 }
 
-impl News {
+impl CommitNotice {
     /// Notes that the follower has taken a message that was sent then, and so has the log up to this entry.
     pub fn heard(&mut self, vote: Vote<RaftId>, last: Option<LogId<RaftId>>, sent: Instant) {
         self.heard = Some(Heard { vote, last, sent });
@@ -127,7 +127,7 @@ mod tests {
 
     #[test]
     fn only_news_for_a_follower_that_has_just_answered_can_wait() {
-        let mut news = News::default();
+        let mut news = CommitNotice::default();
         assert!(!news.can_wait(&request(5, 0)), "nothing was heard of it yet");
         news.heard(Vote::new(1, 7), id(5), Instant::now());
         assert!(news.can_wait(&request(5, 0)));
@@ -141,7 +141,7 @@ mod tests {
     #[tokio::test]
     async fn news_is_sent_unless_entries_tell_it() {
         for (told, is_sent) in [(None, true), (id(4), true), (id(5), false), (id(6), false)] {
-            let (mut news, (sending, sent)) = (News::default(), oneshot::channel());
+            let (mut news, (sending, sent)) = (CommitNotice::default(), oneshot::channel());
             news.put_off(id(5), async move { sending.send(()).unwrap() });
             news.told(told);
             assert_eq!(sent.await.is_ok(), is_sent, "{told:?}");

@@ -21,7 +21,7 @@ pub(super) type Taken =
 
 /// How much each manager has of the snapshot that it was sent last. Clones share it, as openraft begins anew by another connection.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Pieces(Arc<Mutex<BTreeMap<RaftId, Part>>>);
+pub(super) struct SnapshotProgress(Arc<Mutex<BTreeMap<RaftId, Part>>>);
 
 /// The beginning of a snapshot.
 #[derive(Debug)]
@@ -32,7 +32,7 @@ struct Part {
     bytes: u64,
 }
 
-impl Pieces {
+impl SnapshotProgress {
     fn parts(&self) -> MutexGuard<'_, BTreeMap<RaftId, Part>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -102,13 +102,13 @@ mod tests {
     }
 
     /// Which pieces are sent when openraft begins anew.
-    fn sent_anew(pieces: &Pieces, snapshot: &str) -> Vec<u64> {
+    fn sent_anew(pieces: &SnapshotProgress, snapshot: &str) -> Vec<u64> {
         (0..4).filter(|number| !pieces.has(OTHER, &piece(snapshot, *number))).collect()
     }
 
     #[test]
     fn a_snapshot_goes_on_where_a_cut_link_has_ended_it() {
-        let pieces = Pieces::default();
+        let pieces = SnapshotProgress::default();
         assert_eq!(sent_anew(&pieces, "a"), [0, 1, 2, 3]);
         pieces.note(OTHER, &piece("a", 0), &taken());
         pieces.note(OTHER, &piece("a", 1), &taken());
@@ -124,7 +124,7 @@ mod tests {
 
     #[test]
     fn a_manager_that_was_started_anew_gets_all_of_it() {
-        let pieces = Pieces::default();
+        let pieces = SnapshotProgress::default();
         pieces.note(OTHER, &piece("a", 0), &taken());
         let segment = |offset| SnapshotSegmentId { id: "a".to_owned(), offset };
         let lacks = SnapshotMismatch { expect: segment(0), got: segment(10) };
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_piece_that_comes_late_does_not_stand_for_those_before_it() {
-        let pieces = Pieces::default();
+        let pieces = SnapshotProgress::default();
         pieces.note(OTHER, &piece("a", 0), &taken());
         pieces.note(OTHER, &piece("a", 2), &taken());
         assert_eq!(sent_anew(&pieces, "a"), [1, 2, 3]);
@@ -143,7 +143,7 @@ mod tests {
 
     #[test]
     fn a_later_lead_begins_at_the_first_piece() {
-        let pieces = Pieces::default();
+        let pieces = SnapshotProgress::default();
         pieces.note(OTHER, &piece("a", 0), &taken());
         assert!(pieces.has(OTHER, &piece("a", 0)));
         let later = InstallSnapshotRequest { vote: Vote::new_committed(5, 7), ..piece("a", 0) };

@@ -1,7 +1,7 @@
 //! What each manager is known to have promised.
 
 use super::RaftId;
-use manager_core::promise::{EntryId, Promise, VoteId};
+use manager_core::promise::{EntryId, RaftWatermark, VoteId};
 use openraft::{LogId, Vote};
 use proto::wire::ManagerPromise;
 use std::{
@@ -12,22 +12,22 @@ use std::{
 /// The managers' last promises, as far as this one has seen them or was told. They tell each other with every message, so that more
 /// than the leader know what one has forgotten whose disk was set back. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub struct Promises(Arc<Mutex<BTreeMap<RaftId, Promise>>>);
+pub struct Promises(Arc<Mutex<BTreeMap<RaftId, RaftWatermark>>>);
 
 impl Promises {
-    fn known(&self) -> MutexGuard<'_, BTreeMap<RaftId, Promise>> {
+    fn known(&self) -> MutexGuard<'_, BTreeMap<RaftId, RaftWatermark>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Notes what a manager has promised. An earlier promise changes nothing.
-    pub fn note(&self, manager: RaftId, promise: Promise) {
+    pub fn note(&self, manager: RaftId, promise: RaftWatermark) {
         let mut known = self.known();
         let last = known.entry(manager).or_default();
         *last = promise.max(*last);
     }
 
     /// What a manager is bound to, if anything is known of it.
-    pub fn of(&self, manager: RaftId) -> Option<Promise> {
+    pub fn of(&self, manager: RaftId) -> Option<RaftWatermark> {
         self.known().get(&manager).copied()
     }
 
@@ -36,14 +36,14 @@ impl Promises {
         for it in told {
             let vote = (it.vote_term, it.vote_for);
             let log = (it.last_term, it.last_leader, it.last_index);
-            self.note(it.manager, Promise { vote, log });
+            self.note(it.manager, RaftWatermark { vote, log });
         }
     }
 
     /// What another manager is told.
     pub fn told(&self) -> Vec<ManagerPromise> {
         let known = self.known();
-        let told = known.iter().map(|(&manager, &Promise { vote, log })| ManagerPromise {
+        let told = known.iter().map(|(&manager, &RaftWatermark { vote, log })| ManagerPromise {
             manager,
             vote_term: vote.0,
             vote_for: vote.1,
@@ -72,7 +72,7 @@ mod tests {
     #[test]
     fn a_manager_knows_the_last_promises_that_any_other_has_seen() {
         let (one, other) = (Promises::default(), Promises::default());
-        let promise = |term, index| Promise { vote: (term, 7), log: (term, 7, index) };
+        let promise = |term, index| RaftWatermark { vote: (term, 7), log: (term, 7, index) };
         one.note(1, promise(2, 5));
         one.note(2, promise(2, 9));
         other.note(1, promise(3, 1));

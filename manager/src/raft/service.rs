@@ -10,13 +10,13 @@ use super::{
 };
 use crate::{
     access::caller::{Caller, CallerKind, caller_of},
-    elections::{Voter, take_over},
+    elections::{PreVoter, take_over},
     store::Store,
 };
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
 use manager_core::{
     fence::{self, Fenced},
-    promise::Promise,
+    promise::RaftWatermark,
 };
 use openraft::{
     ServerState, Vote,
@@ -35,7 +35,7 @@ use tracing::{debug, error, info};
 /// Hands the messages of other managers to openraft.
 #[derive(Clone)]
 pub struct RaftService {
-    voter: Voter,
+    voter: PreVoter,
     store: Store,
     /// Whether the log has told that this program is too old.
     told: Arc<Once>,
@@ -46,7 +46,7 @@ pub struct RaftService {
 impl RaftService {
     /// The service for a listener.
     pub fn server(
-        voter: Voter,
+        voter: PreVoter,
         store: Store,
         closing: watch::Receiver<bool>,
     ) -> raft_server::RaftServer<Self> {
@@ -211,7 +211,8 @@ impl RaftService {
     /// not voted yet.
     fn note_promise(&self, message: &AppendEntriesRequest<TypeConfig>) {
         if let Some(leader) = message.speaker().filter(|_| message.vote.is_committed()) {
-            let promise = Promise { vote: vote_id(&message.vote), log: entry_id(message.leader_commit) };
+            let promise =
+                RaftWatermark { vote: vote_id(&message.vote), log: entry_id(message.leader_commit) };
             self.voter.network.promises.note(leader, promise);
         }
     }

@@ -1,7 +1,7 @@
 //! The state machine openraft drives: it holds the replicated [`State`] and tells watchers of changes.
 
 use super::{EntryResults, Member, RaftId, TypeConfig, Written, check_state};
-use manager_core::state::{AuditRecord, Change, Deed, Event, Image, ObjectId, Refusal, State};
+use manager_core::state::{AuditEvent, AuditRecord, Change, Event, ObjectId, Refusal, State, StateSnapshot};
 use manager_store::raft::{SnapshotStore, Synced};
 use openraft::{
     AnyError, EntryPayload, LogId, RaftSnapshotBuilder, Snapshot, SnapshotMeta, StorageError, StorageIOError,
@@ -157,7 +157,7 @@ impl<D: Disk> StateMachine<D> {
         meta: &SnapshotMeta<RaftId, Member>,
         bytes: &[u8],
     ) -> Result<(), StorageError<RaftId>> {
-        let image: Image = rmp_serde::from_slice(bytes).map_err(|error| read_error(&error))?;
+        let image: StateSnapshot = rmp_serde::from_slice(bytes).map_err(|error| read_error(&error))?;
         self.state = State::from_image(image).map_err(|error| read_error(&error))?;
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
@@ -261,7 +261,7 @@ fn apply_batch(state: &mut State, batch: &[Written], events: &mut Vec<Event>) ->
 /// entries again; their records come with the same numbers.
 pub(crate) fn log_audit(state: &State) {
     let Some(AuditRecord { number, deed, digest }) = state.last_audit() else { return };
-    let Deed { at, who, from, call, objects } = deed;
+    let AuditEvent { at, who, from, call, objects } = deed;
     info!(number, at = at.0, who, from, call, ?objects, digest, "audit record");
 }
 
@@ -308,18 +308,18 @@ fn write_error(error: &(impl std::error::Error + 'static)) -> StorageError<RaftI
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::Bench;
+    use manager_core::testing::TestHarness;
     use manager_store::raft::DiskThread;
     use storage::disk::{KeyRange, MemDisk, Op, Table};
 
     #[test]
     fn whoever_is_slow_to_follow_keeps_few_earlier_states_in_memory() {
-        let (feed, mut bench) = (Feed::default(), Bench::new());
+        let (feed, mut harness) = (Feed::default(), TestHarness::new());
         let _slow = (feed.changes(), feed.steps());
         let publish = |_| {
-            bench.edit_cluster(|cluster| cluster.spec.task_history_limit += 1);
-            feed.publish(bench.state.clone(), Some(Vec::new()));
-            bench.state.cluster().map(Arc::downgrade).unwrap()
+            harness.edit_cluster(|cluster| cluster.spec.task_history_limit += 1);
+            feed.publish(harness.state.clone(), Some(Vec::new()));
+            harness.state.cluster().map(Arc::downgrade).unwrap()
         };
         let clusters: Vec<_> = (0..10 * STEPS_KEPT).map(publish).collect();
         let kept = clusters.iter().filter(|cluster| cluster.strong_count() > 0).count();

@@ -22,9 +22,9 @@ type Reader = oneshot::Sender<Result<(), ProposeError>>;
 
 /// The way to be sure. Clones share it.
 #[derive(Clone)]
-pub struct Barrier(mpsc::Sender<Reader>);
+pub struct ReadIndex(mpsc::Sender<Reader>);
 
-impl Barrier {
+impl ReadIndex {
     /// For this group. The task behind it ends with the last clone.
     pub fn new(raft: Raft) -> Self {
         let (readers, waiting) = mpsc::channel(READS_WAITING);

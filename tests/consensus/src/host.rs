@@ -150,7 +150,7 @@ fn leads(raft: &Raft) -> bool {
     raft.server_metrics().borrow().state == ServerState::Leader
 }
 
-/// Has another manager lead now and then, whether that one is up to it or not: more than `elections::Succession` dares.
+/// Has another manager lead now and then, whether that one is up to it or not: more than `elections::LeaderTransfer` dares.
 async fn hand_over_at_times(host: Arc<Host>, raft: Raft, network: Network, mut dice: Dice) {
     let others: Vec<RaftId> = host.group.iter().copied().filter(|id| *id != host.id).collect();
     loop {

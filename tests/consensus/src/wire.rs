@@ -4,7 +4,7 @@
 use hyper_util::rt::TokioIo;
 use manager::{
     access::caller::{Caller, CallerKind},
-    consensus::{Call, Signs},
+    consensus::{Call, FailureDetector},
     raft::{Dial, Member, RaftId, RaftService},
 };
 use pki::transport::{DialError, endpoint};
@@ -78,7 +78,7 @@ impl Dial for Plain {
 /// Answers the others until the process ends, and counts the pieces of snapshots that they send.
 pub async fn serve(
     service: RaftServer<RaftService>,
-    signs: Signs,
+    signs: FailureDetector,
     pieces: Arc<AtomicU64>,
 ) -> Result<(), Box<dyn std::error::Error + Send + Sync>> {
     let listener = TcpListener::bind((Ipv4Addr::UNSPECIFIED, PORT)).await?;

@@ -1,7 +1,7 @@
 //! A node is told of the tasks that were assigned to it, of the networks it takes part in, and of the secrets and configs
 //! that these tasks use, and of no others.
 //!
-//! Seen red: with tasks told by `Told::tell` before they are assigned.
+//! Seen red: with tasks told by `SentAssignments::tell` before they are assigned.
 
 use super::{Broken, Kept, named};
 use manager_core::{assignments::Assignments, state::State};

@@ -1,6 +1,6 @@
 //! Agents hold the tasks that the managers have for them and no others, and both know the same of each.
 //!
-//! Seen red: without removals in `Told::tell`.
+//! Seen red: without removals in `SentAssignments::tell`.
 
 use super::{Broken, Kept, converged, named};
 use crate::sim::{World, hosts::Host};

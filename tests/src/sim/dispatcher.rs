@@ -8,12 +8,12 @@ use super::{
 };
 use crate::invariants::a_node_gets_only_its_own_tasks;
 use manager_core::{
-    assignments::Told,
+    assignments::SentAssignments,
     audience::{Concerned, News},
     liveness::Contact,
     networks::Tables,
     state::{Change, Event, Expect, ObjectId, Transaction},
-    under_way::{Reached, UnderWay},
+    under_way::{NetworkAcks, Reached},
 };
 use proto::{
     model::{
@@ -32,9 +32,9 @@ pub struct Session {
     node: NodeId,
     /// Of which tasks there may be something to tell.
     news: News,
-    told: Told,
+    told: SentAssignments,
     /// How far the node is with what it was told of networks.
-    under_way: UnderWay,
+    under_way: NetworkAcks,
     /// When it is looked again whether a task that is held may be stopped.
     look_at: Option<Timestamp>,
     /// Whether a report is being written; the session does nothing else meanwhile.
@@ -140,8 +140,8 @@ impl World {
         let session = Session {
             node,
             news: News::default(),
-            told: Told::default(),
-            under_way: UnderWay::default(),
+            told: SentAssignments::default(),
+            under_way: NetworkAcks::default(),
             look_at: None,
             busy: false,
             inbox: VecDeque::new(),

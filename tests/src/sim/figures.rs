@@ -4,7 +4,7 @@
 
 use super::automation::load_for;
 use manager_core::{
-    autoscaler::{Answer, NewConnections, Usage, counts_connections},
+    autoscaler::{NewConnections, QueryResult, Usage, counts_connections},
     state::State,
 };
 use proto::model::{Autoscale, NodeId, Service, Task, Timestamp};
@@ -40,7 +40,7 @@ pub(super) fn tell_connections(
 }
 
 /// What Prometheus answers to a service's query, if it has one.
-pub(super) fn answer(bounds: &Autoscale, work: u64, is_away: bool) -> Option<Answer> {
+pub(super) fn answer(bounds: &Autoscale, work: u64, is_away: bool) -> Option<QueryResult> {
     let query = bounds.query.clone()?;
     let value = tasks_for(work) * query.target;
     let said = if is_away { Err("Prometheus does not answer".to_owned()) } else { Ok(value) };

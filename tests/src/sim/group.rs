@@ -11,7 +11,7 @@ use super::{
     world::World,
 };
 use crate::invariants::{self, Step};
-use manager_core::state::{Event, Image, Refusal, State, Transaction};
+use manager_core::state::{Event, Refusal, State, StateSnapshot, Transaction};
 use proto::model::Timestamp;
 use std::{collections::BTreeMap, time::Duration};
 
@@ -82,7 +82,7 @@ fn stored(state: &State) -> Vec<u8> {
 }
 
 fn restored(snapshot: &[u8]) -> State {
-    let image: Image = rmp_serde::from_slice(snapshot).expect("a snapshot can be read");
+    let image: StateSnapshot = rmp_serde::from_slice(snapshot).expect("a snapshot can be read");
     State::from_image(image).expect("a snapshot of the same version is taken in")
 }
 

@@ -11,11 +11,11 @@ use super::{
 };
 use crate::invariants;
 use manager_core::{
-    audience::Audience,
+    audience::AffectedNodes,
     autoscaler::{Autoscaler, Usage},
     image_watch::Rounds,
     liveness::{Contact, Liveness},
-    network_news::NetworkNews,
+    network_news::NetworkUpdates,
     rebalancer,
     reconcile::Reconciler,
     state::{Event, Refusal, State},
@@ -51,9 +51,9 @@ pub struct Leading {
     /// The sessions that are open.
     pub sessions: BTreeMap<ConnectionId, Session>,
     /// What nodes are to know of networks, and what is held until they do.
-    pub news: NetworkNews,
+    pub news: NetworkUpdates,
     /// Whom changes concern.
-    pub audience: Audience,
+    pub audience: AffectedNodes,
     writing: Option<Writing>,
     waiting: Vec<Proposal>,
     /// Who waits for what, until it is answered or given up.
@@ -133,8 +133,8 @@ impl Leading {
             contacts_known: Arc::default(),
             current: BTreeMap::new(),
             sessions: BTreeMap::new(),
-            news: NetworkNews::default(),
-            audience: Audience::default(),
+            news: NetworkUpdates::default(),
+            audience: AffectedNodes::default(),
             writing: None,
             waiting: Vec::new(),
             tickets: BTreeMap::new(),

@@ -48,16 +48,16 @@ pub fn tell(figures: &mut Figures, state: &State, leads: bool) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{Bench, node, service};
+    use manager_core::testing::{TestHarness, node, service};
 
     #[test]
     fn what_there_is_is_counted_by_state() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.create(service("web").replicas(3));
-        bench.pass();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.create(service("web").replicas(3));
+        harness.pass();
         let mut figures = Figures::default();
-        tell(&mut figures, &bench.state, true);
+        tell(&mut figures, &harness.state, true);
         let text = figures.text();
         for line in [
             "swarm_manager_leader 1.0",

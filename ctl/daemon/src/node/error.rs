@@ -1,7 +1,7 @@
 //! Why a node could not be brought into or out of a cluster.
 
 use crate::{agent::AgentError, enrol::EnrolError, identity::IdentityError};
-use manager::{StartError, backup::BackupError, lock::VaultError, refounding::RefoundError};
+use manager::{StartError, backup::BackupError, lock::VaultError, refounding::ForceNewClusterError};
 use pki::{authority::AuthorityError, material::MaterialError, signer::SignError};
 use proto::model::Problems;
 use std::{io, path::PathBuf};
@@ -81,7 +81,7 @@ pub enum NodeError {
     Backup(#[from] BackupError),
     /// The cluster can't be founded anew.
     #[error(transparent)]
-    Refound(#[from] RefoundError),
+    Refound(#[from] ForceNewClusterError),
     /// A manager that is needed.
     #[error("{0}")]
     Needed(String),

@@ -110,63 +110,64 @@ mod tests {
     use super::*;
     use crate::{
         liveness::ORPHANED_AFTER,
-        testing::{Bench, network_spec, node, service},
+        testing::{TestHarness, network_spec, node, service},
     };
     use std::time::Duration;
 
     #[test]
     fn a_node_takes_part_in_a_network_as_long_as_a_task_of_its_own_does() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(node(n)));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").replicas(2).network(front));
-        bench.settle();
-        let members =
-            |bench: &Bench| bench.state.network(front).unwrap().nodes.keys().copied().collect::<Vec<_>>();
-        assert_eq!(members(&bench), ids);
-        bench.drain(ids[0]);
-        bench.settle();
-        assert_eq!(members(&bench), ids[1..]);
-        bench.remove(web);
-        bench.settle();
-        assert_eq!((members(&bench), bench.state.held_in(front).count()), (vec![], 0));
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(node(n)));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").replicas(2).network(front));
+        harness.settle();
+        let members = |harness: &TestHarness| {
+            harness.state.network(front).unwrap().nodes.keys().copied().collect::<Vec<_>>()
+        };
+        assert_eq!(members(&harness), ids);
+        harness.drain(ids[0]);
+        harness.settle();
+        assert_eq!(members(&harness), ids[1..]);
+        harness.remove(web);
+        harness.settle();
+        assert_eq!((members(&harness), harness.state.held_in(front).count()), (vec![], 0));
     }
 
     #[test]
     fn a_block_of_which_no_number_is_used_is_given_back() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").replicas(20).network(front));
-        bench.settle();
-        let blocks = |bench: &Bench| bench.state.network(front).unwrap().nodes[&id].blocks.clone();
-        assert_eq!(blocks(&bench), [0, 1].into());
-        bench.scale(web, 1);
-        bench.settle();
-        assert_eq!(blocks(&bench), [0].into());
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").replicas(20).network(front));
+        harness.settle();
+        let blocks = |harness: &TestHarness| harness.state.network(front).unwrap().nodes[&id].blocks.clone();
+        assert_eq!(blocks(&harness), [0, 1].into());
+        harness.scale(web, 1);
+        harness.settle();
+        assert_eq!(blocks(&harness), [0].into());
     }
 
     #[test]
     fn every_node_takes_part_in_the_ingress_network_while_a_port_is_published_there() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(node(n)));
-        let web = bench.create(service("web").ingress_port(80));
-        bench.settle();
-        let members = |bench: &Bench| {
-            networks::ingress(&bench.state).unwrap().nodes.keys().copied().collect::<Vec<_>>()
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(node(n)));
+        let web = harness.create(service("web").ingress_port(80));
+        harness.settle();
+        let members = |harness: &TestHarness| {
+            networks::ingress(&harness.state).unwrap().nodes.keys().copied().collect::<Vec<_>>()
         };
-        assert_eq!(members(&bench), ids);
-        bench.offline.insert(ids[1]);
-        bench.run_for(Duration::from_secs(3600));
-        assert_eq!(members(&bench), ids, "it may come back");
-        bench.run_for(ORPHANED_AFTER);
-        bench.pass();
-        assert_eq!(members(&bench), ids[..1]);
-        bench.offline.clear();
-        bench.settle();
-        assert_eq!(members(&bench), ids);
-        bench.remove(web);
-        bench.settle();
-        assert_eq!(members(&bench), vec![]);
+        assert_eq!(members(&harness), ids);
+        harness.offline.insert(ids[1]);
+        harness.run_for(Duration::from_secs(3600));
+        assert_eq!(members(&harness), ids, "it may come back");
+        harness.run_for(ORPHANED_AFTER);
+        harness.pass();
+        assert_eq!(members(&harness), ids[..1]);
+        harness.offline.clear();
+        harness.settle();
+        assert_eq!(members(&harness), ids);
+        harness.remove(web);
+        harness.settle();
+        assert_eq!(members(&harness), vec![]);
     }
 }

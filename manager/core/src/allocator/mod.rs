@@ -54,67 +54,67 @@ fn waits(task: &Task) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, network_in, node, service};
+    use crate::testing::{TestHarness, network_in, node, service};
 
     #[test]
     fn a_new_task_becomes_pending_once() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").replicas(1));
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").replicas(1));
         let all = Scope::default();
-        bench.decide(|state, now, ids| {
+        harness.decide(|state, now, ids| {
             crate::orchestrator::replicated::decide(state, &all, usize::MAX, now, ids)
         });
-        bench.decide(|state, now, _| decide(state, &all, Moment { now, leader_since: now }));
-        assert_eq!(bench.states(web), [TaskState::Pending]);
+        harness.decide(|state, now, _| decide(state, &all, Moment { now, leader_since: now }));
+        assert_eq!(harness.states(web), [TaskState::Pending]);
         assert!(
-            bench.decide(|state, now, _| decide(state, &all, Moment { now, leader_since: now })).is_empty()
+            harness.decide(|state, now, _| decide(state, &all, Moment { now, leader_since: now })).is_empty()
         );
     }
 
     #[test]
     fn tasks_that_publish_a_port_wait_for_a_network_that_carries_it() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let made = crate::networks::ingress(&bench.state).unwrap().id;
-        let web = bench.create(service("web").ingress_port(80));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let made = crate::networks::ingress(&harness.state).unwrap().id;
+        let web = harness.create(service("web").ingress_port(80));
         // Both were asked for at the same time.
-        let mut before = bench.state.clone();
-        bench.change(Change::DeleteService(web));
-        bench.change(Change::DeleteNetwork(made));
-        std::mem::swap(&mut before, &mut bench.state);
-        let refused = bench.state.apply(&crate::state::Transaction::of(vec![Change::DeleteNetwork(made)]));
+        let mut before = harness.state.clone();
+        harness.change(Change::DeleteService(web));
+        harness.change(Change::DeleteNetwork(made));
+        std::mem::swap(&mut before, &mut harness.state);
+        let refused = harness.state.apply(&crate::state::Transaction::of(vec![Change::DeleteNetwork(made)]));
         assert!(refused.is_err(), "a service publishes through it");
-        let service = bench.service(web);
-        bench.state = before;
-        bench.change(Change::PutService(Box::new(proto::model::Service::clone(&service))));
-        bench.settle();
-        let waiting = bench.live(web)[0].status.message.clone();
+        let service = harness.service(web);
+        harness.state = before;
+        harness.change(Change::PutService(Box::new(proto::model::Service::clone(&service))));
+        harness.settle();
+        let waiting = harness.live(web)[0].status.message.clone();
         assert!(waiting.starts_with("no network carries its published ports: "), "{waiting}");
-        bench
+        harness
             .add_network(proto::model::NetworkSpec { ingress: true, ..crate::testing::network_spec("mesh") });
-        bench.settle();
-        assert_eq!(bench.states(web), [TaskState::Running]);
+        harness.settle();
+        assert_eq!(harness.states(web), [TaskState::Running]);
     }
 
     #[test]
     fn a_service_without_a_virtual_address_has_its_tasks_wait_and_say_why() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         // Five numbers: a router's, three tasks' and a virtual address.
-        let tiny = bench.add_network(network_in("tiny", "10.9.0.0/29"));
-        let first = bench.create(service("first").replicas(3).network(tiny));
-        bench.settle();
-        let second = bench.create(service("second").network(tiny));
-        bench.settle();
-        let waiting = bench.live(second)[0].clone();
+        let tiny = harness.add_network(network_in("tiny", "10.9.0.0/29"));
+        let first = harness.create(service("first").replicas(3).network(tiny));
+        harness.settle();
+        let second = harness.create(service("second").network(tiny));
+        harness.settle();
+        let waiting = harness.live(second)[0].clone();
         assert_eq!(waiting.status.state, TaskState::Pending);
         assert!(
             waiting.status.message.starts_with("network tiny has no free address (5 of 5 used): "),
             "{}",
             waiting.status.message
         );
-        bench.scale(first, 1);
-        bench.settle();
-        assert_eq!(bench.states(second), [TaskState::Running]);
+        harness.scale(first, 1);
+        harness.settle();
+        assert_eq!(harness.states(second), [TaskState::Running]);
     }
 }

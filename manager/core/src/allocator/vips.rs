@@ -62,83 +62,84 @@ fn is_left_slowly(state: &State, service: &Service, network: NetworkId) -> bool 
 mod tests {
     use crate::{
         requests::service::Control,
-        testing::{Bench, network_in, network_spec, node, service},
+        testing::{TestHarness, network_in, network_spec, node, service},
     };
     use proto::model::{Availability, EndpointMode, TaskState};
 
     #[test]
     fn a_service_has_a_virtual_address_in_each_of_its_networks_before_its_tasks_run() {
-        let mut bench = Bench::new();
-        let [front, back] = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
-        let web = bench.create(service("web").network(front).network(back));
-        bench.pass();
-        let vips = bench.service(web).vips.clone();
+        let mut harness = TestHarness::new();
+        let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
+        let web = harness.create(service("web").network(front).network(back));
+        harness.pass();
+        let vips = harness.service(web).vips.clone();
         assert_eq!((vips[&front], vips[&back], vips.len()), (254, 254, 2));
-        let db = bench.create(service("db").network(back));
-        bench.pass();
-        assert_eq!(bench.service(db).vips[&back], 253);
+        let db = harness.create(service("db").network(back));
+        harness.pass();
+        assert_eq!(harness.service(db).vips[&back], 253);
     }
 
     #[test]
     fn another_endpoint_mode_gives_the_address_back_without_new_tasks() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
-        let task = bench.live(web)[0].id;
-        bench.update(web, |spec| spec.endpoint_mode = EndpointMode::Dnsrr);
-        bench.settle();
-        assert!(bench.service(web).vips.is_empty());
-        bench.update(web, |spec| spec.endpoint_mode = EndpointMode::Vip);
-        bench.settle();
-        assert_eq!(bench.service(web).vips.len(), 1);
-        assert_eq!(bench.live(web)[0].id, task);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
+        let task = harness.live(web)[0].id;
+        harness.update(web, |spec| spec.endpoint_mode = EndpointMode::Dnsrr);
+        harness.settle();
+        assert!(harness.service(web).vips.is_empty());
+        harness.update(web, |spec| spec.endpoint_mode = EndpointMode::Vip);
+        harness.settle();
+        assert_eq!(harness.service(web).vips.len(), 1);
+        assert_eq!(harness.live(web)[0].id, task);
     }
 
     #[test]
     fn a_network_that_a_service_leaves_keeps_its_address_until_the_last_task_there_has_ended() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").replicas(2).network(front));
-        bench.settle();
-        bench.update(web, |spec| spec.task.attachments.clear());
-        bench.pass();
-        assert!(bench.service(web).vips.contains_key(&front));
-        bench.settle();
-        assert!(bench.service(web).vips.is_empty());
-        assert_eq!(bench.state.held_in(front).count(), 0);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").replicas(2).network(front));
+        harness.settle();
+        harness.update(web, |spec| spec.task.attachments.clear());
+        harness.pass();
+        assert!(harness.service(web).vips.contains_key(&front));
+        harness.settle();
+        assert!(harness.service(web).vips.is_empty());
+        assert_eq!(harness.state.held_in(front).count(), 0);
     }
 
     #[test]
     fn a_service_that_publishes_on_every_node_has_no_virtual_address_in_the_ingress_network() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").ingress_port(80));
-        bench.settle();
-        assert!(bench.service(web).vips.is_empty());
-        let ingress = crate::networks::ingress(&bench.state).unwrap().id;
-        assert_eq!(bench.live(web)[0].addresses.iter().map(|it| it.network).collect::<Vec<_>>(), [ingress]);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").ingress_port(80));
+        harness.settle();
+        assert!(harness.service(web).vips.is_empty());
+        let ingress = crate::networks::ingress(&harness.state).unwrap().id;
+        assert_eq!(harness.live(web)[0].addresses.iter().map(|it| it.network).collect::<Vec<_>>(), [ingress]);
     }
 
     #[test]
     fn a_task_that_is_not_in_a_full_network_does_not_wait_for_the_virtual_address_there() {
-        let mut bench = Bench::new();
-        let only = bench.add(node(1));
-        let tiny = bench.add_network(network_in("tiny", "10.2.0.0/29"));
-        bench.create(service("others").replicas(3).network(tiny));
-        bench.settle();
-        let set =
-            |bench: &mut Bench, availability| bench.edit_node(only, |it| it.spec.availability = availability);
-        set(&mut bench, Availability::Pause);
-        let web = bench.create(service("web"));
-        bench.settle();
+        let mut harness = TestHarness::new();
+        let only = harness.add(node(1));
+        let tiny = harness.add_network(network_in("tiny", "10.2.0.0/29"));
+        harness.create(service("others").replicas(3).network(tiny));
+        harness.settle();
+        let set = |harness: &mut TestHarness, availability| {
+            harness.edit_node(only, |it| it.spec.availability = availability)
+        };
+        set(&mut harness, Availability::Pause);
+        let web = harness.create(service("web"));
+        harness.settle();
         let attached = service("web").network(tiny).build();
-        bench.update(web, |spec| *spec = attached);
-        bench.control(web, Control::Pause).expect("it has begun");
-        set(&mut bench, Availability::Active);
-        bench.settle();
-        assert_eq!(bench.states(web), [TaskState::Running]);
+        harness.update(web, |spec| *spec = attached);
+        harness.control(web, Control::Pause).expect("it has begun");
+        set(&mut harness, Availability::Active);
+        harness.settle();
+        assert_eq!(harness.states(web), [TaskState::Running]);
     }
 }

@@ -3,13 +3,13 @@
 use super::{Answers, Autoscaler, NewConnections, Usage};
 use crate::{
     requests,
-    testing::{Bench, ServiceBuilder, node, service},
+    testing::{ServiceBuilder, TestHarness, node, service},
 };
 use proto::model::{Autoscale, NodeId, ScalingPace, ScalingStep, ServiceId};
 use std::time::Duration;
 
 struct Balanced {
-    bench: Bench,
+    harness: TestHarness,
     web: ServiceId,
     nodes: Vec<NodeId>,
     autoscaler: Autoscaler,
@@ -18,29 +18,29 @@ struct Balanced {
 impl Balanced {
     /// Four nodes, and a service whose tasks are to have 50 new connections a second each.
     fn new() -> Self {
-        let mut bench = Bench::new();
-        let nodes = (1..=4).map(|number| bench.add(node(number))).collect();
+        let mut harness = TestHarness::new();
+        let nodes = (1..=4).map(|number| harness.add(node(number))).collect();
         let by_connections = Autoscale {
             connections: Some(50.0),
             down: ScalingPace { window: Duration::ZERO, ..ScalingPace::DOWN },
             ..Autoscale::between(1, 8)
         };
-        let web = bench.create(service("web").ingress_port(80).autoscale(by_connections));
-        bench.settle();
-        Self { bench, web, nodes, autoscaler: Autoscaler::default() }
+        let web = harness.create(service("web").ingress_port(80).autoscale(by_connections));
+        harness.settle();
+        Self { harness, web, nodes, autoscaler: Autoscaler::default() }
     }
 
     /// The first nodes tell how many connections began in a second; says how many tasks there are then.
     fn told(&mut self, per_second: &[f64]) -> usize {
-        let at = self.bench.now;
+        let at = self.harness.now;
         let told = self.nodes.iter().zip(per_second);
         let told = told.map(|(&node, &per_second)| ((self.web, node), NewConnections { per_second, at }));
         let usage = Usage { connections: told.collect(), ..Usage::default() };
-        for transaction in self.autoscaler.pass(&self.bench.state, &usage, &Answers::new(), (at, at)) {
-            self.bench.apply(&transaction);
+        for transaction in self.autoscaler.pass(&self.harness.state, &usage, &Answers::new(), (at, at)) {
+            self.harness.apply(&transaction);
         }
-        self.bench.run_for(Duration::from_secs(3));
-        self.bench.live(self.web).len()
+        self.harness.run_for(Duration::from_secs(3));
+        self.harness.live(self.web).len()
     }
 
     fn findings(&self) -> String {
@@ -52,7 +52,7 @@ impl Balanced {
 fn the_connections_of_all_nodes_are_shared_among_the_tasks() {
     let mut web = Balanced::new();
     assert_eq!(web.told(&[60.0, 60.0, 60.0, 20.0]), 4);
-    let reason = web.bench.service(web.web).autoscaling.as_ref().unwrap().reason.clone();
+    let reason = web.harness.service(web.web).autoscaling.as_ref().unwrap().reason.clone();
     assert_eq!(reason, "connections: 200.0 new ones a second, 50 for each task are aimed at: 4 instead of 1");
     assert_eq!(web.told(&[0.0, 0.0, 0.0, 90.0]), 2);
 }
@@ -65,21 +65,21 @@ fn a_silent_node_takes_no_tasks_away_until_it_is_down() {
     assert!(web.findings().contains("1 of 4 nodes say nothing"), "{}", web.findings());
     assert_eq!(web.told(&[]), 4);
     assert_eq!(web.findings(), "connections: not known yet");
-    web.bench.run_for(ScalingStep::PERIOD);
+    web.harness.run_for(ScalingStep::PERIOD);
     assert_eq!(web.told(&[100.0, 100.0, 100.0]), 6, "what is known is enough for more");
     let silent = web.nodes[3];
-    web.bench.offline.insert(silent);
-    web.bench.run_for(Duration::from_secs(60));
+    web.harness.offline.insert(silent);
+    web.harness.run_for(Duration::from_secs(60));
     assert_eq!(web.told(&[50.0, 25.0, 25.0]), 2);
 }
 
 #[test]
 fn a_service_that_nobody_balances_can_not_follow_its_connections() {
-    let bench = Bench::new();
+    let harness = TestHarness::new();
     let by_connections = Autoscale { connections: Some(50.0), ..Autoscale::between(1, 8) };
     let create = |web: ServiceBuilder| {
         let spec = web.autoscale(by_connections.clone()).build();
-        requests::service::create(&bench.state, ServiceId::from_bits(9), spec, bench.now)
+        requests::service::create(&harness.state, ServiceId::from_bits(9), spec, harness.now)
     };
     let refused = create(service("web").host_port(80)).unwrap_err().to_string();
     assert!(refused.contains("give --network or --publish too"), "{refused}");

@@ -4,7 +4,7 @@
 //! some tasks -- nobody connected and no work for long enough --> none -- a node holds a connection, or there is work --> `min` tasks
 //! ```
 //!
-//! Work is what the loads tell that the service follows: see [`Wish`](super::Wish).
+//! Work is what the loads tell that the service follows: see [`Recommendation`](super::Recommendation).
 //!
 //! While a schedule asks for tasks there are some: see [`raised`](super::schedules::raised).
 //!

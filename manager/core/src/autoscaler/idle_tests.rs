@@ -3,7 +3,7 @@
 use super::{Answers, Autoscaler, TaskUse, Usage};
 use crate::{
     requests::service::{ServiceError, create},
-    testing::{BROKEN_IMAGE, Bench, ServiceBuilder, macvlan_in, network_spec, node, service},
+    testing::{BROKEN_IMAGE, ServiceBuilder, TestHarness, macvlan_in, network_spec, node, service},
 };
 use proptest::{collection::vec, prelude::*, sample::select};
 use proto::model::{
@@ -32,7 +32,7 @@ enum News {
 }
 
 struct Scene {
-    bench: Bench,
+    harness: TestHarness,
     web: ServiceId,
     autoscaler: Autoscaler,
     usage: Usage,
@@ -49,16 +49,16 @@ impl Scene {
     }
 
     fn of(service: ServiceBuilder) -> Self {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service.replicas(2).ingress_port(80).idle(30));
-        bench.settle();
-        Self::with(bench, web)
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service.replicas(2).ingress_port(80).idle(30));
+        harness.settle();
+        Self::with(harness, web)
     }
 
-    fn with(bench: Bench, web: ServiceId) -> Self {
+    fn with(harness: TestHarness, web: ServiceId) -> Self {
         Self {
-            bench,
+            harness,
             web,
             autoscaler: Autoscaler::default(),
             usage: Usage::default(),
@@ -69,8 +69,8 @@ impl Scene {
     }
 
     fn learn(&mut self, news: News) {
-        let now = self.bench.now;
-        for (nth, task) in self.bench.live(self.web).iter().enumerate() {
+        let now = self.harness.now;
+        for (nth, task) in self.harness.live(self.web).iter().enumerate() {
             let connected = self.connected.entry(task.id).or_insert(now);
             if news == News::Connected && nth == 0 {
                 *connected = now;
@@ -82,22 +82,22 @@ impl Scene {
             }
         }
         let awaited: BTreeSet<ServiceId> = (news == News::Awaited).then_some(self.web).into_iter().collect();
-        for transaction in self.autoscaler.wake(&self.bench.state, &awaited, now) {
-            self.bench.apply(&transaction);
+        for transaction in self.autoscaler.wake(&self.harness.state, &awaited, now) {
+            self.harness.apply(&transaction);
         }
-        let moment = (now, self.bench.liveness.wall(now));
-        for transaction in self.autoscaler.pass(&self.bench.state, &self.usage, &self.answers, moment) {
-            self.bench.apply(&transaction);
+        let moment = (now, self.harness.liveness.wall(now));
+        for transaction in self.autoscaler.pass(&self.harness.state, &self.usage, &self.answers, moment) {
+            self.harness.apply(&transaction);
         }
-        self.bench.run_for(STEP);
+        self.harness.run_for(STEP);
     }
 
     fn tasks(&self) -> usize {
-        self.bench.live(self.web).len()
+        self.harness.live(self.web).len()
     }
 
     fn reason(&self) -> String {
-        self.bench.service(self.web).autoscaling.as_ref().unwrap().reason.clone()
+        self.harness.service(self.web).autoscaling.as_ref().unwrap().reason.clone()
     }
 }
 
@@ -119,7 +119,7 @@ fn a_service_has_tasks_while_work_waits_for_it_though_nobody_connects() {
     let mut web = Scene::new();
     let (url, query) = ("http://prometheus:9090".to_owned(), "sum(jobs_waiting)".to_owned());
     let query = MetricQuery { url, query, target: 10.0, login: None };
-    web.bench.update(web.web, |spec| spec.autoscale.as_mut().unwrap().query = Some(query.clone()));
+    web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().query = Some(query.clone()));
     let mut told = |answer: Result<f64, &str>, looks: u32| {
         web.answers.insert(web.web, (query.clone(), answer.map_err(ToOwned::to_owned)));
         (0..looks).for_each(|_| web.learn(News::Quiet));
@@ -135,7 +135,7 @@ fn a_service_has_tasks_while_work_waits_for_it_though_nobody_connects() {
 #[test]
 fn a_busy_task_is_not_stopped_though_nobody_is_connected() {
     let mut web = Scene::of(service("web").cpus(100));
-    web.bench.update(web.web, |spec| spec.autoscale.as_mut().unwrap().cpu = Some(50));
+    web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().cpu = Some(50));
     let tasks = [40, 1].map(|millicpus| {
         web.millicpus = Some(millicpus);
         (0..40).for_each(|_| web.learn(News::Quiet));
@@ -160,7 +160,7 @@ fn a_service_that_takes_long_to_start_is_not_stopped_meanwhile() {
     let mut web = Scene::of(service("web").constraint("node.labels.disk==ssd"));
     (0..100).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 2);
-    web.bench
+    web.harness
         .edit_node(NodeId::from_bits(1), |node| drop(node.spec.labels.insert("disk".into(), "ssd".into())));
     (0..20).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
@@ -174,9 +174,9 @@ fn a_service_has_tasks_while_a_schedule_asks_for_some_though_nobody_connects() {
     let expression = "0 1 * * *".parse().unwrap();
     let at_one =
         ScheduledBounds { expression, zone: ZoneName::default(), lasts: 60 * minute, min: 1, max: 0 };
-    web.bench.update(web.web, |spec| spec.autoscale.as_mut().unwrap().schedules = vec![at_one]);
+    web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().schedules = vec![at_one]);
     let tasks = [0, 50, 60].map(|minutes: u32| {
-        web.bench.run_for(minutes * minute);
+        web.harness.run_for(minutes * minute);
         (0..20).for_each(|_| web.learn(News::Quiet));
         web.tasks()
     });
@@ -188,24 +188,24 @@ fn a_service_that_has_no_task_has_some_again_when_people_set_their_number() {
     let mut web = Scene::new();
     (0..11).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
-    web.bench.update(web.web, |spec| spec.autoscale = None);
-    web.bench.settle();
-    assert_eq!(web.bench.service(web.web).spec.mode, ServiceMode::Replicated { replicas: 2 });
+    web.harness.update(web.web, |spec| spec.autoscale = None);
+    web.harness.settle();
+    assert_eq!(web.harness.service(web.web).spec.mode, ServiceMode::Replicated { replicas: 2 });
     assert_eq!(web.tasks(), 2);
 }
 
 #[test]
 fn a_service_that_goes_back_to_where_nobody_could_wake_it_has_its_tasks() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    let web = bench.create(service("web").replicas(2));
-    bench.update(web, |spec| *spec = service("web").replicas(2).ingress_port(80).idle(30).build());
-    bench.settle();
-    let mut web = Scene::with(bench, web);
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    let web = harness.create(service("web").replicas(2));
+    harness.update(web, |spec| *spec = service("web").replicas(2).ingress_port(80).idle(30).build());
+    harness.settle();
+    let mut web = Scene::with(harness, web);
     (0..20).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
-    web.bench.rollback(web.web);
-    assert_eq!(web.bench.service(web.web).spec.idle(), Some(Duration::from_secs(30)));
+    web.harness.rollback(web.web);
+    assert_eq!(web.harness.service(web.web).spec.idle(), Some(Duration::from_secs(30)));
     web.learn(News::Quiet);
     assert_eq!(web.tasks(), 2);
     assert!(web.reason().contains("publish a port without mode=host"), "{}", web.reason());
@@ -219,11 +219,11 @@ fn an_update_that_comes_while_there_is_no_task_is_tried_and_a_broken_one_is_roll
     for (image, state) in [("app:2", RolloutState::Completed), (BROKEN_IMAGE, RolloutState::RolledBack)] {
         (0..20).for_each(|_| web.learn(News::Quiet));
         assert_eq!(web.tasks(), 0);
-        web.bench.update_image(web.web, image);
+        web.harness.update_image(web.web, image);
         web.learn(News::Quiet);
         assert_eq!((web.tasks(), web.reason()), (2, "an update or rollback is tried".to_owned()));
         (0..30).for_each(|_| web.learn(News::Quiet));
-        let service = web.bench.service(web.web);
+        let service = web.harness.service(web.web);
         assert_eq!(service.rollout.as_ref().map(|rollout| rollout.state), Some(state));
         assert_eq!((service.spec.task.container.image.as_str(), web.tasks()), ("app:2", 0));
     }
@@ -232,7 +232,7 @@ fn an_update_that_comes_while_there_is_no_task_is_tried_and_a_broken_one_is_roll
 #[test]
 fn a_service_keeps_its_tasks_until_its_update_is_over() {
     let mut web = Scene::of(service("web").update(|config| config.monitor = Duration::from_secs(120)));
-    web.bench.update_image(web.web, "app:2");
+    web.harness.update_image(web.web, "app:2");
     let tasks = [30, 40].map(|looks| {
         (0..looks).for_each(|_| web.learn(News::Quiet));
         web.tasks()
@@ -243,8 +243,8 @@ fn a_service_keeps_its_tasks_until_its_update_is_over() {
 #[test]
 fn people_say_how_many_tasks_a_service_has_that_follows_no_load() {
     let mut web = Scene::new();
-    web.bench.scale(web.web, 3);
-    web.bench.settle();
+    web.harness.scale(web.web, 3);
+    web.harness.settle();
     assert_eq!(web.tasks(), 3);
     (0..20).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
@@ -254,12 +254,12 @@ fn people_say_how_many_tasks_a_service_has_that_follows_no_load() {
 
 #[test]
 fn a_service_always_has_tasks_if_nodes_would_not_see_who_connects() {
-    let mut bench = Bench::new();
-    let front = bench.add_network(network_spec("front"));
-    let local = bench.add_network(NetworkSpec { kind: NetworkKind::Bridge, ..network_spec("local") });
-    let lan = bench.add_network(macvlan_in("lan", "192.0.2.0/24"));
+    let mut harness = TestHarness::new();
+    let front = harness.add_network(network_spec("front"));
+    let local = harness.add_network(NetworkSpec { kind: NetworkKind::Bridge, ..network_spec("local") });
+    let lan = harness.add_network(macvlan_in("lan", "192.0.2.0/24"));
     let ask = |service: ServiceBuilder| {
-        create(&bench.state, ServiceId::from_bits(99), service.idle(30).build(), bench.now).map(drop)
+        create(&harness.state, ServiceId::from_bits(99), service.idle(30).build(), harness.now).map(drop)
     };
     let refused = || Err(ServiceError::ClientsUnseen);
     assert_eq!(ask(service("web").network(front)), Ok(()));
@@ -278,9 +278,9 @@ proptest! {
         history in vec((select(vec![News::Connected, News::Quiet, News::Silence, News::Awaited]), 1..20usize), 1..8)
     ) {
         let mut web = Scene::new();
-        let (mut needed_at, mut heard_at) = (web.bench.now, web.bench.now);
+        let (mut needed_at, mut heard_at) = (web.harness.now, web.harness.now);
         for news in history.into_iter().flat_map(|(news, times)| std::iter::repeat_n(news, times)) {
-            let (before, now) = (web.tasks(), web.bench.now);
+            let (before, now) = (web.tasks(), web.harness.now);
             web.learn(news);
             match news {
                 News::Silence => {}

@@ -32,7 +32,7 @@ mod wish;
 pub use connections::{Connections, NewConnections, counts_connections};
 pub use history::History;
 pub use readings::{TaskUse, Usage};
-pub use wish::{Reading, Wish};
+pub use wish::{Reading, Recommendation};
 
 use crate::{
     networks,
@@ -40,7 +40,7 @@ use crate::{
 };
 use idle::Contacts;
 use proto::model::{Autoscale, Autoscaling, MetricQuery, Service, ServiceId, Timestamp};
-use readings::Figure;
+use readings::MetricKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a service has tasks that would have none while nobody connects.
@@ -48,10 +48,10 @@ const UNSEEN: &str = "there are tasks though nobody may be connected, as nodes w
                       overlay network, or publish a port without mode=host";
 
 /// What Prometheus was asked, and what it has answered, or why it has not.
-pub type Answer = (MetricQuery, Result<f64, String>);
+pub type QueryResult = (MetricQuery, Result<f64, String>);
 
 /// The answers for services.
-pub type Answers = BTreeMap<ServiceId, Answer>;
+pub type Answers = BTreeMap<ServiceId, QueryResult>;
 
 /// Decides for every service of a leadership, time after time.
 #[derive(Debug, Default)]
@@ -182,31 +182,31 @@ fn wishes(
     state: &State,
     service: &Service,
     bounds: &Autoscale,
-    (usage, answer): (&Usage, Option<&Answer>),
+    (usage, answer): (&Usage, Option<&QueryResult>),
     now: Timestamp,
-) -> Vec<Wish> {
+) -> Vec<Recommendation> {
     let current = service.replicas().unwrap_or(0);
-    let shares = [(Figure::Cpu, bounds.cpu), (Figure::Memory, bounds.memory)];
+    let shares = [(MetricKind::Cpu, bounds.cpu), (MetricKind::Memory, bounds.memory)];
     let of_tasks = shares.into_iter().filter_map(|(figure, target)| {
         let target = target?;
         let readings = readings::of(state, service, usage, figure, now);
         let wish = wish::by_share(figure.name(), current, (target, bounds.tolerance), &readings);
         // Memory is held without work, too.
-        Some(Wish { has_work: wish.has_work && figure == Figure::Cpu, ..wish })
+        Some(Recommendation { has_work: wish.has_work && figure == MetricKind::Cpu, ..wish })
     });
     // People may have changed the query while it was being answered.
     let answer_to =
         |query: &MetricQuery| answer.filter(|(asked, _)| asked == query).map(|(_, answer)| answer);
     let of_query = bounds.query.as_ref().map(|query| match answer_to(query) {
         Some(Ok(value)) => wish::by_value(current, (query.target, bounds.tolerance), *value),
-        Some(Err(error)) => Wish::unknown(format!("query: {error}")),
-        None => Wish::unknown("query: not answered yet".to_owned()),
+        Some(Err(error)) => Recommendation::unknown(format!("query: {error}")),
+        None => Recommendation::unknown("query: not answered yet".to_owned()),
     });
     let of_connections = bounds.connections.map(|target| {
         let told = connections::of(state, service, &usage.connections, now);
         wish::by_connections(current, (target, bounds.tolerance), &told)
     });
-    let wishes: Vec<Wish> = of_tasks.chain(of_query).chain(of_connections).collect();
+    let wishes: Vec<Recommendation> = of_tasks.chain(of_query).chain(of_connections).collect();
     if wishes.is_empty() { vec![wish::fewest(current, bounds.min)] } else { wishes }
 }
 
@@ -214,7 +214,7 @@ fn wishes(
 pub fn decide(
     bounds: &Autoscale,
     current: u32,
-    wishes: Vec<Wish>,
+    wishes: Vec<Recommendation>,
     history: &mut History,
     now: Timestamp,
 ) -> Verdict {

@@ -32,24 +32,24 @@ pub struct TaskUse {
 
 /// What nodes are asked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Figure {
+pub(super) enum MetricKind {
     Cpu,
     Memory,
 }
 
-impl Figure {
+impl MetricKind {
     pub fn name(self) -> &'static str {
         match self {
-            Figure::Cpu => "cpu",
-            Figure::Memory => "memory",
+            MetricKind::Cpu => "cpu",
+            MetricKind::Memory => "memory",
         }
     }
 
     /// The percentage of what is meant for the task.
     fn share(self, task: &Task, used: &TaskUse) -> Option<f64> {
         let (used, base) = match self {
-            Figure::Cpu => (used.millicpus?.saturating_mul(1_000_000), task.spec.task.cpu_base()?),
-            Figure::Memory => (used.memory_bytes?, task.spec.task.memory_base()?),
+            MetricKind::Cpu => (used.millicpus?.saturating_mul(1_000_000), task.spec.task.cpu_base()?),
+            MetricKind::Memory => (used.memory_bytes?, task.spec.task.memory_base()?),
         };
         Some(used as f64 * 100.0 / base as f64)
     }
@@ -60,7 +60,7 @@ pub(super) fn of(
     state: &State,
     service: &Service,
     usage: &Usage,
-    figure: Figure,
+    figure: MetricKind,
     now: Timestamp,
 ) -> Vec<Reading> {
     let tasks = state.tasks_of(service.id).filter(|task| task.is_runnable());

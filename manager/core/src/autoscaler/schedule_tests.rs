@@ -1,6 +1,6 @@
 //! Bounds that are higher at certain times, whatever clocks and leaders do.
 
-use super::{History, Wish, decide, schedules::raised};
+use super::{History, Recommendation, decide, schedules::raised};
 use proptest::{collection::vec, prelude::*, sample::select};
 use proto::model::{Autoscale, Schedule, ScheduledBounds, Timestamp};
 use std::time::Duration;
@@ -70,7 +70,7 @@ proptest! {
                 history = History::new(current, now);
             }
             let (bounds, _) = raised(&web, wall);
-            let wishes = vec![Wish { replicas: Some(wish), has_work: false, words: String::new() }];
+            let wishes = vec![Recommendation { replicas: Some(wish), has_work: false, words: String::new() }];
             current = decide(&bounds, current, wishes, &mut history, now).replicas;
             prop_assert!((bounds.min..=bounds.max).contains(&current), "{current} at {wall:?}");
         }

@@ -3,7 +3,7 @@
 use super::{Answers, Autoscaler, TaskUse, Usage};
 use crate::{
     requests::service::update,
-    testing::{Bench, node, service},
+    testing::{TestHarness, node, service},
 };
 use proto::model::{
     Autoscale, MetricQuery, ScalingPace, ScalingStep, ScheduledBounds, ServiceId, ServiceMode, ServiceSpec,
@@ -21,7 +21,7 @@ fn half() -> Autoscale {
 }
 
 struct Loaded {
-    bench: Bench,
+    harness: TestHarness,
     web: ServiceId,
     autoscaler: Autoscaler,
     usage: Usage,
@@ -30,14 +30,14 @@ struct Loaded {
 
 impl Loaded {
     fn new(autoscale: Autoscale) -> Self {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for number in 1..=4 {
-            bench.add(node(number));
+            harness.add(node(number));
         }
-        let web = bench.create(service("web").cpus(1000).autoscale(autoscale));
-        bench.settle();
+        let web = harness.create(service("web").cpus(1000).autoscale(autoscale));
+        harness.settle();
         Self {
-            bench,
+            harness,
             web,
             autoscaler: Autoscaler::default(),
             usage: Usage::default(),
@@ -48,23 +48,23 @@ impl Loaded {
     /// Shares so many thousandths of processors among the tasks for some time; tells how many there are then.
     fn work(&mut self, millicpus: u64, seconds: u64) -> usize {
         for _ in 0..seconds / 3 {
-            let live = self.bench.live(self.web);
-            let at = self.bench.now;
+            let live = self.harness.live(self.web);
+            let at = self.harness.now;
             let millicpus = Some(millicpus / live.len() as u64);
             let used = TaskUse { millicpus, memory_bytes: Some(1), at, idle: None };
             self.usage.tasks = live.iter().map(|task| (task.id, used)).collect();
             self.decide();
         }
-        self.bench.live(self.web).len()
+        self.harness.live(self.web).len()
     }
 
     fn decide(&mut self) {
-        let bench = &mut self.bench;
-        let moment = (bench.now, bench.liveness.wall(bench.now));
-        for transaction in self.autoscaler.pass(&bench.state, &self.usage, &self.answers, moment) {
-            bench.apply(&transaction);
+        let harness = &mut self.harness;
+        let moment = (harness.now, harness.liveness.wall(harness.now));
+        for transaction in self.autoscaler.pass(&harness.state, &self.usage, &self.answers, moment) {
+            harness.apply(&transaction);
         }
-        bench.run_for(Duration::from_secs(3));
+        harness.run_for(Duration::from_secs(3));
     }
 
     fn findings(&self) -> String {
@@ -77,7 +77,7 @@ fn a_service_grows_with_its_load_and_falls_once_that_is_over_for_long_enough() {
     let mut web = Loaded::new(half());
     assert_eq!(web.work(400, 30), 1);
     assert_eq!(web.work(2_000, 30), 4);
-    let known = web.bench.service(web.web);
+    let known = web.harness.service(web.web);
     let reason = &known.autoscaling.as_ref().unwrap().reason;
     assert!(
         reason.starts_with("cpu: tasks use 200% on average, 50% is aimed at: 4 instead of 1"),
@@ -117,7 +117,7 @@ fn a_new_leader_and_silent_nodes_take_no_tasks_away() {
     for _ in 0..60 {
         web.decide();
     }
-    assert_eq!(web.bench.live(web.web).len(), 4, "{}", web.findings());
+    assert_eq!(web.harness.live(web.web).len(), 4, "{}", web.findings());
 }
 
 #[test]
@@ -126,10 +126,10 @@ fn a_query_is_shared_among_the_tasks_and_one_that_fails_changes_nothing() {
     let mut web = Loaded::new(Autoscale { query: Some(query.clone()), cpu: None, ..half() });
     web.answers.insert(web.web, (query.clone(), Ok(55.0)));
     (0..10).for_each(|_| web.decide());
-    assert_eq!(web.bench.live(web.web).len(), 6);
+    assert_eq!(web.harness.live(web.web).len(), 6);
     web.answers.insert(web.web, (query, Err("cannot reach http://p".into())));
     (0..60).for_each(|_| web.decide());
-    assert_eq!(web.bench.live(web.web).len(), 6);
+    assert_eq!(web.harness.live(web.web).len(), 6);
     assert_eq!(web.findings(), "query: cannot reach http://p");
 }
 
@@ -139,9 +139,9 @@ fn an_answer_to_the_query_before_is_not_held_against_the_new_target() {
     let mut web = Loaded::new(Autoscale { query: Some(query.clone()), cpu: None, ..half() });
     web.answers.insert(web.web, (query.clone(), Ok(1e9)));
     let jobs = MetricQuery { query: "jobs".into(), target: 10.0, ..query };
-    web.bench.update(web.web, |spec| spec.autoscale.as_mut().unwrap().query = Some(jobs));
+    web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().query = Some(jobs));
     web.decide();
-    assert_eq!((web.bench.live(web.web).len(), web.findings()), (1, "query: not answered yet".into()));
+    assert_eq!((web.harness.live(web.web).len(), web.findings()), (1, "query: not answered yet".into()));
 }
 
 #[test]
@@ -153,10 +153,10 @@ fn a_schedule_alone_has_more_tasks_for_a_while_whoever_leads() {
     // It is a quarter past midnight.
     let mut web = Loaded::new(Autoscale { cpu: None, schedules: vec![at_one], ..half() });
     let mut live_after = |minutes: u32| {
-        web.bench.run_for(minutes * minute);
+        web.harness.run_for(minutes * minute);
         web.autoscaler = Autoscaler::default();
         (0..30).for_each(|_| web.decide());
-        (web.bench.live(web.web).len(), web.findings())
+        (web.harness.live(web.web).len(), web.findings())
     };
     assert_eq!(live_after(0).0, 1);
     let (live, findings) = live_after(50);
@@ -169,20 +169,20 @@ fn a_schedule_alone_has_more_tasks_for_a_while_whoever_leads() {
 fn people_change_the_bounds_and_not_the_number_which_stays_when_they_end_it() {
     let mut web = Loaded::new(half());
     web.work(2_000, 30);
-    let known = web.bench.service(web.web);
+    let known = web.harness.service(web.web);
     let spec = |change: fn(&mut ServiceSpec)| {
         let mut spec = ServiceSpec::clone(&known.spec);
         change(&mut spec);
-        update(&web.bench.state, &known, known.version, spec, web.bench.now)
+        update(&web.harness.state, &known, known.version, spec, web.harness.now)
     };
     let refused = spec(|spec| spec.mode = ServiceMode::Replicated { replicas: 7 }).unwrap_err().to_string();
     assert!(refused.contains("shoal service autoscale web --min"), "{refused}");
-    web.bench.update(web.web, |spec| spec.autoscale.as_mut().unwrap().min = 6);
-    web.bench.settle();
-    assert_eq!(web.bench.live(web.web).len(), 6);
-    web.bench.update(web.web, |spec| spec.autoscale = None);
-    web.bench.settle();
-    let known = web.bench.service(web.web);
+    web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().min = 6);
+    web.harness.settle();
+    assert_eq!(web.harness.live(web.web).len(), 6);
+    web.harness.update(web.web, |spec| spec.autoscale = None);
+    web.harness.settle();
+    let known = web.harness.service(web.web);
     assert_eq!((known.spec.mode, &known.autoscaling), (ServiceMode::Replicated { replicas: 6 }, &None));
-    assert_eq!(web.bench.live(web.web).len(), 6);
+    assert_eq!(web.harness.live(web.web).len(), 6);
 }

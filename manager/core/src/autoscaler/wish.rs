@@ -15,7 +15,7 @@ pub enum Reading {
 
 /// A figure's wish.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Wish {
+pub struct Recommendation {
     /// How many tasks; `None` if nothing is known.
     pub replicas: Option<u32>,
     /// Whether there is work, so that a service that may be idle is not.
@@ -24,7 +24,7 @@ pub struct Wish {
     pub words: String,
 }
 
-impl Wish {
+impl Recommendation {
     pub(super) fn unknown(words: String) -> Self {
         Self { replicas: None, has_work: false, words }
     }
@@ -36,14 +36,14 @@ pub(super) fn by_share(
     current: u32,
     (target, tolerance): (u32, u32),
     readings: &[Reading],
-) -> Wish {
+) -> Recommendation {
     let used = readings.iter().filter_map(|reading| match reading {
         Reading::Used(share) => Some(*share),
         Reading::NotYet | Reading::Silent => None,
     });
     let used: Vec<f64> = used.collect();
     if used.is_empty() {
-        return Wish::unknown(format!("{name}: not known yet"));
+        return Recommendation::unknown(format!("{name}: not known yet"));
     }
     let count = |what: Reading| readings.iter().filter(|reading| **reading == what).count();
     let (not_yet, silent) = (count(Reading::NotYet), count(Reading::Silent));
@@ -68,24 +68,32 @@ pub(super) fn by_share(
     }
     // Programs do a little now and then also if there is no work.
     let has_work = used.iter().any(|share| share * 10.0 >= target);
-    Wish { replicas: Some(replicas), has_work, words: wished(words, current, replicas) }
+    Recommendation { replicas: Some(replicas), has_work, words: wished(words, current, replicas) }
 }
 
 /// What is wished for by a value that is to be shared among the tasks.
-pub(super) fn by_value(current: u32, (target, tolerance): (f64, u32), value: f64) -> Wish {
+pub(super) fn by_value(current: u32, (target, tolerance): (f64, u32), value: f64) -> Recommendation {
     if !value.is_finite() {
-        return Wish::unknown(format!("query: its value is {value}, which is no number"));
+        return Recommendation::unknown(format!("query: its value is {value}, which is no number"));
     }
     let replicas = shared(current, (target, tolerance), value);
     let words = format!("query: {value:.2}, {target} for each task is aimed at");
-    Wish { replicas: Some(replicas), has_work: value > 0.0, words: wished(words, current, replicas) }
+    Recommendation {
+        replicas: Some(replicas),
+        has_work: value > 0.0,
+        words: wished(words, current, replicas),
+    }
 }
 
 /// What is wished for by the new connections of a second: those that each node tells of, or `None` where it says nothing.
-pub(super) fn by_connections(current: u32, (target, tolerance): (f64, u32), told: &[Option<f64>]) -> Wish {
+pub(super) fn by_connections(
+    current: u32,
+    (target, tolerance): (f64, u32),
+    told: &[Option<f64>],
+) -> Recommendation {
     let known: Vec<f64> = told.iter().flatten().copied().collect();
     if known.is_empty() {
-        return Wish::unknown("connections: not known yet".to_owned());
+        return Recommendation::unknown("connections: not known yet".to_owned());
     }
     let (sum, silent) = (known.iter().sum::<f64>(), told.len() - known.len());
     let wanted = shared(current, (target, tolerance), sum);
@@ -95,13 +103,13 @@ pub(super) fn by_connections(current: u32, (target, tolerance): (f64, u32), told
     if silent > 0 {
         words += &format!(", and {silent} of {} nodes say nothing", told.len());
     }
-    Wish { replicas: Some(replicas), has_work: sum > 0.0, words: wished(words, current, replicas) }
+    Recommendation { replicas: Some(replicas), has_work: sum > 0.0, words: wished(words, current, replicas) }
 }
 
 /// What is wished for where no load is looked at: as few tasks as are allowed.
-pub(super) fn fewest(current: u32, min: u32) -> Wish {
+pub(super) fn fewest(current: u32, min: u32) -> Recommendation {
     let words = "no load is followed".to_owned();
-    Wish { replicas: Some(min), has_work: false, words: wished(words, current, min) }
+    Recommendation { replicas: Some(min), has_work: false, words: wished(words, current, min) }
 }
 
 /// The number of tasks among which a value is to be shared.

@@ -21,7 +21,7 @@ const DIGEST_SHOWN: usize = "sha256:".len() + 12;
 
 /// What a registry said.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct RegistryResponse {
     /// What was asked.
     pub question: Question,
     /// The services that followed the image then.
@@ -55,7 +55,12 @@ pub enum Said {
 
 /// What an answer changes about one of its services: the update, what people are told, or a run that has waited for it; `None` if it
 /// changes nothing.
-pub fn decide(state: &State, id: ServiceId, answer: &Answer, now: Timestamp) -> Option<Transaction> {
+pub fn decide(
+    state: &State,
+    id: ServiceId,
+    answer: &RegistryResponse,
+    now: Timestamp,
+) -> Option<Transaction> {
     let service = state.service(id)?;
     if Question::of(service).as_ref() != Some(&answer.question) || service.spec_version > answer.since {
         return None;
@@ -87,7 +92,12 @@ pub(crate) fn begin_run(service: &Service, run: &JobRun, unknown: Option<&str>) 
     [Change::SetJobRun { service: service.id, run: begun }].into_iter().chain(told).collect()
 }
 
-fn follow(state: &State, service: &Service, answer: &Answer, now: Timestamp) -> Option<Transaction> {
+fn follow(
+    state: &State,
+    service: &Service,
+    answer: &RegistryResponse,
+    now: Timestamp,
+) -> Option<Transaction> {
     let (digest, found) = match &answer.said {
         Said::Failed { times, .. } if *times < FAILURES_TOLD => return None,
         Said::Failed { reason, .. } => return tell(service, Some(reason.clone())),

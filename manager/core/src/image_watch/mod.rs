@@ -26,7 +26,7 @@ mod tag_tests;
 mod tests;
 
 pub(crate) use answer::begin_run;
-pub use answer::{Answer, Said, decide};
+pub use answer::{RegistryResponse, Said, decide};
 pub use rounds::{Request, Rounds};
 
 use proto::{

@@ -3,7 +3,7 @@
 //! None of it is in the state: a new leader begins its own rounds, each image at a random moment of its interval, so that
 //! neither a change of leaders nor the end of an outage has all of them asked for at once.
 
-use super::{Answer, FoundImage, Look, Question, Said, digest, digest_of};
+use super::{FoundImage, Look, Question, RegistryResponse, Said, digest, digest_of};
 use crate::{requests::registry_login, state::State};
 use proto::{
     convert::registry_of,
@@ -95,7 +95,7 @@ impl Rounds {
         said: Result<Look, String>,
         now: Timestamp,
         random: &mut dyn IdSource,
-    ) -> Option<Answer> {
+    ) -> Option<RegistryResponse> {
         let image = self.images.get_mut(&request.question)?;
         let since = image.asked.take()?;
         let interval = image.services.values().min().copied()?;
@@ -115,7 +115,7 @@ impl Rounds {
             }
         };
         let services = image.services.keys().copied().collect();
-        Some(Answer { question: request.question.clone(), services, since, said, present })
+        Some(RegistryResponse { question: request.question.clone(), services, since, said, present })
     }
 
     /// Notes which services have begun to follow an image, or another one, and which don't any more.

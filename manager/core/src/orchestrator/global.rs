@@ -160,7 +160,7 @@ mod tests {
     use super::*;
     use crate::{
         requests::service::Control,
-        testing::{Bench, ServiceBuilder, node, service},
+        testing::{ServiceBuilder, TestHarness, node, service},
     };
     use proto::model::{
         Confinement, MountKind, RolloutState, ServiceId, TaskState, VolumeOptions, VolumePlugin,
@@ -168,17 +168,17 @@ mod tests {
     use std::time::Duration;
 
     /// Two nodes, the first one with a label.
-    fn bench(service: ServiceBuilder) -> (Bench, ServiceId, [NodeId; 2]) {
-        let mut bench = Bench::new();
-        let nodes = [bench.add(node(1).label("disk", "ssd")), bench.add(node(2))];
-        let service = bench.create(service.global());
-        bench.settle();
-        (bench, service, nodes)
+    fn harness(service: ServiceBuilder) -> (TestHarness, ServiceId, [NodeId; 2]) {
+        let mut harness = TestHarness::new();
+        let nodes = [harness.add(node(1).label("disk", "ssd")), harness.add(node(2))];
+        let service = harness.create(service.global());
+        harness.settle();
+        (harness, service, nodes)
     }
 
     /// The nodes on which the service has a live task that runs.
-    fn running_on(bench: &Bench, service: ServiceId) -> Vec<NodeId> {
-        let live = bench.live(service);
+    fn running_on(harness: &TestHarness, service: ServiceId) -> Vec<NodeId> {
+        let live = harness.live(service);
         live.iter()
             .filter(|task| task.status.state == TaskState::Running)
             .filter_map(|task| task.node)
@@ -187,165 +187,165 @@ mod tests {
 
     #[test]
     fn every_node_has_one_task_and_so_has_one_that_joins() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        assert_eq!(running_on(&bench, agent), [a, b]);
-        let c = bench.add(node(3));
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, b, c]);
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        assert_eq!(running_on(&harness, agent), [a, b]);
+        let c = harness.add(node(3));
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, b, c]);
     }
 
     #[test]
     fn nodes_that_do_not_meet_the_constraints_have_none() {
-        let (mut bench, agent, [a, b]) = bench(service("agent").constraint("node.labels.disk==ssd"));
-        assert_eq!(running_on(&bench, agent), [a]);
-        bench.edit_node(a, |node| node.spec.labels.clear());
-        bench.edit_node(b, |node| drop(node.spec.labels.insert("disk".into(), "ssd".into())));
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [b]);
+        let (mut harness, agent, [a, b]) = harness(service("agent").constraint("node.labels.disk==ssd"));
+        assert_eq!(running_on(&harness, agent), [a]);
+        harness.edit_node(a, |node| node.spec.labels.clear());
+        harness.edit_node(b, |node| drop(node.spec.labels.insert("disk".into(), "ssd".into())));
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [b]);
     }
 
     #[test]
     fn nodes_on_which_its_containers_can_not_run_have_none_and_hold_nothing_up() {
-        let mut bench = Bench::new();
-        let [a, b] = [1, 2].map(|n| bench.add(node(n)));
-        bench.edit_node(a, |node| node.description.as_mut().unwrap().runtimes = ["runc".into()].into());
-        bench.edit_node(b, |node| node.description.as_mut().unwrap().arch = "riscv64".into());
+        let mut harness = TestHarness::new();
+        let [a, b] = [1, 2].map(|n| harness.add(node(n)));
+        harness.edit_node(a, |node| node.description.as_mut().unwrap().runtimes = ["runc".into()].into());
+        harness.edit_node(b, |node| node.description.as_mut().unwrap().arch = "riscv64".into());
         let runc = Confinement { runtime: Some("runc".into()), ..Default::default() };
-        let sandboxed = bench.create(service("sandboxed").global().confined(runc.clone()));
-        let agent = bench.create(service("agent").global());
-        bench.update(agent, |spec| spec.task.platforms = vec!["linux/riscv64".parse().unwrap()]);
-        let job = bench.create(service("job").global_job().confined(runc));
-        bench.settle();
-        assert_eq!((running_on(&bench, sandboxed), running_on(&bench, agent)), (vec![a], vec![b]));
-        assert_eq!(bench.tasks(job).iter().map(|task| task.node).collect::<Vec<_>>(), [Some(a)]);
-        bench.update_image(sandboxed, "app:2");
-        bench.settle();
+        let sandboxed = harness.create(service("sandboxed").global().confined(runc.clone()));
+        let agent = harness.create(service("agent").global());
+        harness.update(agent, |spec| spec.task.platforms = vec!["linux/riscv64".parse().unwrap()]);
+        let job = harness.create(service("job").global_job().confined(runc));
+        harness.settle();
+        assert_eq!((running_on(&harness, sandboxed), running_on(&harness, agent)), (vec![a], vec![b]));
+        assert_eq!(harness.tasks(job).iter().map(|task| task.node).collect::<Vec<_>>(), [Some(a)]);
+        harness.update_image(sandboxed, "app:2");
+        harness.settle();
         assert_eq!(
-            bench.service(sandboxed).rollout.as_ref().map(|rollout| rollout.state),
+            harness.service(sandboxed).rollout.as_ref().map(|rollout| rollout.state),
             Some(RolloutState::Completed)
         );
-        bench.edit_node(b, |node| node.description.as_mut().unwrap().runtimes = ["runc".into()].into());
-        bench.settle();
-        assert_eq!(running_on(&bench, sandboxed), [a, b]);
+        harness.edit_node(b, |node| node.description.as_mut().unwrap().runtimes = ["runc".into()].into());
+        harness.settle();
+        assert_eq!(running_on(&harness, sandboxed), [a, b]);
     }
 
     #[test]
     fn until_an_update_is_promoted_the_nodes_beside_its_canaries_are_judged_by_the_spec_that_they_have() {
-        let (mut bench, agent, [a, b]) = bench(service("agent").update(|config| config.canary = 1));
-        let c = bench.add(node(3).label("disk", "ssd"));
-        bench.settle();
+        let (mut harness, agent, [a, b]) = harness(service("agent").update(|config| config.canary = 1));
+        let c = harness.add(node(3).label("disk", "ssd"));
+        harness.settle();
         let ssd = "node.labels.disk==ssd".parse().unwrap();
-        bench.update(agent, |spec| spec.task.constraints.push(ssd));
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, b, c]);
-        bench.control(agent, Control::Promote).unwrap();
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, c]);
+        harness.update(agent, |spec| spec.task.constraints.push(ssd));
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, b, c]);
+        harness.control(agent, Control::Promote).unwrap();
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, c]);
     }
 
     #[test]
     fn a_drained_node_gets_its_task_back_when_it_is_active_again() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        bench.drain(a);
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [b]);
-        bench.edit_node(a, |node| node.spec.availability = Availability::Active);
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, b]);
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        harness.drain(a);
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [b]);
+        harness.edit_node(a, |node| node.spec.availability = Availability::Active);
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, b]);
     }
 
     #[test]
     fn a_paused_node_keeps_its_task_and_gets_no_other() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        bench.edit_node(a, |node| node.spec.availability = Availability::Pause);
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, b]);
-        bench.fail_one(agent);
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [b]);
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        harness.edit_node(a, |node| node.spec.availability = Availability::Pause);
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, b]);
+        harness.fail_one(agent);
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [b]);
     }
 
     #[test]
     fn a_node_short_of_disk_space_keeps_its_task_through_an_update_and_gets_that_later() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        let full = |bench: &mut Bench, pressure: &str| {
-            bench.edit_node(a, |node| node.description.as_mut().unwrap().disk.pressure = pressure.into());
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        let full = |harness: &mut TestHarness, pressure: &str| {
+            harness.edit_node(a, |node| node.description.as_mut().unwrap().disk.pressure = pressure.into());
         };
-        let before = bench.live(agent)[0].id;
-        full(&mut bench, "its disk is full");
-        bench.update_image(agent, "app:2");
-        bench.run_for(Duration::from_secs(60));
-        assert_eq!((running_on(&bench, agent), bench.live(agent)[0].id), (vec![a, b], before));
-        full(&mut bench, "");
-        bench.run_for(Duration::from_secs(60));
+        let before = harness.live(agent)[0].id;
+        full(&mut harness, "its disk is full");
+        harness.update_image(agent, "app:2");
+        harness.run_for(Duration::from_secs(60));
+        assert_eq!((running_on(&harness, agent), harness.live(agent)[0].id), (vec![a, b], before));
+        full(&mut harness, "");
+        harness.run_for(Duration::from_secs(60));
         let images: Vec<String> =
-            bench.live(agent).iter().map(|task| task.spec.task.container.image.to_string()).collect();
+            harness.live(agent).iter().map(|task| task.spec.task.container.image.to_string()).collect();
         assert_eq!(images, ["app:2", "app:2"]);
     }
 
     #[test]
     fn a_task_stays_while_the_plugin_of_its_volume_restarts() {
-        let mut bench = Bench::new();
-        let a = bench.add(node(1));
-        let restart = |bench: &mut Bench, plugins: &[&str]| {
+        let mut harness = TestHarness::new();
+        let a = harness.add(node(1));
+        let restart = |harness: &mut TestHarness, plugins: &[&str]| {
             let names = plugins.iter().map(ToString::to_string).collect();
-            bench.edit_node(a, |node| node.description.as_mut().unwrap().volume_plugins = names);
-            bench.settle();
+            harness.edit_node(a, |node| node.description.as_mut().unwrap().volume_plugins = names);
+            harness.settle();
         };
-        restart(&mut bench, &["array"]);
+        restart(&mut harness, &["array"]);
         let plugin = VolumePlugin { name: "array".into(), options: BTreeMap::new() };
         let options = VolumeOptions { plugin: Some(plugin), ..Default::default() };
         let data = MountKind::Volume { name: Some("data".into()), options };
-        let agent = bench.create(service("agent").global().mount(data));
-        bench.settle();
-        let before = bench.live(agent)[0].id;
-        restart(&mut bench, &[]);
-        assert_eq!(running_on(&bench, agent), [a]);
-        restart(&mut bench, &["array"]);
-        assert_eq!(bench.live(agent)[0].id, before);
+        let agent = harness.create(service("agent").global().mount(data));
+        harness.settle();
+        let before = harness.live(agent)[0].id;
+        restart(&mut harness, &[]);
+        assert_eq!(running_on(&harness, agent), [a]);
+        restart(&mut harness, &["array"]);
+        assert_eq!(harness.live(agent)[0].id, before);
     }
 
     #[test]
     fn a_node_that_was_away_goes_on_with_its_task() {
-        let (mut bench, agent, [a, _]) = bench(service("agent"));
-        let before = bench.live(agent)[0].id;
-        bench.offline.insert(a);
-        bench.run_for(Duration::from_secs(60));
-        assert_eq!(bench.state.node(a).unwrap().status.state, NodeState::Down);
-        bench.offline.remove(&a);
-        bench.settle();
-        assert_eq!(bench.live(agent)[0].id, before);
+        let (mut harness, agent, [a, _]) = harness(service("agent"));
+        let before = harness.live(agent)[0].id;
+        harness.offline.insert(a);
+        harness.run_for(Duration::from_secs(60));
+        assert_eq!(harness.state.node(a).unwrap().status.state, NodeState::Down);
+        harness.offline.remove(&a);
+        harness.settle();
+        assert_eq!(harness.live(agent)[0].id, before);
     }
 
     #[test]
     fn a_node_that_was_away_during_an_update_gets_the_new_task() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        bench.offline.insert(a);
-        bench.run_for(Duration::from_secs(60));
-        bench.update_image(agent, "app:2");
-        bench.settle();
-        bench.offline.remove(&a);
-        bench.settle();
-        assert_eq!(running_on(&bench, agent), [a, b]);
-        assert!(bench.live(agent).iter().all(|task| task.spec.task.container.image == "app:2"));
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        harness.offline.insert(a);
+        harness.run_for(Duration::from_secs(60));
+        harness.update_image(agent, "app:2");
+        harness.settle();
+        harness.offline.remove(&a);
+        harness.settle();
+        assert_eq!(running_on(&harness, agent), [a, b]);
+        assert!(harness.live(agent).iter().all(|task| task.spec.task.container.image == "app:2"));
     }
 
     #[test]
     fn what_is_out_of_date_on_a_node_that_is_away_is_stopped_only_if_it_still_is() {
-        let (mut bench, agent, [a, _]) = bench(service("agent"));
-        bench.offline.insert(a);
-        bench.run_for(Duration::from_secs(60));
-        bench.update_image(agent, "app:2");
-        let decision = bench.pass();
+        let (mut harness, agent, [a, _]) = harness(service("agent"));
+        harness.offline.insert(a);
+        harness.run_for(Duration::from_secs(60));
+        harness.update_image(agent, "app:2");
+        let decision = harness.pass();
         let as_seen = |expect: &Expect| expect.object == ObjectId::Node(a);
         assert!(decision.transactions.iter().any(|transaction| transaction.expect.iter().any(as_seen)));
     }
 
     #[test]
     fn nothing_is_left_of_a_node_that_was_removed() {
-        let (mut bench, agent, [a, b]) = bench(service("agent"));
-        bench.remove_node(a);
-        bench.settle();
-        assert_eq!(bench.tasks(agent).iter().map(|task| task.slot).collect::<Vec<_>>(), [SlotKey::Node(b)]);
+        let (mut harness, agent, [a, b]) = harness(service("agent"));
+        harness.remove_node(a);
+        harness.settle();
+        assert_eq!(harness.tasks(agent).iter().map(|task| task.slot).collect::<Vec<_>>(), [SlotKey::Node(b)]);
     }
 }

@@ -112,71 +112,71 @@ fn stop_replaced(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::{NodeId, RolloutOrder, ServiceId};
 
     /// A service whose one task is being replaced; the agents have not done anything about it yet.
-    fn replacing(order: RolloutOrder) -> (Bench, ServiceId, NodeId) {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let web = bench.create(service("web").order(order));
-        bench.settle();
-        bench.now = bench.now + Duration::from_secs(1);
-        bench.update_image(web, "app:2");
-        bench.pass();
-        (bench, web, node)
+    fn replacing(order: RolloutOrder) -> (TestHarness, ServiceId, NodeId) {
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let web = harness.create(service("web").order(order));
+        harness.settle();
+        harness.now = harness.now + Duration::from_secs(1);
+        harness.update_image(web, "app:2");
+        harness.pass();
+        (harness, web, node)
     }
 
     /// What is wanted of the task with that image.
-    fn wish(bench: &Bench, web: ServiceId, image: &str) -> DesiredState {
-        let tasks = bench.tasks(web);
+    fn wish(harness: &TestHarness, web: ServiceId, image: &str) -> DesiredState {
+        let tasks = harness.tasks(web);
         tasks.iter().find(|task| task.spec.task.container.image == image).unwrap().desired
     }
 
     #[test]
     fn a_replacement_is_held_back_until_the_task_before_has_ended() {
-        let (mut bench, web, _) = replacing(RolloutOrder::StopFirst);
+        let (mut harness, web, _) = replacing(RolloutOrder::StopFirst);
         assert_eq!(
-            (wish(&bench, web, "app:1"), wish(&bench, web, "app:2")),
+            (wish(&harness, web, "app:1"), wish(&harness, web, "app:2")),
             (DesiredState::Shutdown, DesiredState::Ready)
         );
-        bench.agents_obey();
-        bench.pass();
-        assert_eq!(wish(&bench, web, "app:2"), DesiredState::Running);
+        harness.agents_obey();
+        harness.pass();
+        assert_eq!(wish(&harness, web, "app:2"), DesiredState::Running);
     }
 
     #[test]
     fn a_task_that_does_not_end_is_waited_for_a_minute_beyond_its_grace_period() {
-        let (mut bench, web, _) = replacing(RolloutOrder::StopFirst);
-        bench.now = bench.now + Duration::from_millis(69_999);
-        let decision = bench.pass();
-        assert_eq!(wish(&bench, web, "app:2"), DesiredState::Ready);
-        assert_eq!(decision.wake_at, Some(bench.now + Duration::from_millis(1)));
-        bench.now = bench.now + Duration::from_millis(1);
-        bench.pass();
-        assert_eq!(wish(&bench, web, "app:2"), DesiredState::Running);
+        let (mut harness, web, _) = replacing(RolloutOrder::StopFirst);
+        harness.now = harness.now + Duration::from_millis(69_999);
+        let decision = harness.pass();
+        assert_eq!(wish(&harness, web, "app:2"), DesiredState::Ready);
+        assert_eq!(decision.wake_at, Some(harness.now + Duration::from_millis(1)));
+        harness.now = harness.now + Duration::from_millis(1);
+        harness.pass();
+        assert_eq!(wish(&harness, web, "app:2"), DesiredState::Running);
     }
 
     #[test]
     fn a_task_on_a_node_that_is_down_is_not_waited_for() {
-        let (mut bench, web, node) = replacing(RolloutOrder::StopFirst);
-        bench.offline.insert(node);
-        bench.now = bench.now + Duration::from_secs(3);
-        bench.pass();
-        assert_eq!(wish(&bench, web, "app:2"), DesiredState::Running);
+        let (mut harness, web, node) = replacing(RolloutOrder::StopFirst);
+        harness.offline.insert(node);
+        harness.now = harness.now + Duration::from_secs(3);
+        harness.pass();
+        assert_eq!(wish(&harness, web, "app:2"), DesiredState::Running);
     }
 
     #[test]
     fn with_start_first_a_task_is_stopped_when_its_replacement_runs() {
-        let (mut bench, web, _) = replacing(RolloutOrder::StartFirst);
+        let (mut harness, web, _) = replacing(RolloutOrder::StartFirst);
         assert_eq!(
-            (wish(&bench, web, "app:1"), wish(&bench, web, "app:2")),
+            (wish(&harness, web, "app:1"), wish(&harness, web, "app:2")),
             (DesiredState::Running, DesiredState::Running)
         );
-        bench.agents_obey();
-        bench.pass();
+        harness.agents_obey();
+        harness.pass();
         assert_eq!(
-            (wish(&bench, web, "app:1"), wish(&bench, web, "app:2")),
+            (wish(&harness, web, "app:1"), wish(&harness, web, "app:2")),
             (DesiredState::Shutdown, DesiredState::Running)
         );
     }

@@ -193,7 +193,7 @@ fn take_from_fullest(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::{Autoscaling, Availability, ServiceId, TaskState};
     use std::sync::Arc;
 
@@ -201,47 +201,47 @@ mod tests {
         tasks.iter().filter_map(|task| number(task.slot)).collect()
     }
 
-    fn bench(replicas: u32, nodes: u32) -> (Bench, ServiceId) {
-        let mut bench = Bench::new();
+    fn harness(replicas: u32, nodes: u32) -> (TestHarness, ServiceId) {
+        let mut harness = TestHarness::new();
         (1..=nodes).for_each(|n| {
-            bench.add(node(n));
+            harness.add(node(n));
         });
-        let web = bench.create(service("web").replicas(replicas));
-        bench.settle();
-        (bench, web)
+        let web = harness.create(service("web").replicas(replicas));
+        harness.settle();
+        (harness, web)
     }
 
     #[test]
     fn slots_are_numbered_from_one() {
-        let (bench, web) = bench(3, 1);
-        assert_eq!(numbers(&bench.live(web)), [1, 2, 3]);
-        assert_eq!(bench.states(web), [TaskState::Running; 3]);
+        let (harness, web) = harness(3, 1);
+        assert_eq!(numbers(&harness.live(web)), [1, 2, 3]);
+        assert_eq!(harness.states(web), [TaskState::Running; 3]);
     }
 
     #[test]
     fn the_lowest_empty_slot_is_filled_first() {
-        let (mut bench, web) = bench(3, 1);
-        let second = bench.live(web)[1].clone();
-        bench.change(Change::SetDesired { task: second.id, desired: DesiredState::Remove });
-        bench.scale(web, 4);
-        bench.settle();
-        assert_eq!(numbers(&bench.live(web)), [1, 2, 3, 4]);
+        let (mut harness, web) = harness(3, 1);
+        let second = harness.live(web)[1].clone();
+        harness.change(Change::SetDesired { task: second.id, desired: DesiredState::Remove });
+        harness.scale(web, 4);
+        harness.settle();
+        assert_eq!(numbers(&harness.live(web)), [1, 2, 3, 4]);
     }
 
     #[test]
     fn a_slot_is_taken_over_when_the_task_before_has_ended() {
-        let (mut bench, web) = bench(2, 1);
-        bench.scale(web, 1);
-        bench.pass();
-        bench.scale(web, 2);
-        bench.pass();
+        let (mut harness, web) = harness(2, 1);
+        harness.scale(web, 1);
+        harness.pass();
+        harness.scale(web, 2);
+        harness.pass();
         let of_second: Vec<_> =
-            bench.tasks(web).into_iter().filter(|task| number(task.slot) == Some(2)).collect();
+            harness.tasks(web).into_iter().filter(|task| number(task.slot) == Some(2)).collect();
         let mut wishes: Vec<_> = of_second.iter().map(|task| task.desired).collect();
         wishes.sort();
         assert_eq!(wishes, [DesiredState::Ready, DesiredState::Remove]);
-        bench.settle();
-        assert_eq!(bench.states(web), [TaskState::Running; 2]);
+        harness.settle();
+        assert_eq!(harness.states(web), [TaskState::Running; 2]);
     }
 
     #[test]
@@ -251,76 +251,76 @@ mod tests {
             (service("web").volume("data"), DesiredState::Ready),
             (service("web").stays(), DesiredState::Ready),
         ] {
-            let mut bench = Bench::new();
-            bench.add(node(1));
-            let web = bench.create(made.ingress_port(80).idle(30));
-            bench.settle();
+            let mut harness = TestHarness::new();
+            harness.add(node(1));
+            let web = harness.create(made.ingress_port(80).idle(30));
+            harness.settle();
             for replicas in [0, 1] {
-                let autoscaling = Autoscaling { replicas, at: bench.now, reason: String::new() };
-                bench.change(Change::SetAutoscaling { service: web, autoscaling });
-                bench.pass();
+                let autoscaling = Autoscaling { replicas, at: harness.now, reason: String::new() };
+                harness.change(Change::SetAutoscaling { service: web, autoscaling });
+                harness.pass();
             }
-            assert_eq!(bench.states(web).len(), 2, "the one before has not ended");
-            assert_eq!(bench.live(web)[0].desired, expected);
+            assert_eq!(harness.states(web).len(), 2, "the one before has not ended");
+            assert_eq!(harness.live(web)[0].desired, expected);
         }
     }
 
     #[test]
     fn a_service_that_shrinks_gives_up_what_does_not_run_first() {
-        let (mut bench, web) = bench(3, 1);
-        let first = bench.live(web)[0].clone();
-        bench.report(&first, TaskState::Failed);
-        bench.scale(web, 2);
-        bench.settle();
-        assert_eq!(numbers(&bench.live(web)), [2, 3]);
+        let (mut harness, web) = harness(3, 1);
+        let first = harness.live(web)[0].clone();
+        harness.report(&first, TaskState::Failed);
+        harness.scale(web, 2);
+        harness.settle();
+        assert_eq!(numbers(&harness.live(web)), [2, 3]);
     }
 
     #[test]
     fn a_service_that_shrinks_keeps_those_that_are_ready() {
-        let (mut bench, web) = bench(3, 1);
-        bench.unready_one(web);
-        bench.scale(web, 2);
-        bench.settle();
-        assert_eq!(numbers(&bench.live(web)), [2, 3]);
+        let (mut harness, web) = harness(3, 1);
+        harness.unready_one(web);
+        harness.scale(web, 2);
+        harness.settle();
+        assert_eq!(numbers(&harness.live(web)), [2, 3]);
     }
 
     #[test]
     fn a_service_that_shrinks_leaves_the_fullest_nodes_first() {
-        let (mut bench, web) = bench(2, 2);
+        let (mut harness, web) = harness(2, 2);
         // The second node takes no more, so the first one gets the next three.
         let (first, second) = (NodeId::from_bits(1), NodeId::from_bits(2));
-        bench.edit_node(second, |node| node.spec.availability = Availability::Pause);
-        bench.scale(web, 5);
-        bench.settle();
-        bench.scale(web, 2);
-        bench.settle();
-        let on = |node| bench.state.tasks_on(node).count();
+        harness.edit_node(second, |node| node.spec.availability = Availability::Pause);
+        harness.scale(web, 5);
+        harness.settle();
+        harness.scale(web, 2);
+        harness.settle();
+        let on = |node| harness.state.tasks_on(node).count();
         assert_eq!((on(first), on(second)), (1, 1));
     }
 
     #[test]
     fn of_equal_slots_the_highest_number_goes_first() {
-        let (mut bench, web) = bench(5, 1);
-        bench.scale(web, 2);
-        bench.settle();
-        assert_eq!(numbers(&bench.live(web)), [1, 2]);
+        let (mut harness, web) = harness(5, 1);
+        harness.scale(web, 2);
+        harness.settle();
+        assert_eq!(numbers(&harness.live(web)), [1, 2]);
     }
 
     #[test]
     fn nothing_is_left_of_the_slots_given_up() {
-        let (mut bench, web) = bench(3, 1);
-        bench.scale(web, 0);
-        bench.settle();
-        assert_eq!(bench.tasks(web).len(), 0);
+        let (mut harness, web) = harness(3, 1);
+        harness.scale(web, 0);
+        harness.settle();
+        assert_eq!(harness.tasks(web).len(), 0);
     }
 
     #[test]
     fn a_decision_for_an_old_spec_is_refused() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").replicas(2));
-        let late = decide(&bench.state, &Scope::default(), usize::MAX, bench.now, &mut Zero);
-        bench.scale(web, 1);
-        assert!(bench.state.apply(&late.transactions[0]).is_err());
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").replicas(2));
+        let late = decide(&harness.state, &Scope::default(), usize::MAX, harness.now, &mut Zero);
+        harness.scale(web, 1);
+        assert!(harness.state.apply(&late.transactions[0]).is_err());
     }
 
     struct Zero;

@@ -5,7 +5,7 @@ use crate::{
     replacement::ELIGIBLE,
     requests::{node, service::create},
     state::Transaction,
-    testing::{Bench, ServiceBuilder, macvlan_in, network_spec, node as a_node, service, stack},
+    testing::{ServiceBuilder, TestHarness, macvlan_in, network_spec, node as a_node, service, stack},
 };
 use proto::model::{
     Autoscale, Availability, MetricQuery, MountKind, NetworkSpec, NodeSpec, Role, Service, ServiceId,
@@ -35,8 +35,8 @@ fn of_stack(name: &str, stack: &str) -> ServiceBuilder {
     service(name).of_stack(stack)
 }
 
-fn creating(bench: &Bench, builder: ServiceBuilder) -> Transaction {
-    create(&bench.state, ServiceId::from_bits(9), builder.build(), bench.now).unwrap()
+fn creating(harness: &TestHarness, builder: ServiceBuilder) -> Transaction {
+    create(&harness.state, ServiceId::from_bits(9), builder.build(), harness.now).unwrap()
 }
 
 fn bind(source: &str) -> MountKind {
@@ -51,8 +51,8 @@ fn volume(name: &str) -> MountKind {
 
 #[test]
 fn a_service_is_changed_by_operators_of_its_stack_and_of_the_cluster() {
-    let bench = Bench::new();
-    let change = creating(&bench, of_stack("shop_web", "shop"));
+    let harness = TestHarness::new();
+    let change = creating(&harness, of_stack("shop_web", "shop"));
     for (level, stacks, allowed) in [
         (UserRole::Viewer, &[][..], false),
         (UserRole::Operator, &[], true),
@@ -62,49 +62,49 @@ fn a_service_is_changed_by_operators_of_its_stack_and_of_the_cluster() {
         (UserRole::Operator, &["blog"], false),
         (UserRole::Operator, &["shop_web"], false),
     ] {
-        let answer = may(&person(level, stacks), &bench.state, &change);
+        let answer = may(&person(level, stacks), &harness.state, &change);
         assert_eq!(answer.is_ok(), allowed, "{level} {stacks:?}: {answer:?}");
     }
-    let free = creating(&bench, service("web"));
-    let refused = may(&person(UserRole::Operator, &["shop"]), &bench.state, &free).unwrap_err();
+    let free = creating(&harness, service("web"));
+    let refused = may(&person(UserRole::Operator, &["shop"]), &harness.state, &free).unwrap_err();
     assert_eq!(refused, "service web is out of reach: eve may only change what belongs to stack shop");
 }
 
 #[test]
 fn nothing_is_taken_from_another_stack_by_a_new_label() {
-    let mut bench = Bench::new();
-    let id = bench.create(of_stack("web", "blog"));
-    let mut stolen = Service::clone(&bench.service(id));
+    let mut harness = TestHarness::new();
+    let id = harness.create(of_stack("web", "blog"));
+    let mut stolen = Service::clone(&harness.service(id));
     let spec = Arc::make_mut(&mut stolen.spec);
     spec.labels.insert(STACK_LABEL.into(), "shop".into());
     let change = Transaction::of(vec![Change::PutService(Box::new(stolen))]);
     for stack in ["shop", "blog"] {
-        assert!(may(&person(UserRole::Operator, &[stack]), &bench.state, &change).is_err(), "{stack}");
+        assert!(may(&person(UserRole::Operator, &[stack]), &harness.state, &change).is_err(), "{stack}");
     }
-    assert_eq!(may(&person(UserRole::Operator, &[]), &bench.state, &change), Ok(()));
+    assert_eq!(may(&person(UserRole::Operator, &[]), &harness.state, &change), Ok(()));
 }
 
 #[test]
 fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
-    let mut bench = Bench::new();
-    let change = creating(&bench, service("web").mount(bind("/etc")));
-    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
+    let mut harness = TestHarness::new();
+    let change = creating(&harness, service("web").mount(bind("/etc")));
+    let refused = may(&person(UserRole::Operator, &[]), &harness.state, &change).unwrap_err();
     assert!(refused.starts_with("--mount type=bind,source=/etc: this reaches into nodes"), "{refused}");
-    assert_eq!(may(&person(UserRole::Admin, &[]), &bench.state, &change), Ok(()));
+    assert_eq!(may(&person(UserRole::Admin, &[]), &harness.state, &change), Ok(()));
 
-    let id = bench.create(service("web").mount(bind("/etc")));
-    let changed = |bench: &Bench, edit: &dyn Fn(&mut ServiceSpec)| {
-        let mut service = Service::clone(&bench.service(id));
+    let id = harness.create(service("web").mount(bind("/etc")));
+    let changed = |harness: &TestHarness, edit: &dyn Fn(&mut ServiceSpec)| {
+        let mut service = Service::clone(&harness.service(id));
         edit(Arc::make_mut(&mut service.spec));
         Transaction::of(vec![Change::PutService(Box::new(service))])
     };
-    let scaled = changed(&bench, &|spec| spec.task.container.image = "other".into());
-    assert_eq!(may(&person(UserRole::Operator, &[]), &bench.state, &scaled), Ok(()));
-    let more = changed(&bench, &|spec| spec.task.container.cap_add = vec!["SYS_ADMIN".into()]);
-    assert!(may(&person(UserRole::Operator, &[]), &bench.state, &more).unwrap_err().contains("--cap-add"));
+    let scaled = changed(&harness, &|spec| spec.task.container.image = "other".into());
+    assert_eq!(may(&person(UserRole::Operator, &[]), &harness.state, &scaled), Ok(()));
+    let more = changed(&harness, &|spec| spec.task.container.cap_add = vec!["SYS_ADMIN".into()]);
+    assert!(may(&person(UserRole::Operator, &[]), &harness.state, &more).unwrap_err().contains("--cap-add"));
 
     let logged = |name: &str, value: &str| {
-        changed(&bench, &|spec| drop(spec.task.log.options.insert(name.into(), value.into())))
+        changed(&harness, &|spec| drop(spec.task.log.options.insert(name.into(), value.into())))
     };
     for (name, value, allowed) in [
         ("syslog-address", "udp://logs.lan", true),
@@ -112,25 +112,25 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
         ("fluentd-address", "127.0.0.1:80", false),
         ("syslog-tls-key", "/etc/shadow", false),
     ] {
-        let answer = may(&person(UserRole::Operator, &[]), &bench.state, &logged(name, value));
+        let answer = may(&person(UserRole::Operator, &[]), &harness.state, &logged(name, value));
         assert_eq!(answer.is_ok(), allowed, "{name}={value}: {answer:?}");
     }
 
-    let profile = changed(&bench, &|spec| {
+    let profile = changed(&harness, &|spec| {
         spec.task.container.confinement.security.apparmor = Some("lets-all-through".into());
     });
-    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &profile).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &harness.state, &profile).unwrap_err();
     assert!(refused.starts_with("--security-opt apparmor=lets-all-through"), "{refused}");
 
-    let runc = changed(&bench, &|spec| spec.task.container.confinement.runtime = Some("runc".into()));
+    let runc = changed(&harness, &|spec| spec.task.container.confinement.runtime = Some("runc".into()));
     assert!(
-        may(&person(UserRole::Operator, &[]), &bench.state, &runc).unwrap_err().contains("--runtime runc")
+        may(&person(UserRole::Operator, &[]), &harness.state, &runc).unwrap_err().contains("--runtime runc")
     );
     for (url, allowed) in [("http://prometheus.lan:9090/p", true), ("http://localhost:2375", false)] {
         let query = MetricQuery { url: url.into(), query: "up".into(), target: 1.0, login: None };
         let autoscale = Autoscale { query: Some(query), ..Autoscale::between(1, 2) };
-        let follows = changed(&bench, &|spec| spec.autoscale = Some(autoscale.clone()));
-        let answer = may(&person(UserRole::Operator, &[]), &bench.state, &follows);
+        let follows = changed(&harness, &|spec| spec.autoscale = Some(autoscale.clone()));
+        let answer = may(&person(UserRole::Operator, &[]), &harness.state, &follows);
         assert_eq!(answer.is_ok(), allowed, "{url}: {answer:?}");
     }
 
@@ -141,14 +141,14 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
 
 #[test]
 fn a_label_leads_a_service_to_nothing_else() {
-    let mut bench = Bench::new();
-    bench.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();
+    let mut harness = TestHarness::new();
+    harness.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();
     let folder = bind("/srv/{{.Service.Labels.folder}}");
-    let id = bench.create(service("web").label("folder", "web").mount(folder));
-    let mut changed = Service::clone(&bench.service(id));
+    let id = harness.create(service("web").label("folder", "web").mount(folder));
+    let mut changed = Service::clone(&harness.service(id));
     Arc::make_mut(&mut changed.spec).labels.insert("folder".into(), "others".into());
     let change = Transaction::of(vec![Change::PutService(Box::new(changed))]);
-    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
+    let refused = may(&person(UserRole::Operator, &[]), &harness.state, &change).unwrap_err();
     assert!(
         refused.starts_with("--mount type=bind,source=/srv/others: this reaches into nodes"),
         "{refused}"
@@ -156,8 +156,8 @@ fn a_label_leads_a_service_to_nothing_else() {
 
     let named = volume("shop_{{.Service.Labels.of}}");
     let [own, other] = ["data", "big_data"].map(|of| {
-        let change = creating(&bench, of_stack("shop_web", "shop").label("of", of).mount(named.clone()));
-        may(&person(UserRole::Operator, &["shop"]), &bench.state, &change)
+        let change = creating(&harness, of_stack("shop_web", "shop").label("of", of).mount(named.clone()));
+        may(&person(UserRole::Operator, &["shop"]), &harness.state, &change)
     });
     assert_eq!(own, Ok(()));
     assert!(other.as_ref().unwrap_err().starts_with("volume shop_big_data"), "{other:?}");
@@ -165,13 +165,13 @@ fn a_label_leads_a_service_to_nothing_else() {
 
 #[test]
 fn what_takes_an_admin_to_make_takes_one_to_use() {
-    let mut bench = Bench::new();
-    let lan = bench.add_network(macvlan_in("lan", "10.1.0.0/24"));
+    let mut harness = TestHarness::new();
+    let lan = harness.add_network(macvlan_in("lan", "10.1.0.0/24"));
     let [operator, admin] = [UserRole::Operator, UserRole::Admin].map(|level| person(level, &[]));
-    let attached = creating(&bench, service("web").network(lan));
-    let refused = may(&operator, &bench.state, &attached).unwrap_err();
+    let attached = creating(&harness, service("web").network(lan));
+    let refused = may(&operator, &harness.state, &attached).unwrap_err();
     assert!(refused.starts_with("--network lan: this reaches into nodes"), "{refused}");
-    assert_eq!(may(&admin, &bench.state, &attached), Ok(()));
+    assert_eq!(may(&admin, &harness.state, &attached), Ok(()));
 
     let volumes = |spec: &ServiceSpec| {
         let mounts = &spec.task.container.mounts;
@@ -179,7 +179,7 @@ fn what_takes_an_admin_to_make_takes_one_to_use() {
     };
     let by_name = || MountKind::Volume { name: Some("host".into()), options: VolumeOptions::default() };
     let mut made = service("web").mount(by_name()).build();
-    assert!(may(&operator, &bench.state, &creating(&bench, service("web").mount(by_name()))).is_err());
+    assert!(may(&operator, &harness.state, &creating(&harness, service("web").mount(by_name()))).is_err());
     note_volumes(&mut made, None, Some(&admin));
     assert_eq!(volumes(&made), [false]);
     let mut changed = service("web").mount(by_name()).mount(volume("other")).build();
@@ -196,26 +196,26 @@ fn what_takes_an_admin_to_make_takes_one_to_use() {
 
 #[test]
 fn a_refusal_names_no_password_of_a_mount() {
-    let bench = Bench::new();
+    let harness = TestHarness::new();
     let options = "username=me,password=hunter2".to_owned();
     let device = VolumeDevice { kind: "cifs".into(), source: "//nas/a".into(), options };
     let options = VolumeOptions { device: Some(device), ..VolumeOptions::default() };
     let share = MountKind::Volume { name: Some("nas".into()), options };
-    let change = creating(&bench, service("web").mount(share));
-    let refused = may(&person(UserRole::Operator, &[]), &bench.state, &change).unwrap_err();
+    let change = creating(&harness, service("web").mount(share));
+    let refused = may(&person(UserRole::Operator, &[]), &harness.state, &change).unwrap_err();
     assert!(refused.contains("username=me,password=***"), "{refused}");
 }
 
 #[test]
 fn an_operator_of_a_stack_uses_only_what_belongs_to_it() {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     let eve = person(UserRole::Operator, &["shop"]);
-    bench.deploy(stack("shop").network("shop_front").service(service("shop_web")), false).unwrap();
-    bench.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();
-    let front = bench.state.network_named(&"shop_front".parse().unwrap()).unwrap().id;
-    let back = bench.add_network(network_spec("back"));
-    let secret = bench.add_secret("key", "hunter2");
-    let secret = bench.payload(secret);
+    harness.deploy(stack("shop").network("shop_front").service(service("shop_web")), false).unwrap();
+    harness.deploy(stack("shop_big").service(service("shop_big_web")), false).unwrap();
+    let front = harness.state.network_named(&"shop_front".parse().unwrap()).unwrap().id;
+    let back = harness.add_network(network_spec("back"));
+    let secret = harness.add_secret("key", "hunter2");
+    let secret = harness.payload(secret);
     let own = || of_stack("shop_db", "shop");
     for (builder, refused) in [
         (own(), None),
@@ -227,7 +227,7 @@ fn an_operator_of_a_stack_uses_only_what_belongs_to_it() {
         (own().mount(volume("shop_big_data")), Some("volume shop_big_data")),
         (own().mount(volume("shopdata")), Some("volume shopdata")),
     ] {
-        let answer = may(&eve, &bench.state, &creating(&bench, builder));
+        let answer = may(&eve, &harness.state, &creating(&harness, builder));
         match refused {
             None => assert_eq!(answer, Ok(())),
             Some(object) => assert!(answer.clone().unwrap_err().starts_with(object), "{object}: {answer:?}"),
@@ -237,37 +237,38 @@ fn an_operator_of_a_stack_uses_only_what_belongs_to_it() {
 
 #[test]
 fn who_is_a_manager_is_decided_by_admins() {
-    let mut bench = Bench::new();
-    let id = bench.add(a_node(1));
-    let asked = |bench: &Bench, edit: &dyn Fn(&mut NodeSpec)| {
-        let present = bench.state.node(id).unwrap();
+    let mut harness = TestHarness::new();
+    let id = harness.add(a_node(1));
+    let asked = |harness: &TestHarness, edit: &dyn Fn(&mut NodeSpec)| {
+        let present = harness.state.node(id).unwrap();
         let mut spec = present.spec.clone();
         edit(&mut spec);
-        node::update(&bench.state, present, present.version, spec, &Default::default(), bench.now).unwrap()
+        node::update(&harness.state, present, present.version, spec, &Default::default(), harness.now)
+            .unwrap()
     };
-    let labelled = asked(&bench, &|spec| spec.labels = [("a".to_owned(), "b".to_owned())].into());
-    let promoted = asked(&bench, &|spec| spec.role = Role::Manager);
+    let labelled = asked(&harness, &|spec| spec.labels = [("a".to_owned(), "b".to_owned())].into());
+    let promoted = asked(&harness, &|spec| spec.role = Role::Manager);
     let eligible =
-        asked(&bench, &|spec| drop(spec.labels.insert(MANAGER_LABEL.to_owned(), ELIGIBLE.to_owned())));
+        asked(&harness, &|spec| drop(spec.labels.insert(MANAGER_LABEL.to_owned(), ELIGIBLE.to_owned())));
     let operator = person(UserRole::Operator, &[]);
-    assert_eq!(may(&operator, &bench.state, &labelled), Ok(()));
+    assert_eq!(may(&operator, &harness.state, &labelled), Ok(()));
     for chosen in [promoted, eligible] {
-        let refused = may(&operator, &bench.state, &chosen).unwrap_err();
+        let refused = may(&operator, &harness.state, &chosen).unwrap_err();
         assert!(refused.starts_with("eve is an operator, and only an admin may change node"), "{refused}");
-        assert_eq!(may(&person(UserRole::Admin, &[]), &bench.state, &chosen), Ok(()));
+        assert_eq!(may(&person(UserRole::Admin, &[]), &harness.state, &chosen), Ok(()));
     }
-    assert!(may(&person(UserRole::Operator, &["shop"]), &bench.state, &labelled).is_err());
+    assert!(may(&person(UserRole::Operator, &["shop"]), &harness.state, &labelled).is_err());
 }
 
 #[test]
 fn an_operator_of_a_stack_sees_only_it_and_what_it_uses() {
-    let mut bench = Bench::new();
-    bench.add(a_node(1));
-    let [used, other] = ["used", "other"].map(|name| bench.add_network(network_spec(name)));
-    bench.create(of_stack("shop_web", "shop").network(used));
-    let hidden = bench.create(of_stack("blog_web", "blog").network(other));
-    bench.settle();
-    let seen = seen(&person(UserRole::Viewer, &["shop"]), &bench.state);
+    let mut harness = TestHarness::new();
+    harness.add(a_node(1));
+    let [used, other] = ["used", "other"].map(|name| harness.add_network(network_spec(name)));
+    harness.create(of_stack("shop_web", "shop").network(used));
+    let hidden = harness.create(of_stack("blog_web", "blog").network(other));
+    harness.settle();
+    let seen = seen(&person(UserRole::Viewer, &["shop"]), &harness.state);
     let names: Vec<String> = seen.services().map(|service| service.spec.name.to_string()).collect();
     assert_eq!(names, ["shop_web"]);
     assert_eq!((seen.tasks().count(), seen.tasks_of(hidden).count()), (1, 0));
@@ -278,34 +279,34 @@ fn an_operator_of_a_stack_sees_only_it_and_what_it_uses() {
 
 #[test]
 fn a_person_is_known_until_they_are_removed() {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     let eve = person(UserRole::Admin, &[]);
     let proofs = [Proof::Certificate(eve.id), Proof::Token(eve.token)];
-    bench.edit_cluster(|cluster| drop(cluster.people.insert(eve.id, eve.clone())));
+    harness.edit_cluster(|cluster| drop(cluster.people.insert(eve.id, eve.clone())));
     for proof in proofs {
-        assert_eq!(find(&bench.state, proof), Some(&eve));
+        assert_eq!(find(&harness.state, proof), Some(&eve));
     }
-    assert_eq!(find(&bench.state, Proof::Token(TokenDigest([8; 32]))), None);
-    let before = bench.state.clone();
-    bench.edit_cluster(|cluster| cluster.people.clear());
+    assert_eq!(find(&harness.state, Proof::Token(TokenDigest([8; 32]))), None);
+    let before = harness.state.clone();
+    harness.edit_cluster(|cluster| cluster.people.clear());
     for proof in proofs {
-        assert_eq!(find(&bench.state, proof), None);
+        assert_eq!(find(&harness.state, proof), None);
     }
-    let change = Change::PutCluster(Box::new(bench.state.cluster().unwrap().as_ref().clone()));
-    assert_eq!(deeds(&before, &bench.state, [&change]), ["user eve"]);
+    let change = Change::PutCluster(Box::new(harness.state.cluster().unwrap().as_ref().clone()));
+    assert_eq!(deeds(&before, &harness.state, [&change]), ["user eve"]);
 }
 
 #[test]
 fn a_deed_says_which_fields_are_others_and_not_what_is_in_them() {
-    let mut bench = Bench::new();
-    let (node, web) = (bench.add(a_node(1)), bench.create(service("web")));
-    let mut changed = Service::clone(&bench.service(web));
+    let mut harness = TestHarness::new();
+    let (node, web) = (harness.add(a_node(1)), harness.create(service("web")));
+    let mut changed = Service::clone(&harness.service(web));
     let spec = Arc::make_mut(&mut changed.spec);
     spec.task.container.image = "web:2".into();
     spec.task.container.env = vec!["PASSWORD=hunter2".into()];
-    let mut drained = bench.state.node(node).unwrap().as_ref().clone();
+    let mut drained = harness.state.node(node).unwrap().as_ref().clone();
     drained.spec.availability = Availability::Drain;
-    let mut cluster = bench.state.cluster().unwrap().as_ref().clone();
+    let mut cluster = harness.state.cluster().unwrap().as_ref().clone();
     cluster.spec.task_history_limit += 1;
     let changes = [
         Change::PutService(Box::new(changed)),
@@ -313,14 +314,14 @@ fn a_deed_says_which_fields_are_others_and_not_what_is_in_them() {
         Change::PutNode(Box::new(drained)),
         Change::PutCluster(Box::new(cluster)),
     ];
-    let node = bench.state.words(ObjectId::Node(node)).unwrap();
-    let said = deeds(&bench.state, &bench.state, &changes);
+    let node = harness.state.words(ObjectId::Node(node)).unwrap();
+    let said = deeds(&harness.state, &harness.state, &changes);
     let drained = format!("{node} (availability)");
     let settings = "the cluster's settings (task history limit)";
     assert_eq!(said, ["service web (image, env)", drained.as_str(), settings]);
 
-    let new = creating(&bench, service("db"));
-    let mut after = bench.state.clone();
+    let new = creating(&harness, service("db"));
+    let mut after = harness.state.clone();
     after.apply(&new).unwrap();
-    assert_eq!(deeds(&bench.state, &after, &new.changes), ["service db"]);
+    assert_eq!(deeds(&harness.state, &after, &new.changes), ["service db"]);
 }

@@ -1,7 +1,7 @@
 //! Which tasks may be moved, and which of them are worth a try.
 
 use super::{
-    measure::{self, Place, Spread, is_uneven},
+    measure::{self, NodeTasks, Spread, is_uneven},
     order,
     pace::Pace,
 };
@@ -81,7 +81,7 @@ impl<'a> Movable<'a> {
 /// All nodes, and how full they are.
 pub(super) struct Nodes<'a> {
     /// In order of their ids.
-    pub places: Vec<Place<'a>>,
+    pub places: Vec<NodeTasks<'a>>,
     /// The places of those that take tasks.
     open: Vec<usize>,
     /// The least tasks that one of these has.
@@ -93,7 +93,7 @@ pub(super) struct Nodes<'a> {
 impl<'a> Nodes<'a> {
     pub fn of(state: &'a State, liveness: &Liveness) -> Self {
         let places = measure::places(state);
-        let takes = |place: &Place<'_>| takes_tasks(place.node) && liveness.is_connected(place.node.id);
+        let takes = |place: &NodeTasks<'_>| takes_tasks(place.node) && liveness.is_connected(place.node.id);
         let open: Vec<usize> = (0..places.len()).filter(|&at| takes(&places[at])).collect();
         let fewest = open.iter().map(|&at| places[at].tasks).min().unwrap_or(u32::MAX);
         let most = places.iter().map(|place| place.tasks).max().unwrap_or(0);
@@ -170,7 +170,7 @@ pub(super) fn may_change(state: &State, service: &Service) -> bool {
         && !scheduler::is_followed(state, service)
 }
 
-fn suits(place: &Place<'_>, service: &Service) -> bool {
+fn suits(place: &NodeTasks<'_>, service: &Service) -> bool {
     placement::suits(place.node, &service.spec.task)
 }
 
@@ -216,11 +216,11 @@ pub(super) fn is_at_rest(state: &State, slot: &SlotTasks<'_>) -> bool {
 /// node wants it left as it is.
 fn fullest<'a, 'b>(
     spread: &Spread<'_>,
-    places: &[Place<'_>],
+    places: &[NodeTasks<'_>],
     on_nodes: &'b BTreeMap<NodeId, Vec<&'a Task>>,
 ) -> Vec<(usize, &'b Vec<&'a Task>)> {
     let mut fullest = BTreeMap::new();
-    let is_open = |place: &Place<'_>| place.node.spec.availability != Availability::Pause;
+    let is_open = |place: &NodeTasks<'_>| place.node.spec.availability != Availability::Pause;
     for (at, place) in places.iter().enumerate().filter(|(_, place)| is_open(place)) {
         let Some(tasks) = on_nodes.get(&place.node.id) else { continue };
         let known = fullest.entry(spread.path(place)).or_insert((at, tasks));
@@ -234,8 +234,8 @@ fn fullest<'a, 'b>(
 /// Of the nodes with the same values for all preferences, the one with fewest tasks.
 fn emptiest<'b, 'a: 'b>(
     spread: &Spread<'_>,
-    places: impl Iterator<Item = &'b Place<'a>>,
-) -> Vec<&'b Place<'a>> {
+    places: impl Iterator<Item = &'b NodeTasks<'a>>,
+) -> Vec<&'b NodeTasks<'a>> {
     let mut emptiest = BTreeMap::new();
     for place in places {
         let known = emptiest.entry(spread.path(place)).or_insert(place);

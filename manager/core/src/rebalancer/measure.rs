@@ -17,13 +17,13 @@ use proto::model::{DesiredState, Node, NodeId, Preference, Service};
 use std::{cmp::Ordering, collections::BTreeMap};
 
 /// A node and the tasks on it.
-pub(super) struct Place<'a> {
+pub(super) struct NodeTasks<'a> {
     pub node: &'a Node,
     /// Those of its tasks that go on: a job's are gone before a move would have been worth it.
     pub tasks: u32,
 }
 
-impl Place<'_> {
+impl NodeTasks<'_> {
     /// Its name, as people know it.
     pub fn name(&self) -> String {
         name(self.node)
@@ -63,7 +63,7 @@ impl Gain {
     }
 
     /// What is gained, in words.
-    pub fn reason(&self, service: &Service, from: &Place<'_>, to: &Place<'_>) -> String {
+    pub fn reason(&self, service: &Service, from: &NodeTasks<'_>, to: &NodeTasks<'_>) -> String {
         let count = |count: u32| if count == 0 { "none".to_owned() } else { count.to_string() };
         let (more, fewer) = (count(self.from), count(self.to));
         let (name, [from, to]) = (&service.spec.name, [from.name(), to.name()]);
@@ -88,7 +88,7 @@ pub(super) struct Spread<'a> {
 }
 
 impl<'a> Spread<'a> {
-    pub fn of(state: &State, service: &'a Service, places: &[Place<'_>]) -> Self {
+    pub fn of(state: &State, service: &'a Service, places: &[NodeTasks<'_>]) -> Self {
         let preferences = service.spec.task.preferences.as_slice();
         let by_node = state.tasks_of_by_node(service.id);
         let mut spread = Self { by_node, preferences, branches: BTreeMap::new() };
@@ -103,24 +103,24 @@ impl<'a> Spread<'a> {
         spread
     }
 
-    fn tasks_on(&self, place: &Place<'_>) -> u32 {
+    fn tasks_on(&self, place: &NodeTasks<'_>) -> u32 {
         self.by_node.get(&place.node.id).copied().unwrap_or(0)
     }
 
     /// The values of a node for each preference.
-    pub fn path(&self, place: &Place<'_>) -> Vec<String> {
+    pub fn path(&self, place: &NodeTasks<'_>) -> Vec<String> {
         let value =
             |preference: &Preference| placement::value_of(place.node, &preference.spread).into_owned();
         self.preferences.iter().map(value).collect()
     }
 
     /// How full a node is among those with the same values.
-    pub fn fullness(&self, place: &Place<'_>) -> impl Ord + use<> {
+    pub fn fullness(&self, place: &NodeTasks<'_>) -> impl Ord + use<> {
         (self.tasks_on(place), place.tasks, place.node.id)
     }
 
     /// What it gains to move a task from one node to another; `None` if that makes nothing better.
-    pub fn gain(&self, from: &Place<'_>, to: &Place<'_>) -> Option<Gain> {
+    pub fn gain(&self, from: &NodeTasks<'_>, to: &NodeTasks<'_>) -> Option<Gain> {
         let (left, reached) = (self.path(from), self.path(to));
         let parted = (1..=left.len()).filter(|&depth| left[..depth] != reached[..depth]);
         let values = parted.map(|depth| {
@@ -166,7 +166,7 @@ pub(super) fn taken_over(state: &State) -> State {
 /// together, then those of all tasks. Each move makes it smaller.
 pub fn imbalance(state: &State) -> Vec<u64> {
     let state = &taken_over(state);
-    let places: Vec<Place<'_>> = places(state);
+    let places: Vec<NodeTasks<'_>> = places(state);
     let mut levels: Vec<u64> = Vec::new();
     let mut add = |depth: usize, count: u32| {
         if levels.len() <= depth {
@@ -184,7 +184,7 @@ pub fn imbalance(state: &State) -> Vec<u64> {
 }
 
 /// All nodes, in order of their ids.
-pub(super) fn places(state: &State) -> Vec<Place<'_>> {
+pub(super) fn places(state: &State) -> Vec<NodeTasks<'_>> {
     let mut of_jobs: BTreeMap<NodeId, u32> = BTreeMap::new();
     for job in state.services().filter(|service| service.spec.mode.is_job()) {
         for (node, tasks) in state.tasks_of_by_node(job.id) {
@@ -192,5 +192,5 @@ pub(super) fn places(state: &State) -> Vec<Place<'_>> {
         }
     }
     let tasks = |node| state.load_of(node).tasks - of_jobs.get(&node).copied().unwrap_or(0);
-    state.nodes().map(|node| Place { node, tasks: tasks(node.id) }).collect()
+    state.nodes().map(|node| NodeTasks { node, tasks: tasks(node.id) }).collect()
 }

@@ -76,7 +76,7 @@ pub struct Move {
 }
 
 /// A move that was found, with what makes it.
-struct Found {
+struct PlannedMove {
     told: Move,
     old: TaskId,
     new: TaskId,
@@ -208,7 +208,7 @@ fn next(
     most: usize,
     pace: &Pace,
     ids: &mut dyn IdSource,
-) -> Vec<Found> {
+) -> Vec<PlannedMove> {
     let mut left: BTreeMap<Rank, Candidate> = candidates.iter().map(|one| (one.rank(), *one)).collect();
     let (mut found, mut begun) = (Vec::new(), BTreeMap::<ServiceId, usize>::new());
     while let Some((_, candidate)) = left.pop_first() {

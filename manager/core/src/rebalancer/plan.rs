@@ -1,7 +1,7 @@
 //! What moving tasks would come to, and what it came to.
 
 use super::{
-    Found, Move,
+    Move, PlannedMove,
     choice::Movable,
     measure::taken_over,
     next, order,
@@ -60,7 +60,7 @@ pub fn plan(state: &State, now: Timestamp, liveness: &Liveness, ids: &mut dyn Id
 }
 
 /// The state once a move has come to its end.
-fn carried_out(state: &State, found: &Found, now: Timestamp) -> Option<State> {
+fn carried_out(state: &State, found: &PlannedMove, now: Timestamp) -> Option<State> {
     let report = |task, state| {
         let status = TaskStatus { state, ..TaskStatus::new(now) };
         Change::ReportStatus { task, status }

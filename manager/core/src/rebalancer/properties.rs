@@ -6,7 +6,7 @@ use crate::{
     budget::serves,
     orchestrator::slots::is_live,
     state::Change,
-    testing::{Bench, NodeBuilder, ServiceBuilder, node, service},
+    testing::{NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };
 use proptest::prelude::*;
 use proto::model::{RebalanceMode, RolloutOrder, ServiceMode};
@@ -53,20 +53,20 @@ fn services() -> impl Strategy<Value = Vec<ServiceBuilder>> {
 }
 
 /// The services run on two nodes when the others join.
-fn joined(nodes: Vec<NodeBuilder>, services: Vec<ServiceBuilder>) -> Bench {
-    let (mut bench, mut nodes) = (Bench::new(), nodes.into_iter());
+fn joined(nodes: Vec<NodeBuilder>, services: Vec<ServiceBuilder>) -> TestHarness {
+    let (mut harness, mut nodes) = (TestHarness::new(), nodes.into_iter());
     for node in nodes.by_ref().take(2) {
-        bench.add(node);
+        harness.add(node);
     }
     for service in services {
-        bench.create(service);
+        harness.create(service);
     }
-    bench.settle();
+    harness.settle();
     for node in nodes {
-        bench.add(node);
+        harness.add(node);
     }
-    bench.settle();
-    bench
+    harness.settle();
+    harness
 }
 
 /// Goes through what has happened since: each move makes the measure smaller, and no service is taken below its budget.
@@ -103,8 +103,8 @@ fn check(before: &State, journal: &[Transaction]) -> Result<Vec<(String, SlotKey
     Ok(moves)
 }
 
-fn planned(bench: &Bench) -> Plan {
-    plan(&bench.state, bench.now, &bench.liveness, &mut OtherIds::default())
+fn planned(harness: &TestHarness) -> Plan {
+    plan(&harness.state, harness.now, &harness.liveness, &mut OtherIds::default())
 }
 
 proptest! {
@@ -112,20 +112,20 @@ proptest! {
 
     #[test]
     fn moves_only_ever_improve_keep_budgets_end_and_are_those_that_were_planned(nodes in nodes(), services in services()) {
-        let mut bench = joined(nodes, services);
+        let mut harness = joined(nodes, services);
         // What waits for room may come to run where a move has made some.
-        prop_assume!(bench.state.tasks_unplaced().next().is_none());
-        let foreseen = planned(&bench);
-        let (_, begun) = begin(&bench.state, bench.now).unwrap();
-        bench.apply(&begun.unwrap());
-        let before = bench.state.clone();
-        bench.journal = Some(Vec::new());
-        bench.settle();
-        let made = check(&before, &bench.journal.take().unwrap())?;
+        prop_assume!(harness.state.tasks_unplaced().next().is_none());
+        let foreseen = planned(&harness);
+        let (_, begun) = begin(&harness.state, harness.now).unwrap();
+        harness.apply(&begun.unwrap());
+        let before = harness.state.clone();
+        harness.journal = Some(Vec::new());
+        harness.settle();
+        let made = check(&before, &harness.journal.take().unwrap())?;
         let foreseen = foreseen.moves.into_iter().map(|one| (one.service, one.slot, one.from));
         prop_assert_eq!(made, foreseen.collect::<Vec<_>>());
-        prop_assert_eq!(bench.state.cluster().unwrap().rebalancing_since, None);
-        prop_assert_eq!(planned(&bench).moves, vec![]);
+        prop_assert_eq!(harness.state.cluster().unwrap().rebalancing_since, None);
+        prop_assert_eq!(planned(&harness).moves, vec![]);
     }
 
     #[test]
@@ -134,28 +134,28 @@ proptest! {
         services in services(),
         moves in 2..6u32,
     ) {
-        let mut bench = joined(nodes, services);
-        prop_assume!(bench.state.tasks_unplaced().next().is_none());
-        bench.edit_cluster(|cluster| cluster.spec.rebalance.moves = moves);
-        let (_, begun) = begin(&bench.state, bench.now).unwrap();
-        bench.apply(&begun.unwrap());
-        let before = bench.state.clone();
-        bench.journal = Some(Vec::new());
-        bench.settle();
-        check(&before, &bench.journal.take().unwrap())?;
-        prop_assert_eq!(bench.state.cluster().unwrap().rebalancing_since, None);
-        prop_assert_eq!(planned(&bench).moves, vec![]);
+        let mut harness = joined(nodes, services);
+        prop_assume!(harness.state.tasks_unplaced().next().is_none());
+        harness.edit_cluster(|cluster| cluster.spec.rebalance.moves = moves);
+        let (_, begun) = begin(&harness.state, harness.now).unwrap();
+        harness.apply(&begun.unwrap());
+        let before = harness.state.clone();
+        harness.journal = Some(Vec::new());
+        harness.settle();
+        check(&before, &harness.journal.take().unwrap())?;
+        prop_assert_eq!(harness.state.cluster().unwrap().rebalancing_since, None);
+        prop_assert_eq!(planned(&harness).moves, vec![]);
     }
 
     #[test]
     fn gradual_moves_come_to_rest_too(nodes in nodes(), services in services()) {
-        let mut bench = joined(nodes, services);
-        prop_assume!(bench.state.tasks_unplaced().next().is_none());
-        bench.edit_cluster(|cluster| cluster.spec.rebalance.mode = RebalanceMode::Gradual);
-        let before = bench.state.clone();
-        bench.journal = Some(Vec::new());
-        bench.run_for(Duration::from_secs(24 * 3600));
-        check(&before, &bench.journal.take().unwrap())?;
-        prop_assert_eq!(planned(&bench).moves, vec![]);
+        let mut harness = joined(nodes, services);
+        prop_assume!(harness.state.tasks_unplaced().next().is_none());
+        harness.edit_cluster(|cluster| cluster.spec.rebalance.mode = RebalanceMode::Gradual);
+        let before = harness.state.clone();
+        harness.journal = Some(Vec::new());
+        harness.run_for(Duration::from_secs(24 * 3600));
+        check(&before, &harness.journal.take().unwrap())?;
+        prop_assert_eq!(planned(&harness).moves, vec![]);
     }
 }

@@ -1,9 +1,9 @@
 //! Trying a move out: the scheduler places the replacement on a copy of the state in which the task is on its way out.
 
 use super::{
-    Found, Move,
+    Move, PlannedMove,
     choice::{Candidate, Nodes, is_at_rest},
-    measure::{Place, Spread},
+    measure::{NodeTasks, Spread},
     order,
     pace::Pace,
 };
@@ -35,7 +35,12 @@ impl<'a> Trial<'a> {
     }
 
     /// The move of a candidate, if the scheduler has a better place for it, and the disruption budget lets it go.
-    pub fn of(&self, candidate: &Candidate, places: &[Place<'_>], ids: &mut dyn IdSource) -> Option<Found> {
+    pub fn of(
+        &self,
+        candidate: &Candidate,
+        places: &[NodeTasks<'_>],
+        ids: &mut dyn IdSource,
+    ) -> Option<PlannedMove> {
         let (state, now) = (&self.state, self.moment.now);
         let service = state.service(candidate.service)?;
         let slots = Slots::of(state, service.id);
@@ -48,7 +53,7 @@ impl<'a> Trial<'a> {
         let from = &places[candidate.from];
         let gain = Spread::of(&self.ahead, service, places).gain(from, to)?;
         let regret =
-            |state: &State, place: &Place<'_>| scheduler::regret(state, service, slot.key, place.node);
+            |state: &State, place: &NodeTasks<'_>| scheduler::regret(state, service, slot.key, place.node);
         let is_worse = regret(&leaving, from).is_some_and(|was| regret(&leaving, to) > Some(was));
         if is_worse || has_failed_on(state, service, to.node.id) {
             return None;
@@ -76,11 +81,11 @@ impl<'a> Trial<'a> {
         changes.push(Change::CreateTask(NewTask { moved, ..new }));
         changes.extend(placed);
         let expect = serving.into_iter().chain(unchanged(service)).chain([as_seen(old)]).collect();
-        Some(Found { told, old: old.id, new: new_id, transaction: Transaction { expect, changes } })
+        Some(PlannedMove { told, old: old.id, new: new_id, transaction: Transaction { expect, changes } })
     }
 
     /// Counts a move as under way; `false` if it can't be.
-    pub fn begin(&mut self, found: &Found) -> bool {
+    pub fn begin(&mut self, found: &PlannedMove) -> bool {
         let stop = Change::SetDesired { task: found.old, desired: DesiredState::Shutdown };
         let ended = found.transaction.changes.iter().cloned().chain([stop]).collect();
         self.state.apply(&found.transaction).is_ok() && self.ahead.apply(&Transaction::of(ended)).is_ok()

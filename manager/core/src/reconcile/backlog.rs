@@ -45,20 +45,20 @@ impl Backlog {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     #[test]
     fn a_large_plan_is_waited_for_until_half_of_it_has_arrived() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.create(service("few").replicas(10));
-        assert!(Backlog::of(&bench.pass().transactions).is_none());
-        let many = bench.create(service("many").replicas(2_000));
-        let backlog = Backlog::of(&bench.pass().transactions).unwrap();
-        let tasks: Vec<TaskId> = bench.tasks(many).iter().map(|task| task.id).collect();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.create(service("few").replicas(10));
+        assert!(Backlog::of(&harness.pass().transactions).is_none());
+        let many = harness.create(service("many").replicas(2_000));
+        let backlog = Backlog::of(&harness.pass().transactions).unwrap();
+        let tasks: Vec<TaskId> = harness.tasks(many).iter().map(|task| task.id).collect();
         for (heard, is_worked_off) in [(0..600, false), (600..1_400, true)] {
-            bench.agents_obey_for(&tasks[heard].iter().copied().collect());
-            assert_eq!(backlog.is_worked_off(&bench.state), is_worked_off);
+            harness.agents_obey_for(&tasks[heard].iter().copied().collect());
+            assert_eq!(backlog.is_worked_off(&harness.state), is_worked_off);
         }
     }
 }

@@ -24,7 +24,7 @@ const CLOCK_STEP_MS: u64 = 1000;
 
 /// What is remembered of the passes before.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Focus {
+pub(super) struct ChangeTracker {
     /// What was looked at last; `None` if everything is to be looked at.
     seen: Option<Seen>,
     /// The second whose turn was last.
@@ -51,7 +51,7 @@ struct Seen {
     common: u64,
 }
 
-impl Focus {
+impl ChangeTracker {
     /// Begins a pass.
     pub fn begin(&mut self, state: &State, now: Timestamp, wall_ahead_ms: i64) {
         let was_set = wall_ahead_ms.abs_diff(self.wall_ahead_ms) >= CLOCK_STEP_MS;

@@ -23,7 +23,7 @@ use crate::{
     state::{Change, State, Transaction},
     taints, updater,
 };
-use focus::{Asked, Focus, TURNS};
+use focus::{Asked, ChangeTracker, TURNS};
 use proto::model::{IdSource, TaskState, Timestamp};
 use std::time::Duration;
 use tracing::{debug, error};
@@ -50,7 +50,7 @@ pub fn pass(state: &State, now: Timestamp, ids: &mut dyn IdSource, liveness: &Li
 /// Makes one pass after the other over a state that goes on. Each costs what has changed, not what there is.
 #[derive(Debug, Clone, Default)]
 pub struct Reconciler {
-    focus: Focus,
+    focus: ChangeTracker,
     rollouts: updater::Known,
     waiting: scheduler::Waiting,
     calm: Calm,
@@ -162,7 +162,7 @@ struct Round {
 
 /// The loops, each of which goes on with what those before it left.
 struct Loops<'a> {
-    focus: &'a mut Focus,
+    focus: &'a mut ChangeTracker,
     scratch: &'a mut State,
     now: Timestamp,
     round: Round,

@@ -171,29 +171,29 @@ fn aliases_in(service: &Service, network: NetworkId) -> impl Iterator<Item = &Al
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, network_spec, node, service};
+    use crate::testing::{TestHarness, network_spec, node, service};
 
     fn attachment(network: NetworkId, alias: &str) -> NetworkAttachment {
         NetworkAttachment { network, aliases: [alias.parse().unwrap()].into() }
     }
 
-    fn said(bench: &Bench, name: &str, attachment: NetworkAttachment) -> String {
-        check(&bench.state, &name.parse().unwrap(), &[attachment])
+    fn said(harness: &TestHarness, name: &str, attachment: NetworkAttachment) -> String {
+        check(&harness.state, &name.parse().unwrap(), &[attachment])
             .err()
             .map_or_else(String::new, |it| it.to_string())
     }
 
     #[test]
     fn a_services_name_is_nobody_elses_alias_in_its_networks() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let [front, back] = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
-        let web = bench.create(service("web").network(front));
-        bench.update(web, |spec| spec.task.attachments = vec![attachment(front, "www")]);
-        bench.settle();
-        let refused = said(&bench, "other", attachment(front, "web"));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
+        let web = harness.create(service("web").network(front));
+        harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www")]);
+        harness.settle();
+        let refused = said(&harness, "other", attachment(front, "web"));
         assert!(refused.starts_with("alias `web` is the name of a service in network `front`"), "{refused}");
-        let refused = said(&bench, "www", attachment(front, "x"));
+        let refused = said(&harness, "www", attachment(front, "x"));
         assert!(
             refused.starts_with("name `www` is an alias of service `web` in network `front`"),
             "{refused}"
@@ -204,19 +204,19 @@ mod tests {
             ("www", attachment(back, "x")),
             ("web", attachment(front, "web")),
         ] {
-            assert_eq!(said(&bench, name, attachment), "", "{name}");
+            assert_eq!(said(&harness, name, attachment), "", "{name}");
         }
-        bench.remove(web);
-        assert_eq!(said(&bench, "other", attachment(front, "web")), "");
+        harness.remove(web);
+        assert_eq!(said(&harness, "other", attachment(front, "web")), "");
     }
 
     #[test]
     fn an_alias_with_dots_is_no_name_that_services_or_tasks_have_by_themselves() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let [front, back] = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
         let task = TaskId::from_bits(7);
         for (alias, form) in [
             ("tasks.web", "tasks.SERVICE"),
@@ -225,17 +225,17 @@ mod tests {
             ("2.db.front", "SLOT.SERVICE"),
             (&format!("db.2.{task}"), "SERVICE.SLOT.TASK"),
         ] {
-            let refused = said(&bench, "other", attachment(front, alias));
+            let refused = said(&harness, "other", attachment(front, alias));
             assert!(refused.starts_with(&format!("alias `{alias}` has the form {form}, ")), "{refused}");
         }
-        let refused = said(&bench, "other", attachment(front, "Web.front"));
+        let refused = said(&harness, "other", attachment(front, "Web.front"));
         assert!(refused.starts_with("alias `Web.front` is the name of a service"), "{refused}");
         for alias in ["static.example.com", "web.example", "web.back", "2.pool.ntp.org", "db.2"] {
-            assert_eq!(said(&bench, "other", attachment(front, alias)), "", "{alias}");
+            assert_eq!(said(&harness, "other", attachment(front, alias)), "", "{alias}");
         }
-        assert_eq!(said(&bench, "other", attachment(back, "web.front")), "");
-        bench.update(web, |spec| spec.task.attachments = vec![attachment(front, "www.front")]);
-        let refused = said(&bench, "www", attachment(front, "x"));
+        assert_eq!(said(&harness, "other", attachment(back, "web.front")), "");
+        harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www.front")]);
+        let refused = said(&harness, "www", attachment(front, "x"));
         assert!(refused.starts_with("name `www` is an alias of service `web`"), "{refused}");
     }
 }

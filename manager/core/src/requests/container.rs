@@ -35,7 +35,7 @@ pub enum ContainerError {
 
 /// Where a container is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Place {
+pub struct ContainerLocation {
     /// Its task.
     pub task: TaskId,
     /// The node that has it.
@@ -44,7 +44,7 @@ pub struct Place {
 
 /// Finds the container of a task, or the first one that runs of a service. Where `must_run` is not set one that has
 /// ended will do.
-pub fn place(state: &State, name: &str, must_run: bool) -> Result<Place, ContainerError> {
+pub fn place(state: &State, name: &str, must_run: bool) -> Result<ContainerLocation, ContainerError> {
     let task = match find::service(state, name) {
         Ok(service) => {
             let running = state.tasks_of(service.id).filter(|task| runs(task) && task.is_runnable());
@@ -58,7 +58,7 @@ pub fn place(state: &State, name: &str, must_run: bool) -> Result<Place, Contain
         Err(error) => return Err(error.into()),
     };
     match task.node.filter(|_| runs(task) || !must_run) {
-        Some(node) => Ok(Place { task: task.id, node }),
+        Some(node) => Ok(ContainerLocation { task: task.id, node }),
         None => Err(ContainerError::NotRunning { task: task.name(), state: task.status.state }),
     }
 }
@@ -81,17 +81,20 @@ pub fn check_confinement(state: &State, confinement: &Confinement) -> Result<(),
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     #[test]
     fn a_service_stands_for_its_first_task_that_runs_and_a_slot_for_its_newest() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let id = bench.create(service("web").replicas(2));
-        assert_eq!(place(&bench.state, "web", true), Err(ContainerError::NoneRuns { service: "web".into() }));
-        bench.settle();
-        let slots = bench.live(id);
-        let place = |name: &str| place(&bench.state, name, true).map(|place| place.task);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let id = harness.create(service("web").replicas(2));
+        assert_eq!(
+            place(&harness.state, "web", true),
+            Err(ContainerError::NoneRuns { service: "web".into() })
+        );
+        harness.settle();
+        let slots = harness.live(id);
+        let place = |name: &str| place(&harness.state, name, true).map(|place| place.task);
         let by_slot = |slot: &str| slots.iter().find(|task| task.slot.to_string() == slot).unwrap().id;
         assert_eq!(place("web"), Ok(by_slot("1")));
         assert_eq!(place("web.2"), Ok(by_slot("2")));
@@ -101,24 +104,24 @@ mod tests {
 
     #[test]
     fn a_container_that_ended_is_found_only_by_those_who_need_no_running_one() {
-        let mut bench = Bench::new();
-        let node = bench.add(node(1));
-        let id = bench.create(service("web"));
-        bench.settle();
-        let task = bench.live(id)[0].clone();
-        bench.report(&task, TaskState::Failed);
+        let mut harness = TestHarness::new();
+        let node = harness.add(node(1));
+        let id = harness.create(service("web"));
+        harness.settle();
+        let task = harness.live(id)[0].clone();
+        harness.report(&task, TaskState::Failed);
         let name = task.id.to_string();
-        assert_eq!(place(&bench.state, &name, false), Ok(Place { task: task.id, node }));
-        let refused = place(&bench.state, &name, true).unwrap_err().to_string();
+        assert_eq!(place(&harness.state, &name, false), Ok(ContainerLocation { task: task.id, node }));
+        let refused = place(&harness.state, &name, true).unwrap_err().to_string();
         assert!(refused.ends_with("is not running: its task is failed"), "{refused}");
     }
 
     #[test]
     fn a_privileged_program_needs_the_clusters_permission() {
-        let mut bench = Bench::new();
-        let refused = check_privileged(&bench.state).unwrap_err().to_string();
+        let mut harness = TestHarness::new();
+        let refused = check_privileged(&harness.state).unwrap_err().to_string();
         assert!(refused.contains("shoal swarm update --allow privileged"), "{refused}");
-        bench.edit_cluster(|cluster| cluster.spec.allowed = [Permission::Privileged].into());
-        assert_eq!(check_privileged(&bench.state), Ok(()));
+        harness.edit_cluster(|cluster| cluster.spec.allowed = [Permission::Privileged].into());
+        assert_eq!(check_privileged(&harness.state), Ok(()));
     }
 }

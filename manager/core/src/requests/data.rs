@@ -35,46 +35,46 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::{NodeId, ServiceId, TaskState};
 
     /// Two replicas with a volume each, and one of their nodes drained.
-    fn half_away() -> (Bench, ServiceId, NodeId) {
-        let mut bench = Bench::new();
+    fn half_away() -> (TestHarness, ServiceId, NodeId) {
+        let mut harness = TestHarness::new();
         for number in [1, 2, 3] {
-            bench.add(node(number));
+            harness.add(node(number));
         }
-        let db = bench.create(service("db").replicas(2).volume("data"));
-        bench.settle();
-        let away = bench.live(db)[1].node.unwrap();
-        bench.drain(away);
-        bench.settle();
-        (bench, db, away)
+        let db = harness.create(service("db").replicas(2).volume("data"));
+        harness.settle();
+        let away = harness.live(db)[1].node.unwrap();
+        harness.drain(away);
+        harness.settle();
+        (harness, db, away)
     }
 
     #[test]
     fn a_slot_that_waits_for_its_data_starts_elsewhere_without_and_the_others_stay_where_theirs_is() {
-        let (mut bench, db, away) = half_away();
-        let waiting = |bench: &Bench| {
-            bench.live(db).iter().filter(|task| task.status.state == TaskState::Pending).count()
+        let (mut harness, db, away) = half_away();
+        let waiting = |harness: &TestHarness| {
+            harness.live(db).iter().filter(|task| task.status.state == TaskState::Pending).count()
         };
-        assert_eq!(waiting(&bench), 1);
-        let first = bench.live(db)[0].clone();
-        let left = leave(&bench.state, &bench.service(db), None).unwrap();
-        bench.apply(&left);
-        bench.settle();
-        assert_eq!(waiting(&bench), 0);
-        assert!(bench.live(db).iter().all(|task| task.node != Some(away)));
-        assert_eq!(bench.live(db)[0].id, first.id);
-        bench.fail_one(db);
-        bench.settle();
-        assert_eq!(bench.live(db)[0].node, first.node);
+        assert_eq!(waiting(&harness), 1);
+        let first = harness.live(db)[0].clone();
+        let left = leave(&harness.state, &harness.service(db), None).unwrap();
+        harness.apply(&left);
+        harness.settle();
+        assert_eq!(waiting(&harness), 0);
+        assert!(harness.live(db).iter().all(|task| task.node != Some(away)));
+        assert_eq!(harness.live(db)[0].id, first.id);
+        harness.fail_one(db);
+        harness.settle();
+        assert_eq!(harness.live(db)[0].node, first.node);
     }
 
     #[test]
     fn a_task_that_runs_keeps_its_data() {
-        let (bench, db, _) = half_away();
-        let ask = |slot| leave(&bench.state, &bench.service(db), Some(slot)).map(|_| ());
+        let (harness, db, _) = half_away();
+        let ask = |slot| leave(&harness.state, &harness.service(db), Some(slot)).map(|_| ());
         assert_eq!(ask(1), Err(ServiceError::AtItsData("db.1".into())));
         assert_eq!(ask(2), Ok(()));
         assert_eq!(ask(3), Err(ServiceError::NoData("db.3".into())));
@@ -82,10 +82,10 @@ mod tests {
 
     #[test]
     fn a_task_that_came_to_run_meanwhile_keeps_its_data() {
-        let (mut bench, db, away) = half_away();
-        let late = leave(&bench.state, &bench.service(db), None).unwrap();
-        bench.edit_node(away, |node| node.spec.availability = proto::model::Availability::Active);
-        bench.settle();
-        assert!(bench.state.apply(&late).is_err());
+        let (mut harness, db, away) = half_away();
+        let late = leave(&harness.state, &harness.service(db), None).unwrap();
+        harness.edit_node(away, |node| node.spec.availability = proto::model::Availability::Active);
+        harness.settle();
+        assert!(harness.state.apply(&late).is_err());
     }
 }

@@ -189,68 +189,68 @@ fn only<'a, T, K: Kind>(
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node as a_node, service as a_service};
+    use crate::testing::{TestHarness, node as a_node, service as a_service};
 
     #[test]
     fn a_service_is_found_by_id_name_and_prefix() {
-        let mut bench = Bench::new();
-        let web = bench.create(a_service("web"));
+        let mut harness = TestHarness::new();
+        let web = harness.create(a_service("web"));
         for name in [web.to_string(), "web".to_owned(), web.to_string()[..8].to_owned()] {
-            assert_eq!(service(&bench.state, &name).unwrap().id, web, "{name}");
+            assert_eq!(service(&harness.state, &name).unwrap().id, web, "{name}");
         }
     }
 
     #[test]
     fn what_is_not_there_is_named_in_the_error() {
-        let bench = Bench::new();
-        assert_eq!(service(&bench.state, "web").unwrap_err().to_string(), "service `web` was not found");
-        assert_eq!(node(&bench.state, "").unwrap_err().to_string(), "node `` was not found");
-        assert_eq!(task(&bench.state, "web.1.x").unwrap_err().to_string(), "task `web.1.x` was not found");
+        let harness = TestHarness::new();
+        assert_eq!(service(&harness.state, "web").unwrap_err().to_string(), "service `web` was not found");
+        assert_eq!(node(&harness.state, "").unwrap_err().to_string(), "node `` was not found");
+        assert_eq!(task(&harness.state, "web.1.x").unwrap_err().to_string(), "task `web.1.x` was not found");
     }
 
     #[test]
     fn a_prefix_of_several_ids_is_refused_with_the_candidates() {
-        let mut bench = Bench::new();
-        let ids: Vec<String> = (1..=7).map(|n| bench.add(a_node(n)).to_string()).collect();
-        let error = node(&bench.state, "00").unwrap_err();
+        let mut harness = TestHarness::new();
+        let ids: Vec<String> = (1..=7).map(|n| harness.add(a_node(n)).to_string()).collect();
+        let error = node(&harness.state, "00").unwrap_err();
         let text = error.to_string();
         assert!(text.contains(&ids[..5].join(", ")) && text.contains("one of 2 others"), "{text}");
     }
 
     #[test]
     fn nodes_of_the_same_host_name_are_told_apart_by_id() {
-        let mut bench = Bench::new();
-        let ids = [1, 2].map(|n| bench.add(a_node(n)));
+        let mut harness = TestHarness::new();
+        let ids = [1, 2].map(|n| harness.add(a_node(n)));
         for id in ids {
-            bench.edit_node(id, |node| node.description.as_mut().unwrap().hostname = "twin".into());
+            harness.edit_node(id, |node| node.description.as_mut().unwrap().hostname = "twin".into());
         }
-        assert!(matches!(node(&bench.state, "twin"), Err(FindError::Ambiguous { found: 2, .. })));
-        assert_eq!(node(&bench.state, &ids[1].to_string()).unwrap().id, ids[1]);
-        bench.edit_node(ids[0], |node| node.status.state = NodeState::Down);
-        let refused = node(&bench.state, "twin").unwrap_err().to_string();
+        assert!(matches!(node(&harness.state, "twin"), Err(FindError::Ambiguous { found: 2, .. })));
+        assert_eq!(node(&harness.state, &ids[1].to_string()).unwrap().id, ids[1]);
+        harness.edit_node(ids[0], |node| node.status.state = NodeState::Down);
+        let refused = node(&harness.state, "twin").unwrap_err().to_string();
         assert!(refused.contains(&format!("{} (down), {}; give", ids[0], ids[1])), "{refused}");
     }
 
     #[test]
     fn a_node_that_calls_itself_what_anothers_id_begins_with_is_not_taken_for_it() {
-        let mut bench = Bench::new();
-        let [known, other] = [0xfeed_beef, 1].map(|n| bench.add(a_node(n)));
+        let mut harness = TestHarness::new();
+        let [known, other] = [0xfeed_beef, 1].map(|n| harness.add(a_node(n)));
         let begun = known.to_string()[..24].to_owned();
-        assert_eq!(node(&bench.state, &begun).unwrap().id, known);
-        bench.edit_node(other, |node| node.description.as_mut().unwrap().hostname = begun.clone());
-        let refused = node(&bench.state, &begun).unwrap_err().to_string();
+        assert_eq!(node(&harness.state, &begun).unwrap().id, known);
+        harness.edit_node(other, |node| node.description.as_mut().unwrap().hostname = begun.clone());
+        let refused = node(&harness.state, &begun).unwrap_err().to_string();
         assert!([known, other].iter().all(|id| refused.contains(&id.to_string())), "{refused}");
     }
 
     #[test]
     fn a_task_is_found_by_its_full_name() {
-        let mut bench = Bench::new();
-        let web = bench.create(a_service("web").replicas(1));
-        bench.pass();
-        let known = bench.live(web)[0].clone();
-        assert_eq!(task(&bench.state, &known.name()).unwrap().id, known.id);
-        assert_eq!(task(&bench.state, "web.1").unwrap().id, known.id);
-        assert!(task(&bench.state, &format!("db.1.{}", known.id)).is_err());
-        assert!(task(&bench.state, "web.2").is_err());
+        let mut harness = TestHarness::new();
+        let web = harness.create(a_service("web").replicas(1));
+        harness.pass();
+        let known = harness.live(web)[0].clone();
+        assert_eq!(task(&harness.state, &known.name()).unwrap().id, known.id);
+        assert_eq!(task(&harness.state, "web.1").unwrap().id, known.id);
+        assert!(task(&harness.state, &format!("db.1.{}", known.id)).is_err());
+        assert!(task(&harness.state, "web.2").is_err());
     }
 }

@@ -46,7 +46,7 @@ pub fn revoke(state: &State, id: &str, now: Timestamp) -> Result<Transaction, Gr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::digest, testing::Bench};
+    use crate::{admission::digest, testing::TestHarness};
     use proto::model::Role;
     use std::time::Duration;
 
@@ -63,17 +63,17 @@ mod tests {
 
     #[test]
     fn a_revoked_token_is_gone_and_an_expired_one_is_forgotten_with_the_next() {
-        let mut bench = Bench::new();
-        for (secret, expires_at) in [("a", None), ("b", Some(bench.now + Duration::from_secs(1)))] {
-            let adding = add(&bench.state, grant(secret, expires_at), bench.now).unwrap();
-            bench.apply(&adding);
+        let mut harness = TestHarness::new();
+        for (secret, expires_at) in [("a", None), ("b", Some(harness.now + Duration::from_secs(1)))] {
+            let adding = add(&harness.state, grant(secret, expires_at), harness.now).unwrap();
+            harness.apply(&adding);
         }
-        let revoking = revoke(&bench.state, &grant("a", None).id(), bench.now).unwrap();
-        bench.apply(&revoking);
-        assert!(matches!(revoke(&bench.state, "a", bench.now), Err(GrantError::NotFound(_))));
-        bench.now = bench.now + Duration::from_secs(1);
-        let adding = add(&bench.state, grant("c", None), bench.now).unwrap();
-        bench.apply(&adding);
-        assert_eq!(bench.state.cluster().unwrap().grants, [grant("c", None)]);
+        let revoking = revoke(&harness.state, &grant("a", None).id(), harness.now).unwrap();
+        harness.apply(&revoking);
+        assert!(matches!(revoke(&harness.state, "a", harness.now), Err(GrantError::NotFound(_))));
+        harness.now = harness.now + Duration::from_secs(1);
+        let adding = add(&harness.state, grant("c", None), harness.now).unwrap();
+        harness.apply(&adding);
+        assert_eq!(harness.state.cluster().unwrap().grants, [grant("c", None)]);
     }
 }

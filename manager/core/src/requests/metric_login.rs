@@ -18,7 +18,7 @@ pub(super) fn keep(present: Option<&Service>, spec: &mut ServiceSpec) -> Result<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, service};
+    use crate::testing::{TestHarness, service};
     use proto::model::{Autoscale, MetricQuery};
 
     fn asking(url: &str, login: &str) -> Autoscale {
@@ -29,12 +29,12 @@ mod tests {
 
     #[test]
     fn who_gives_back_what_is_told_of_a_login_keeps_it_but_only_for_the_same_server() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").autoscale(asking("http://p", "me:secret")));
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").autoscale(asking("http://p", "me:secret")));
         let mut update = |url: &str| {
             let by = Autoscale { max: 5, ..asking(url, MetricLogin::SHOWN) };
-            let updated = bench.try_update(web, |spec| spec.autoscale = Some(by));
-            let query = bench.service(web).spec.autoscale.clone().unwrap().query.unwrap();
+            let updated = harness.try_update(web, |spec| spec.autoscale = Some(by));
+            let query = harness.service(web).spec.autoscale.clone().unwrap().query.unwrap();
             (updated, query.login.unwrap().0)
         };
         assert_eq!(update("http://p"), (Ok(()), "me:secret".to_owned()));

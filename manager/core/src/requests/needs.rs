@@ -125,55 +125,55 @@ mod tests {
             stack::{self, NewIds},
         },
         state::State,
-        testing::{Bench, network_spec, node, service, stack},
+        testing::{TestHarness, network_spec, node, service, stack},
     };
     use proto::model::{NetworkSpec, ServiceId, ServiceSpec};
 
     /// A stack with an attachable network and a secret, and a service outside of it.
-    fn bench() -> (Bench, NewIds) {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+    fn harness() -> (TestHarness, NewIds) {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         let network = NetworkSpec { attachable: true, ..network_spec("shop_front") };
         let shop = stack("shop").network_of(network).service(service("shop_web"));
-        let ids = bench.stack_ids(&shop);
+        let ids = harness.stack_ids(&shop);
         let front = ids.networks[&"shop_front".parse().unwrap()];
-        bench.deploy_as(shop.attached(front), false, &ids).unwrap();
-        bench.create(service("guest"));
-        bench.settle();
-        (bench, ids)
+        harness.deploy_as(shop.attached(front), false, &ids).unwrap();
+        harness.create(service("guest"));
+        harness.settle();
+        (harness, ids)
     }
 
-    fn created(state: &State, bench: &Bench, spec: ServiceSpec) -> String {
-        let made = service::create(state, ServiceId::from_bits(99), spec, bench.now);
+    fn created(state: &State, harness: &TestHarness, spec: ServiceSpec) -> String {
+        let made = service::create(state, ServiceId::from_bits(99), spec, harness.now);
         made.err().map(|error| error.to_string()).unwrap_or_default()
     }
 
     #[test]
     fn nobody_joins_a_network_of_a_stack_that_is_being_removed() {
-        let (mut bench, ids) = bench();
+        let (mut harness, ids) = harness();
         let front = ids.networks[&"shop_front".parse().unwrap()];
         let joining = service("late").network(front).build();
-        assert_eq!(created(&bench.state, &bench, joining.clone()), "");
-        let known = bench.state.stack_named(&"shop".parse().unwrap()).unwrap().clone();
+        assert_eq!(created(&harness.state, &harness, joining.clone()), "");
+        let known = harness.state.stack_named(&"shop".parse().unwrap()).unwrap().clone();
         let late =
-            service::create(&bench.state, ServiceId::from_bits(98), joining.clone(), bench.now).unwrap();
-        let removal = stack::remove(&bench.state, &known, bench.now).unwrap();
-        bench.apply(&removal.transaction);
-        assert!(bench.state.clone().apply(&late).is_err(), "it was asked for at the same moment");
+            service::create(&harness.state, ServiceId::from_bits(98), joining.clone(), harness.now).unwrap();
+        let removal = stack::remove(&harness.state, &known, harness.now).unwrap();
+        harness.apply(&removal.transaction);
+        assert!(harness.state.clone().apply(&late).is_err(), "it was asked for at the same moment");
 
-        let refused = created(&bench.state, &bench, joining);
+        let refused = created(&harness.state, &harness, joining);
         let says = "network `shop_front` is being removed, as stack `shop` is or no longer has it: use another network";
         assert!(refused.starts_with(&format!("--network: {says}")), "{refused}");
-        let guest = bench.state.service_named(&"guest".parse().unwrap()).unwrap().clone();
+        let guest = harness.state.service_named(&"guest".parse().unwrap()).unwrap().clone();
         let with_front = service("guest").network(front).build();
-        let refused = service::update(&bench.state, &guest, guest.version, with_front, bench.now);
+        let refused = service::update(&harness.state, &guest, guest.version, with_front, harness.now);
         assert!(refused.unwrap_err().to_string().contains(says));
-        let task = bench.live(guest.id)[0].clone();
-        let network = bench.state.network(front).unwrap();
-        let refused = connection::connect(&bench.state, &task, network, Default::default());
+        let task = harness.live(guest.id)[0].clone();
+        let network = harness.state.network(front).unwrap();
+        let refused = connection::connect(&harness.state, &task, network, Default::default());
         assert!(refused.unwrap_err().to_string().contains(says));
 
-        bench.settle();
-        assert!(bench.state.stacks().next().is_none(), "nothing holds the stack");
+        harness.settle();
+        assert!(harness.state.stacks().next().is_none(), "nothing holds the stack");
     }
 }

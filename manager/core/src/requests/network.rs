@@ -3,7 +3,7 @@
 use crate::{
     ipam::{self, IpamError},
     networks,
-    state::{Change, Expect, Holder, ObjectId, State, Transaction},
+    state::{Change, Expect, IpamOwner, ObjectId, State, Transaction},
 };
 use proto::model::{AttachedContainer, Network, NetworkId, NetworkSpec, ParentLink, Task, Timestamp};
 
@@ -158,8 +158,8 @@ fn in_words(state: &State, attached: &AttachedContainer) -> String {
 /// The tasks that hold an address in a network.
 fn tasks_in(state: &State, network: NetworkId) -> impl Iterator<Item = &Task> {
     let task = |holder| match holder {
-        Holder::Task(id) => state.task(id).map(AsRef::as_ref),
-        Holder::Service(_) | Holder::Node(_) | Holder::Container(_) => None,
+        IpamOwner::Task(id) => state.task(id).map(AsRef::as_ref),
+        IpamOwner::Service(_) | IpamOwner::Node(_) | IpamOwner::Container(_) => None,
     };
     state.held_in(network).filter_map(move |(_, holder)| task(holder))
 }
@@ -176,96 +176,97 @@ fn is_connected(task: &Task, network: NetworkId) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, macvlan_in, network_in, network_spec, node, service};
+    use crate::testing::{TestHarness, macvlan_in, network_in, network_spec, node, service};
     use proto::model::NetworkKind;
 
     const NEW: NetworkId = NetworkId::from_bits(99);
 
     #[test]
     fn a_name_is_given_once() {
-        let mut bench = Bench::new();
-        bench.add_network(network_spec("front"));
-        let taken = create(&bench.state, NEW, network_spec("front"), bench.now);
+        let mut harness = TestHarness::new();
+        harness.add_network(network_spec("front"));
+        let taken = create(&harness.state, NEW, network_spec("front"), harness.now);
         assert_eq!(taken, Err(NetworkError::NameTaken("front".into())));
     }
 
     #[test]
     fn a_link_of_the_nodes_has_one_network_on_it_and_each_vlan_of_it_one_more() {
-        let mut bench = Bench::new();
-        bench.add_network(macvlan_in("lan", "192.0.2.0/24"));
+        let mut harness = TestHarness::new();
+        harness.add_network(macvlan_in("lan", "192.0.2.0/24"));
         let mut other = macvlan_in("other", "198.51.100.0/24");
-        let taken = create(&bench.state, NEW, other.clone(), bench.now).unwrap_err().to_string();
+        let taken = create(&harness.state, NEW, other.clone(), harness.now).unwrap_err().to_string();
         assert!(taken.starts_with("link eth1 has network `lan` on it already"), "{taken}");
         assert!(taken.ends_with("such as parent=eth1.100"), "{taken}");
         let NetworkKind::Macvlan(macvlan) = &mut other.kind else { panic!("it is one") };
         macvlan.parent = "eth1.7".parse().unwrap();
-        assert!(create(&bench.state, NEW, other, bench.now).is_ok());
+        assert!(create(&harness.state, NEW, other, harness.now).is_ok());
     }
 
     #[test]
     fn a_removed_networks_number_on_the_wire_is_not_the_next_ones() {
-        let mut bench = Bench::new();
-        let made = |bench: &mut Bench| {
-            let id = bench.add_network(network_spec("front"));
-            let vni = bench.state.network(id).unwrap().vni;
-            let removal = remove(&bench.state, bench.state.network(id).unwrap()).unwrap();
-            bench.apply(&removal);
+        let mut harness = TestHarness::new();
+        let made = |harness: &mut TestHarness| {
+            let id = harness.add_network(network_spec("front"));
+            let vni = harness.state.network(id).unwrap().vni;
+            let removal = remove(&harness.state, harness.state.network(id).unwrap()).unwrap();
+            harness.apply(&removal);
             vni
         };
-        let settings = Change::PutCluster(Box::new(bench.state.cluster().unwrap().as_ref().clone()));
-        let first = made(&mut bench);
+        let settings = Change::PutCluster(Box::new(harness.state.cluster().unwrap().as_ref().clone()));
+        let first = made(&mut harness);
         // Settings that were read before do not turn it back.
-        bench.change(settings);
-        assert_eq!(made(&mut bench), first + 1);
+        harness.change(settings);
+        assert_eq!(made(&mut harness), first + 1);
     }
 
     #[test]
     fn there_is_one_ingress_network_at_a_time_and_it_can_be_replaced_while_nothing_is_published() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         let wanted = NetworkSpec { ingress: true, mtu: Some(1300), ..network_in("mesh", "10.9.0.0/24") };
-        let taken = create(&bench.state, NEW, wanted.clone(), bench.now);
+        let taken = create(&harness.state, NEW, wanted.clone(), harness.now);
         assert_eq!(taken, Err(NetworkError::IngressTaken("ingress".into())));
-        let web = bench.create(service("web").ingress_port(80));
-        bench.settle();
-        let removal = |bench: &Bench| remove(&bench.state, networks::ingress(&bench.state).unwrap());
-        let refused = removal(&bench).unwrap_err().to_string();
+        let web = harness.create(service("web").ingress_port(80));
+        harness.settle();
+        let removal =
+            |harness: &TestHarness| remove(&harness.state, networks::ingress(&harness.state).unwrap());
+        let refused = removal(&harness).unwrap_err().to_string();
         assert_eq!(refused, "network `ingress` is in use by service `web`: update or remove them first");
-        bench.remove(web);
-        let leaving = removal(&bench).unwrap_err().to_string();
+        harness.remove(web);
+        let leaving = removal(&harness).unwrap_err().to_string();
         assert!(leaving.ends_with("service `web` that is being removed: try again in a moment"), "{leaving}");
-        bench.settle();
-        let removed = removal(&bench).unwrap();
-        bench.apply(&removed);
-        assert!(bench.pass().is_empty(), "nobody makes it anew");
-        let mesh = bench.add_network(wanted);
-        bench.create(service("web").ingress_port(80));
-        bench.settle();
-        let mesh = bench.state.network(mesh).unwrap();
+        harness.settle();
+        let removed = removal(&harness).unwrap();
+        harness.apply(&removed);
+        assert!(harness.pass().is_empty(), "nobody makes it anew");
+        let mesh = harness.add_network(wanted);
+        harness.create(service("web").ingress_port(80));
+        harness.settle();
+        let mesh = harness.state.network(mesh).unwrap();
         assert_eq!((mesh.nodes.len(), mesh.ipv4.subnet.to_string().as_str()), (1, "10.9.0.0/24"));
     }
 
     #[test]
     fn a_network_is_removed_once_nothing_uses_it_and_till_then_its_users_are_named() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
-        let refusal = |bench: &Bench| {
-            remove(&bench.state, bench.state.network(front).unwrap()).unwrap_err().to_string()
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
+        let refusal = |harness: &TestHarness| {
+            remove(&harness.state, harness.state.network(front).unwrap()).unwrap_err().to_string()
         };
         assert_eq!(
-            refusal(&bench),
+            refusal(&harness),
             "network `front` is in use by service `web`: update or remove them first"
         );
-        bench.update(web, |spec| spec.task.attachments.clear());
-        bench.settle();
-        assert!(refusal(&bench).contains("rolled back"), "{}", refusal(&bench));
-        bench.update_image(web, "app:2");
-        bench.settle();
-        let removal = remove(&bench.state, bench.state.network(front).unwrap()).unwrap();
-        bench.apply(&removal);
-        assert!(bench.state.network(front).is_none());
+        harness.update(web, |spec| spec.task.attachments.clear());
+        harness.settle();
+        assert!(refusal(&harness).contains("rolled back"), "{}", refusal(&harness));
+        harness.update_image(web, "app:2");
+        harness.settle();
+        let removal = remove(&harness.state, harness.state.network(front).unwrap()).unwrap();
+        harness.apply(&removal);
+        assert!(harness.state.network(front).is_none());
     }
 }

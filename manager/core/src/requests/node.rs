@@ -108,68 +108,70 @@ mod tests {
     use super::*;
     use crate::{
         state::Refusal,
-        testing::{Bench, network_in, node, service},
+        testing::{TestHarness, network_in, node, service},
     };
 
     #[test]
     fn an_update_with_an_old_version_is_refused() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let seen = bench.state.node(id).unwrap().clone();
-        bench.drain(id);
-        let now = bench.state.node(id).unwrap();
-        let refused = update(&bench.state, now, seen.version, seen.spec.clone(), &BTreeSet::new(), bench.now);
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let seen = harness.state.node(id).unwrap().clone();
+        harness.drain(id);
+        let now = harness.state.node(id).unwrap();
+        let refused =
+            update(&harness.state, now, seen.version, seen.spec.clone(), &BTreeSet::new(), harness.now);
         assert_eq!(refused, Err(NodeError::OutOfSequence { node: id, given: seen.version }));
     }
 
     #[test]
     fn what_was_observed_of_a_node_does_not_hold_up_its_update() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1));
-        let seen = bench.state.node(id).unwrap().clone();
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        let seen = harness.state.node(id).unwrap().clone();
         let status = proto::model::NodeStatus { message: "it was slow".into(), ..seen.status.clone() };
-        bench.apply(&Transaction::of(vec![Change::SetNodeStatus { node: id, status }]));
-        let now = bench.state.node(id).unwrap();
+        harness.apply(&Transaction::of(vec![Change::SetNodeStatus { node: id, status }]));
+        let now = harness.state.node(id).unwrap();
         assert!(now.version > seen.version);
         let spec = NodeSpec { availability: Availability::Pause, ..seen.spec.clone() };
-        assert!(update(&bench.state, now, seen.version, spec, &BTreeSet::new(), bench.now).is_ok());
+        assert!(update(&harness.state, now, seen.version, spec, &BTreeSet::new(), harness.now).is_ok());
     }
 
     #[test]
     fn a_demotion_is_checked() {
-        let mut bench = Bench::new();
-        let id = bench.add(node(1).manager());
-        let manager = bench.state.node(id).unwrap();
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1).manager());
+        let manager = harness.state.node(id).unwrap();
         let spec = NodeSpec { role: Role::Worker, ..manager.spec.clone() };
-        let refused = update(&bench.state, manager, manager.version, spec, &BTreeSet::from([id]), bench.now);
+        let refused =
+            update(&harness.state, manager, manager.version, spec, &BTreeSet::from([id]), harness.now);
         assert_eq!(refused, Err(NodeError::Membership(MembershipError::LastManager("node-1".into()))));
     }
 
     #[test]
     fn of_two_demotions_at_the_same_moment_the_second_is_decided_anew() {
-        let mut bench = Bench::new();
-        let ids = [1, 2, 3, 4].map(|number| bench.add(node(number).manager()));
+        let mut harness = TestHarness::new();
+        let ids = [1, 2, 3, 4].map(|number| harness.add(node(number).manager()));
         // One is gone, so one of the others can be spared.
         let reachable = BTreeSet::from([ids[0], ids[1], ids[2]]);
-        let demote = |bench: &Bench, id| {
-            let manager = bench.state.node(id).unwrap();
+        let demote = |harness: &TestHarness, id| {
+            let manager = harness.state.node(id).unwrap();
             let spec = NodeSpec { role: Role::Worker, ..manager.spec.clone() };
-            update(&bench.state, manager, manager.version, spec, &reachable, bench.now)
+            update(&harness.state, manager, manager.version, spec, &reachable, harness.now)
         };
-        let [first, second] = [ids[0], ids[1]].map(|id| demote(&bench, id).unwrap());
-        bench.apply(&first);
-        assert!(matches!(bench.state.apply(&second), Err(Refusal::Stale { .. })));
+        let [first, second] = [ids[0], ids[1]].map(|id| demote(&harness, id).unwrap());
+        harness.apply(&first);
+        assert!(matches!(harness.state.apply(&second), Err(Refusal::Stale { .. })));
         assert!(matches!(
-            demote(&bench, ids[1]),
+            demote(&harness, ids[1]),
             Err(NodeError::Membership(MembershipError::QuorumLost { left: 2, reachable: 1, .. }))
         ));
     }
 
     #[test]
     fn a_newcomer_with_an_address_of_a_network_is_told_what_to_do() {
-        let mut bench = Bench::new();
-        bench.add_network(network_in("front", "10.9.0.0/24"));
-        let check = |addr: &str| check_addresses(&bench.state, [addr.parse().unwrap()]);
+        let mut harness = TestHarness::new();
+        harness.add_network(network_in("front", "10.9.0.0/24"));
+        let check = |addr: &str| check_addresses(&harness.state, [addr.parse().unwrap()]);
         assert_eq!(check("10.9.1.7"), Ok(()));
         let refused = check("10.9.0.7").unwrap_err().to_string();
         assert!(
@@ -180,18 +182,18 @@ mod tests {
 
     #[test]
     fn a_node_whose_address_has_come_to_lie_in_a_network_gets_no_task_of_it() {
-        let mut bench = Bench::new();
-        let front = bench.add_network(network_in("front", "10.9.0.0/24"));
-        bench.add(node(1).data_path("10.9.0.7"));
-        let web = bench.create(service("web").network(front));
-        bench.settle();
-        let waiting = bench.live(web)[0].status.message.clone();
+        let mut harness = TestHarness::new();
+        let front = harness.add_network(network_in("front", "10.9.0.0/24"));
+        harness.add(node(1).data_path("10.9.0.7"));
+        let web = harness.create(service("web").network(front));
+        harness.settle();
+        let waiting = harness.live(web)[0].status.message.clone();
         assert!(
             waiting.contains("1 has an address in the subnet of network front: change its address"),
             "{waiting}"
         );
-        bench.add(node(2));
-        bench.settle();
-        assert_eq!(bench.states(web), [proto::model::TaskState::Running]);
+        harness.add(node(2));
+        harness.settle();
+        assert_eq!(harness.states(web), [proto::model::TaskState::Running]);
     }
 }

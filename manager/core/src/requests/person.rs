@@ -51,7 +51,7 @@ pub fn remove(state: &State, named: &str, now: Timestamp) -> Result<(PersonId, T
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::Bench;
+    use crate::testing::TestHarness;
     use proto::model::{TokenDigest, UserRole};
 
     fn person(id: u128, name: &str) -> User {
@@ -67,14 +67,17 @@ mod tests {
 
     #[test]
     fn a_name_is_one_persons_until_they_are_removed() {
-        let mut bench = Bench::new();
-        let adding = add(&bench.state, person(1, "eve"), bench.now).unwrap();
-        bench.apply(&adding);
-        assert_eq!(add(&bench.state, person(2, "eve"), bench.now), Err(PersonError::NameTaken("eve".into())));
-        let (id, removing) = remove(&bench.state, "eve", bench.now).unwrap();
+        let mut harness = TestHarness::new();
+        let adding = add(&harness.state, person(1, "eve"), harness.now).unwrap();
+        harness.apply(&adding);
+        assert_eq!(
+            add(&harness.state, person(2, "eve"), harness.now),
+            Err(PersonError::NameTaken("eve".into()))
+        );
+        let (id, removing) = remove(&harness.state, "eve", harness.now).unwrap();
         assert_eq!(id, PersonId::from_bits(1));
-        bench.apply(&removing);
-        assert!(remove(&bench.state, "eve", bench.now).is_err());
-        assert!(add(&bench.state, person(2, "eve"), bench.now).is_ok());
+        harness.apply(&removing);
+        assert!(remove(&harness.state, "eve", harness.now).is_err());
+        assert!(add(&harness.state, person(2, "eve"), harness.now).is_ok());
     }
 }

@@ -50,13 +50,13 @@ mod tests {
     use super::*;
     use crate::{
         requests::service::create,
-        testing::{Bench, ServiceBuilder, node, service, stack},
+        testing::{ServiceBuilder, TestHarness, node, service, stack},
         updater::GoBack,
     };
     use proto::model::{Confinement, ServiceId};
 
-    fn allow(bench: &mut Bench, allowed: &[Permission]) {
-        bench.edit_cluster(|cluster| cluster.spec.allowed = allowed.iter().copied().collect());
+    fn allow(harness: &mut TestHarness, allowed: &[Permission]) {
+        harness.edit_cluster(|cluster| cluster.spec.allowed = allowed.iter().copied().collect());
     }
 
     fn privileged() -> ServiceBuilder {
@@ -65,11 +65,11 @@ mod tests {
 
     #[test]
     fn the_command_that_would_allow_a_service_keeps_what_is_allowed() {
-        let mut bench = Bench::new();
-        allow(&mut bench, &[Permission::Unconfined]);
+        let mut harness = TestHarness::new();
+        allow(&mut harness, &[Permission::Unconfined]);
         let spec =
             service("open").confined(Confinement { privileged: true, host_pid: true, ..Default::default() });
-        let refused = create(&bench.state, ServiceId::from_bits(9), spec.build(), bench.now).unwrap_err();
+        let refused = create(&harness.state, ServiceId::from_bits(9), spec.build(), harness.now).unwrap_err();
         let expected = "--privileged, --pid host: the cluster's settings do not allow this: leave it out, or run \
                         `shoal swarm update --allow host-namespaces,privileged,unconfined` first";
         assert_eq!(refused.to_string(), expected);
@@ -77,40 +77,40 @@ mod tests {
 
     #[test]
     fn a_service_that_is_not_allowed_any_more_runs_on_and_can_be_scaled() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        allow(&mut bench, &[Permission::Privileged]);
-        let id = bench.create(privileged());
-        bench.settle();
-        allow(&mut bench, &[]);
-        bench.scale(id, 2);
-        bench.fail_one(id);
-        bench.settle();
-        assert_eq!(bench.live(id).len(), 2);
-        let present = bench.service(id);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        allow(&mut harness, &[Permission::Privileged]);
+        let id = harness.create(privileged());
+        harness.settle();
+        allow(&mut harness, &[]);
+        harness.scale(id, 2);
+        harness.fail_one(id);
+        harness.settle();
+        assert_eq!(harness.live(id).len(), 2);
+        let present = harness.service(id);
         let mut spec = ServiceSpec::clone(&present.spec);
         spec.task.container.image = "other".into();
-        let refused = check(&bench.state, Some(&present), &spec);
+        let refused = check(&harness.state, Some(&present), &spec);
         assert!(matches!(refused, Err(ServiceError::NotAllowed(_))), "{refused:?}");
     }
 
     #[test]
     fn a_spec_that_is_not_allowed_any_more_is_not_brought_back() {
-        let mut bench = Bench::new();
-        allow(&mut bench, &[Permission::Privileged]);
-        let id = bench.create(privileged());
-        bench.update(id, |spec| spec.task.container.confinement.privileged = false);
-        allow(&mut bench, &[]);
-        let refused = bench.go_back(id, GoBack::default()).unwrap_err();
+        let mut harness = TestHarness::new();
+        allow(&mut harness, &[Permission::Privileged]);
+        let id = harness.create(privileged());
+        harness.update(id, |spec| spec.task.container.confinement.privileged = false);
+        allow(&mut harness, &[]);
+        let refused = harness.go_back(id, GoBack::default()).unwrap_err();
         assert!(refused.contains("--allow privileged"), "{refused}");
-        allow(&mut bench, &[Permission::Privileged]);
-        assert_eq!(bench.go_back(id, GoBack::default()), Ok(()));
+        allow(&mut harness, &[Permission::Privileged]);
+        assert_eq!(harness.go_back(id, GoBack::default()), Ok(()));
     }
 
     #[test]
     fn a_stack_is_refused_as_its_services_are() {
-        let mut bench = Bench::new();
-        let refused = bench.deploy(stack("shop").service(privileged()), false).unwrap_err();
+        let mut harness = TestHarness::new();
+        let refused = harness.deploy(stack("shop").service(privileged()), false).unwrap_err();
         assert!(
             refused.contains("service open: --privileged") && refused.contains("--allow privileged"),
             "{refused}"

@@ -56,23 +56,23 @@ mod tests {
     use crate::{
         requests::service::{create, rollback},
         state::Refusal,
-        testing::{BROKEN_IMAGE, Bench, node, service},
+        testing::{BROKEN_IMAGE, TestHarness, node, service},
         updater::GoBack,
     };
     use proto::model::{CHOSEN_PORTS, FailureAction, PortMode, PortProtocol, ServiceId, ServiceSpec};
 
     const NEW: ServiceId = ServiceId::from_bits(99);
 
-    fn refusal(bench: &Bench, spec: ServiceSpec) -> String {
-        create(&bench.state, NEW, spec, bench.now).unwrap_err().to_string()
+    fn refusal(harness: &TestHarness, spec: ServiceSpec) -> String {
+        create(&harness.state, NEW, spec, harness.now).unwrap_err().to_string()
     }
 
-    fn is_free(bench: &Bench, spec: ServiceSpec) -> bool {
-        create(&bench.state, NEW, spec, bench.now).is_ok()
+    fn is_free(harness: &TestHarness, spec: ServiceSpec) -> bool {
+        create(&harness.state, NEW, spec, harness.now).is_ok()
     }
 
-    fn numbers(bench: &Bench, id: ServiceId) -> Vec<u16> {
-        crate::ports::published(&bench.service(id))
+    fn numbers(harness: &TestHarness, id: ServiceId) -> Vec<u16> {
+        crate::ports::published(&harness.service(id))
             .filter_map(|port| port.published)
             .map(Into::into)
             .collect()
@@ -80,58 +80,58 @@ mod tests {
 
     #[test]
     fn a_port_that_a_global_service_has_on_every_node_is_refused() {
-        let mut bench = Bench::new();
-        bench.create(service("proxy").global().host_port(80));
-        let refused = refusal(&bench, service("web").host_port(80).build());
+        let mut harness = TestHarness::new();
+        harness.create(service("proxy").global().host_port(80));
+        let refused = refusal(&harness, service("web").host_port(80).build());
         assert!(
             refused.starts_with("port *:80->80/tcp is published on every node by global service `proxy`"),
             "{refused}"
         );
-        assert!(is_free(&bench, service("web").host_port(81).build()));
+        assert!(is_free(&harness, service("web").host_port(81).build()));
     }
 
     #[test]
     fn a_port_that_a_global_service_has_wherever_the_other_could_run_is_refused() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         let front = "node.labels.zone==front";
-        bench.create(service("proxy").global().constraint(front).host_port(80));
+        harness.create(service("proxy").global().constraint(front).host_port(80));
         let inside = service("web").constraint(front).constraint("node.role==worker").host_port(80);
-        assert!(refusal(&bench, inside.build()).contains("global service `proxy`"));
-        assert!(is_free(&bench, service("web").host_port(80).build()));
+        assert!(refusal(&harness, inside.build()).contains("global service `proxy`"));
+        assert!(is_free(&harness, service("web").host_port(80).build()));
     }
 
     #[test]
     fn a_port_that_the_cluster_itself_needs_is_not_published_on_every_node() {
-        let mut bench = Bench::new();
-        bench.add(node(1).manager());
-        let refused = refusal(&bench, service("web").ingress_port(2377).build());
+        let mut harness = TestHarness::new();
+        harness.add(node(1).manager());
+        let refused = refusal(&harness, service("web").ingress_port(2377).build());
         assert!(
             refused.contains("port 2377/tcp") && refused.contains("a manager is reached there"),
             "{refused}"
         );
         let mut tunnel = service("web").ingress_port(4789).build();
-        assert!(is_free(&bench, tunnel.clone()));
+        assert!(is_free(&harness, tunnel.clone()));
         tunnel.ports[0].protocol = PortProtocol::Udp;
-        assert!(refusal(&bench, tunnel).contains("nodes receive networks' packets there"));
-        assert!(is_free(&bench, service("web").host_port(2377).build()));
+        assert!(refusal(&harness, tunnel).contains("nodes receive networks' packets there"));
+        assert!(is_free(&harness, service("web").host_port(2377).build()));
     }
 
     #[test]
     fn a_port_of_every_node_is_published_by_one_service_however_the_other_would_publish_it() {
-        let mut bench = Bench::new();
-        bench.create(service("proxy").ingress_port(80));
-        let web = bench.create(service("web").host_port(81));
+        let mut harness = TestHarness::new();
+        harness.create(service("proxy").ingress_port(80));
+        let web = harness.create(service("web").host_port(81));
         for other in [service("other").ingress_port(80), service("other").host_port(80)] {
-            let refused = refusal(&bench, other.build());
+            let refused = refusal(&harness, other.build());
             assert!(
                 refused.starts_with("port 80/tcp of every node is taken by service `proxy`"),
                 "{refused}"
             );
         }
-        let over_host_port = refusal(&bench, service("other").ingress_port(81).build());
+        let over_host_port = refusal(&harness, service("other").ingress_port(81).build());
         assert!(over_host_port.contains("by service `web`"), "{over_host_port}");
-        bench.remove(web);
-        assert!(is_free(&bench, service("other").ingress_port(81).build()));
+        harness.remove(web);
+        assert!(is_free(&harness, service("other").ingress_port(81).build()));
     }
 
     #[test]
@@ -141,104 +141,105 @@ mod tests {
             (service("one").host_port(80), service("other").ingress_port(80)),
             (service("one").chosen_port(80), service("other").chosen_port(80)),
         ] {
-            let mut bench = Bench::new();
-            let made =
-                |bench: &Bench, id, spec| create(&bench.state, ServiceId::from_bits(id), spec, bench.now);
+            let mut harness = TestHarness::new();
+            let made = |harness: &TestHarness, id, spec| {
+                create(&harness.state, ServiceId::from_bits(id), spec, harness.now)
+            };
             let [first, second] =
-                [(5, one.build()), (6, other.build())].map(|(id, spec)| made(&bench, id, spec).unwrap());
-            bench.apply(&first);
-            assert!(matches!(bench.state.apply(&second), Err(Refusal::PortTaken { .. })));
+                [(5, one.build()), (6, other.build())].map(|(id, spec)| made(&harness, id, spec).unwrap());
+            harness.apply(&first);
+            assert!(matches!(harness.state.apply(&second), Err(Refusal::PortTaken { .. })));
         }
     }
 
     #[test]
     fn a_port_without_a_number_gets_one_that_it_keeps_over_updates() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.create(service("named").ingress_port(30_001));
-        let web = bench.create(service("web").chosen_port(80).chosen_port(81));
-        assert_eq!(numbers(&bench, web), [30_000, 30_002]);
-        bench.settle();
-        bench.update(web, |spec| {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.create(service("named").ingress_port(30_001));
+        let web = harness.create(service("web").chosen_port(80).chosen_port(81));
+        assert_eq!(numbers(&harness, web), [30_000, 30_002]);
+        harness.settle();
+        harness.update(web, |spec| {
             spec.task.container.image = "app:2".into();
             spec.ports.remove(0);
         });
-        assert_eq!(numbers(&bench, web), [30_002]);
-        let other = bench.create(service("other").chosen_port(80));
+        assert_eq!(numbers(&harness, web), [30_002]);
+        let other = harness.create(service("other").chosen_port(80));
         // The one before may still come back.
-        assert_eq!(numbers(&bench, other), [30_003]);
-        bench.settle();
-        let third = bench.create(service("third").chosen_port(80));
-        assert_eq!(numbers(&bench, third), [30_000]);
-        bench.remove(web);
-        let fourth = bench.create(service("fourth").chosen_port(80));
-        assert_eq!(numbers(&bench, fourth), [30_002]);
+        assert_eq!(numbers(&harness, other), [30_003]);
+        harness.settle();
+        let third = harness.create(service("third").chosen_port(80));
+        assert_eq!(numbers(&harness, third), [30_000]);
+        harness.remove(web);
+        let fourth = harness.create(service("fourth").chosen_port(80));
+        assert_eq!(numbers(&harness, fourth), [30_002]);
     }
 
     #[test]
     fn when_no_port_is_left_it_is_said_which_ones_were_looked_at() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         let mut all = service("all");
         for port in CHOSEN_PORTS {
             all = all.ingress_port(port);
         }
-        bench.create(all);
-        let refused = refusal(&bench, service("web").chosen_port(80).build());
+        harness.create(all);
+        let refused = refusal(&harness, service("web").chosen_port(80).build());
         assert!(
             refused.starts_with("no port is left for target 80/tcp, 30000 to 32767 are all taken: give one"),
             "{refused}"
         );
         let mut other = service("web").chosen_port(80).build();
         other.ports[0].protocol = PortProtocol::Udp;
-        assert!(is_free(&bench, other));
+        assert!(is_free(&harness, other));
     }
 
     #[test]
     fn an_update_that_may_be_rolled_back_by_itself_finds_its_ports_again() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
         let rolled_back =
             |config: &mut proto::model::RolloutConfig| config.failure_action = FailureAction::Rollback;
-        let web = bench.create(service("web").ingress_port(80).update(rolled_back));
-        bench.settle();
-        bench.update(web, |spec| {
+        let web = harness.create(service("web").ingress_port(80).update(rolled_back));
+        harness.settle();
+        harness.update(web, |spec| {
             spec.task.container.image = BROKEN_IMAGE.into();
             spec.ports[0].published = 81.try_into().ok();
         });
-        bench.pass();
+        harness.pass();
         for port in [80, 81] {
-            assert!(refusal(&bench, service("other").ingress_port(port).build()).contains("service `web`"));
+            assert!(refusal(&harness, service("other").ingress_port(port).build()).contains("service `web`"));
         }
-        bench.settle();
-        assert_eq!(numbers(&bench, web), [80]);
-        assert!(is_free(&bench, service("other").ingress_port(81).build()));
+        harness.settle();
+        assert_eq!(numbers(&harness, web), [80]);
+        assert!(is_free(&harness, service("other").ingress_port(81).build()));
     }
 
     #[test]
     fn another_port_of_every_node_needs_no_new_tasks_and_one_of_the_tasks_own_does() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").ingress_port(80));
-        bench.settle();
-        let task = bench.live(web)[0].id;
-        bench.update(web, |spec| spec.ports[0].published = 81.try_into().ok());
-        bench.settle();
-        assert_eq!((bench.live(web)[0].id, numbers(&bench, web)), (task, vec![81]));
-        bench.update(web, |spec| spec.ports[0].mode = PortMode::Host);
-        bench.settle();
-        assert_ne!(bench.live(web)[0].id, task);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").ingress_port(80));
+        harness.settle();
+        let task = harness.live(web)[0].id;
+        harness.update(web, |spec| spec.ports[0].published = 81.try_into().ok());
+        harness.settle();
+        assert_eq!((harness.live(web)[0].id, numbers(&harness, web)), (task, vec![81]));
+        harness.update(web, |spec| spec.ports[0].mode = PortMode::Host);
+        harness.settle();
+        assert_ne!(harness.live(web)[0].id, task);
     }
 
     #[test]
     fn going_back_to_a_port_that_another_service_has_by_now_is_refused() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").ingress_port(80));
-        bench.settle();
-        bench.update(web, |spec| spec.ports[0].published = 81.try_into().ok());
-        bench.settle();
-        bench.create(service("other").ingress_port(80));
-        let refused = rollback(&bench.state, &bench.service(web), GoBack::default(), bench.now)
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").ingress_port(80));
+        harness.settle();
+        harness.update(web, |spec| spec.ports[0].published = 81.try_into().ok());
+        harness.settle();
+        harness.create(service("other").ingress_port(80));
+        let refused = rollback(&harness.state, &harness.service(web), GoBack::default(), harness.now)
             .unwrap_err()
             .to_string();
         assert!(refused.contains("is taken by service `other`"), "{refused}");

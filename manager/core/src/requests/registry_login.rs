@@ -104,7 +104,7 @@ mod tests {
     use super::*;
     use crate::{
         requests::service::update,
-        testing::{Bench, node, service},
+        testing::{TestHarness, node, service},
     };
     use proto::model::Timestamp;
 
@@ -115,92 +115,94 @@ mod tests {
 
     #[test]
     fn a_login_comes_beside_the_spec_and_replaces_no_task() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(1));
-        bench.settle();
-        let tasks = |bench: &Bench| bench.state.tasks_of(web).map(|task| task.id).collect::<Vec<_>>();
-        let before = tasks(&bench);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(1));
+        harness.settle();
+        let tasks =
+            |harness: &TestHarness| harness.state.tasks_of(web).map(|task| task.id).collect::<Vec<_>>();
+        let before = tasks(&harness);
         for password in ["one", "two"] {
-            let present = bench.state.service(web).unwrap().clone();
+            let present = harness.state.service(web).unwrap().clone();
             let spec = (*present.spec).clone();
-            let updated = update(&bench.state, &present, present.version, spec, Timestamp(1));
+            let updated = update(&harness.state, &present, present.version, spec, Timestamp(1));
             let mut transaction = updated.unwrap();
-            give(&bench.state, &mut transaction, &[(present.spec.name.clone(), login(password))].into());
-            bench.state.apply(&transaction).unwrap();
-            assert_eq!(bench.state.service(web).unwrap().registry_login, Some(login(password)));
-            bench.settle();
-            assert_eq!(tasks(&bench), before);
+            give(&harness.state, &mut transaction, &[(present.spec.name.clone(), login(password))].into());
+            harness.state.apply(&transaction).unwrap();
+            assert_eq!(harness.state.service(web).unwrap().registry_login, Some(login(password)));
+            harness.settle();
+            assert_eq!(tasks(&harness), before);
         }
         let mut alone = Transaction::default();
-        let name = bench.state.service(web).unwrap().spec.name.clone();
-        give(&bench.state, &mut alone, &[(name.clone(), login("two"))].into());
+        let name = harness.state.service(web).unwrap().spec.name.clone();
+        give(&harness.state, &mut alone, &[(name.clone(), login("two"))].into());
         assert!(alone.changes.is_empty(), "it has that one");
-        give(&bench.state, &mut alone, &[(name, login("three"))].into());
+        give(&harness.state, &mut alone, &[(name, login("three"))].into());
         assert_eq!(alone.changes.len(), 1);
     }
 
     #[test]
     fn a_services_own_login_goes_before_the_clusters_and_neither_replaces_tasks() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").image("r.example/app:1").replicas(1));
-        bench.settle();
-        let asks = |bench: &Bench| {
-            let task = bench.state.tasks_of(web).next().unwrap();
-            (task.id, login_for(&bench.state, task).map(|login| login.password.clone()))
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").image("r.example/app:1").replicas(1));
+        harness.settle();
+        let asks = |harness: &TestHarness| {
+            let task = harness.state.tasks_of(web).next().unwrap();
+            (task.id, login_for(&harness.state, task).map(|login| login.password.clone()))
         };
-        let (task, nobody) = asks(&bench);
+        let (task, nobody) = asks(&harness);
         assert_eq!(nobody, None);
         for password in ["one", "two"] {
-            let shared = share(&bench.state, login(password), bench.now).unwrap();
-            bench.apply(&shared);
-            bench.settle();
-            assert_eq!(asks(&bench), (task, Some(password.to_owned())));
+            let shared = share(&harness.state, login(password), harness.now).unwrap();
+            harness.apply(&shared);
+            harness.settle();
+            assert_eq!(asks(&harness), (task, Some(password.to_owned())));
         }
         let mut own = Transaction::default();
-        let name = bench.service(web).spec.name.clone();
-        give(&bench.state, &mut own, &[(name, login("own"))].into());
-        bench.apply(&own);
-        assert_eq!(asks(&bench), (task, Some("own".to_owned())));
-        let gone = unshare(&bench.state, "r.example", bench.now).unwrap();
-        bench.apply(&gone);
-        let again = unshare(&bench.state, "r.example", bench.now);
+        let name = harness.service(web).spec.name.clone();
+        give(&harness.state, &mut own, &[(name, login("own"))].into());
+        harness.apply(&own);
+        assert_eq!(asks(&harness), (task, Some("own".to_owned())));
+        let gone = unshare(&harness.state, "r.example", harness.now).unwrap();
+        harness.apply(&gone);
+        let again = unshare(&harness.state, "r.example", harness.now);
         assert_eq!(again, Err(SharedLoginError::NotFound("r.example".to_owned())));
     }
 
     #[test]
     fn what_is_no_login_is_refused() {
-        let bench = Bench::new();
-        let refused = |bench: &Bench, login| share(&bench.state, login, bench.now).unwrap_err();
+        let harness = TestHarness::new();
+        let refused = |harness: &TestHarness, login| share(&harness.state, login, harness.now).unwrap_err();
         for registry in ["", "example", "r.example/team", "index.docker.io", "https://r.example"] {
             let named = RegistryLogin { registry: registry.to_owned(), ..login("one") };
-            assert!(matches!(refused(&bench, named), SharedLoginError::Registry(_)), "{registry}");
+            assert!(matches!(refused(&harness, named), SharedLoginError::Registry(_)), "{registry}");
         }
-        assert_eq!(refused(&bench, login("")), SharedLoginError::Empty);
+        assert_eq!(refused(&harness, login("")), SharedLoginError::Empty);
     }
 
     #[test]
     fn an_image_that_comes_back_has_the_login_of_its_own_registry_back() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").image("r.example/app:1"));
-        let update = |bench: &mut Bench, image: &str, login: RegistryLogin| {
-            let present = bench.service(web);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").image("r.example/app:1"));
+        let update = |harness: &mut TestHarness, image: &str, login: RegistryLogin| {
+            let present = harness.service(web);
             let mut spec = (*present.spec).clone();
             spec.task.container.image = image.to_owned();
-            let mut transaction = update(&bench.state, &present, present.version, spec, bench.now).unwrap();
-            give(&bench.state, &mut transaction, &[(present.spec.name.clone(), login)].into());
-            bench.apply(&transaction);
-            bench.settle();
+            let mut transaction =
+                update(&harness.state, &present, present.version, spec, harness.now).unwrap();
+            give(&harness.state, &mut transaction, &[(present.spec.name.clone(), login)].into());
+            harness.apply(&transaction);
+            harness.settle();
         };
-        update(&mut bench, "r.example/app:1", login("one"));
+        update(&mut harness, "r.example/app:1", login("one"));
         let elsewhere = RegistryLogin { registry: "other.example".to_owned(), ..login("two") };
-        update(&mut bench, "other.example/app:1", elsewhere.clone());
-        bench.rollback(web);
-        assert_eq!(bench.service(web).registry_login, Some(login("one")));
-        bench.settle();
-        bench.rollback(web);
-        assert_eq!(bench.service(web).registry_login, Some(elsewhere));
+        update(&mut harness, "other.example/app:1", elsewhere.clone());
+        harness.rollback(web);
+        assert_eq!(harness.service(web).registry_login, Some(login("one")));
+        harness.settle();
+        harness.rollback(web);
+        assert_eq!(harness.service(web).registry_login, Some(elsewhere));
     }
 }

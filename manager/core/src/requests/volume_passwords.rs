@@ -28,7 +28,7 @@ fn options(mount: &Mount) -> Option<&VolumeOptions> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, service};
+    use crate::testing::{TestHarness, service};
     use proto::model::VolumeDevice;
 
     fn share(source: &str, options: &str) -> MountKind {
@@ -39,11 +39,11 @@ mod tests {
 
     #[test]
     fn who_gives_back_what_is_told_of_a_password_keeps_it_but_only_for_the_same_server() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").mount(share("//nas/a", "username=me,password=secret")));
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").mount(share("//nas/a", "username=me,password=secret")));
         let mut update = |source: &str, options: &str| {
-            bench.update(web, |spec| spec.task.container.mounts[0].kind = share(source, options));
-            bench.service(web).spec.task.container.mounts[0].kind.clone()
+            harness.update(web, |spec| spec.task.container.mounts[0].kind = share(source, options));
+            harness.service(web).spec.task.container.mounts[0].kind.clone()
         };
         let told = "username=me,password=***";
         assert_eq!(update("//nas/a", told), share("//nas/a", "username=me,password=secret"));

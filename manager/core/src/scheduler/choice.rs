@@ -4,10 +4,10 @@
 //! the least of the others: what they would break was noted as they were passed over. Those to be avoided come last of all.
 
 use super::{
-    company::Company,
+    company::AffinityPeers,
     filter::Need,
     pools::{Pools, Source},
-    rooms::Rooms,
+    rooms::NodeSet,
     rules::Says,
 };
 use crate::{state::State, taints, updater::canary};
@@ -92,7 +92,7 @@ impl Need<'_> {
 pub(super) fn take_best<'a>(
     pools: &mut Pools<'a>,
     source: &mut Source,
-    rooms: &mut Rooms<'_>,
+    rooms: &mut NodeSet<'_>,
     need: &mut Need<'a>,
 ) -> Option<(usize, GenericResources)> {
     loop {
@@ -107,7 +107,7 @@ pub(super) fn take_best<'a>(
 /// What the soft rules weigh together that one more task for a slot would break on a node; `None` if a hard one forbids it there.
 pub(crate) fn regret(state: &State, service: &Service, slot: SlotKey, node: &Node) -> Option<u32> {
     let (spec, _) = canary::wanted(service, slot);
-    let rules = Company::new(state, [&**spec]).turn_to(service.id, spec);
+    let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);
     let need = Need::of_spec(service.id, spec, Vec::new(), &[]).under(rules);
     let is_forbidden = need.rules.forbidding(node).next().is_some();
     (!is_forbidden).then(|| need.cost(node))

@@ -1,7 +1,7 @@
 //! Company: the tasks that rules look at, those of the state and those that were placed since.
 
 use super::{
-    room::Room,
+    room::NodeCapacity,
     rules::{Rule, Rules, Says, Tally},
 };
 use crate::state::State;
@@ -15,7 +15,7 @@ use std::{
 };
 
 /// Where tasks are, as far as any rule asks.
-pub(super) struct Company<'a> {
+pub(super) struct AffinityPeers<'a> {
     state: &'a State,
     /// Whether any rule may ask. In most clusters there are none.
     is_asked: bool,
@@ -28,7 +28,7 @@ pub(super) struct Company<'a> {
     rules: Rc<Rules<'a>>,
 }
 
-impl<'a> Company<'a> {
+impl<'a> AffinityPeers<'a> {
     /// For tasks of these specs, which may be older than those of their services.
     pub fn new<'b>(state: &'a State, specs: impl IntoIterator<Item = &'b ServiceSpec>) -> Self {
         let mut specs = specs.into_iter();
@@ -55,7 +55,7 @@ impl<'a> Company<'a> {
     }
 
     /// Notes where a task was placed.
-    pub fn join(&mut self, service: ServiceId, room: &Room<'_>) {
+    pub fn join(&mut self, service: ServiceId, room: &NodeCapacity<'_>) {
         if self.is_asked {
             self.placed.entry(service).or_default().push(room.id);
             self.rules.note(room.node);

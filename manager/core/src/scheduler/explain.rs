@@ -2,7 +2,7 @@
 
 use super::{
     filter::{self, Need, Unfit},
-    room::Room,
+    room::NodeCapacity,
 };
 use crate::{
     amounts::{bytes, cpus},
@@ -17,22 +17,22 @@ use std::{
 };
 
 /// Says why no node fits, commonest reason first, with numbers; and what those have left at the most that are too small.
-pub(super) fn no_suitable_node(rooms: &[Room<'_>], need: &Need<'_>) -> (String, Reservations) {
+pub(super) fn no_suitable_node(rooms: &[NodeCapacity<'_>], need: &Need<'_>) -> (String, Reservations) {
     #[expect(clippy::mutable_key_type, reason = "patterns are ordered by their text, which never changes")]
-    let mut reasons: BTreeMap<Unfit<'_>, Vec<&Room<'_>>> = BTreeMap::new();
+    let mut reasons: BTreeMap<Unfit<'_>, Vec<&NodeCapacity<'_>>> = BTreeMap::new();
     for room in rooms {
         if let Err(unfit) = filter::check(room, need) {
             reasons.entry(unfit).or_default().push(room);
         }
     }
-    let most = |unfit: Option<&Vec<&Room<'_>>>, of: fn(&Room<'_>) -> u64| {
+    let most = |unfit: Option<&Vec<&NodeCapacity<'_>>>, of: fn(&NodeCapacity<'_>) -> u64| {
         unfit.into_iter().flatten().map(|room| of(room)).max().unwrap_or(0)
     };
     let largest = Reservations {
         nano_cpus: most(reasons.get(&Unfit::Cpus), |room| room.free.nano_cpus),
         memory_bytes: most(reasons.get(&Unfit::Memory), |room| room.free.memory_bytes),
     };
-    let mut reasons: Vec<(Unfit<'_>, Vec<&Room<'_>>)> = reasons.into_iter().collect();
+    let mut reasons: Vec<(Unfit<'_>, Vec<&NodeCapacity<'_>>)> = reasons.into_iter().collect();
     reasons.sort_by_key(|(unfit, rooms)| (Reverse(rooms.len()), *unfit));
     let parts: Vec<String> = reasons
         .iter()
@@ -47,7 +47,12 @@ pub(super) fn no_suitable_node(rooms: &[Room<'_>], need: &Need<'_>) -> (String, 
 }
 
 /// Whether that reads as before though a node has changed, which is unfit for the same reason as it was.
-pub(super) fn reads_alike(was: &Room<'_>, is: &Room<'_>, unfit: &Unfit<'_>, largest: Reservations) -> bool {
+pub(super) fn reads_alike(
+    was: &NodeCapacity<'_>,
+    is: &NodeCapacity<'_>,
+    unfit: &Unfit<'_>,
+    largest: Reservations,
+) -> bool {
     // Only what the largest one has left is told.
     let stays = |was: u64, is: u64, largest: u64| was == is || was.max(is) < largest;
     match unfit {
@@ -75,12 +80,12 @@ pub(super) fn reads_alike(was: &Room<'_>, is: &Room<'_>, unfit: &Unfit<'_>, larg
 }
 
 /// Says why the node that a task is meant for does not fit.
-pub(super) fn own_node_unfit(room: &Room<'_>, need: &Need<'_>, unfit: &Unfit<'_>) -> String {
+pub(super) fn own_node_unfit(room: &NodeCapacity<'_>, need: &Need<'_>, unfit: &Unfit<'_>) -> String {
     format!("no room on its node {}: {}", name(room), describe(unfit, &[room], need))
 }
 
 /// Says why a task does not return to the node that has its data, and how it starts without.
-pub(super) fn away_from_data(room: &Room<'_>, task: &Task, volume: &str, why: &str) -> String {
+pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str, why: &str) -> String {
     let (service, slot) = (&task.spec.name, task.slot);
     let volume = homes::shown(volume, service, slot);
     format!(
@@ -91,11 +96,11 @@ pub(super) fn away_from_data(room: &Room<'_>, task: &Task, volume: &str, why: &s
 }
 
 /// Says what a task waits for that has a node on which others end.
-pub(super) fn room_is_made(room: &Room<'_>) -> String {
+pub(super) fn room_is_made(room: &NodeCapacity<'_>) -> String {
     format!("waits for room on node {}, where other tasks are being stopped", name(room))
 }
 
-fn name(room: &Room<'_>) -> String {
+fn name(room: &NodeCapacity<'_>) -> String {
     match &room.node.description {
         Some(description) if !description.hostname.is_empty() => description.hostname.clone(),
         _ => room.node.id.to_string(),
@@ -103,7 +108,7 @@ fn name(room: &Room<'_>) -> String {
 }
 
 /// A reason as it reads after the number of nodes it holds for.
-pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&Room<'_>], need: &Need<'_>) -> String {
+pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Need<'_>) -> String {
     let one_or_more = |one: &'static str, more| if rooms.len() == 1 { one } else { more };
     let wanted = need.spec.task.reservations;
     match unfit {

@@ -4,7 +4,7 @@
 use super::room::LOOKS;
 use super::{
     addresses::Scarce,
-    room::Room,
+    room::NodeCapacity,
     rules::{Rules, Says},
 };
 use crate::{
@@ -135,13 +135,13 @@ impl<'a> Need<'a> {
 }
 
 /// Whether a node fits.
-pub(super) fn check<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+pub(super) fn check<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
     check_node(room, need)?;
     check_room(room, need)
 }
 
 /// Every reason why a node does not fit, in the order of the checks.
-pub(super) fn reasons<'a>(room: &Room<'_>, need: &Need<'a>) -> Vec<Unfit<'a>> {
+pub(super) fn reasons<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Vec<Unfit<'a>> {
     let unmet = |constraint: &&Constraint| {
         placement::first_unmet(room.node, std::slice::from_ref(constraint)).is_some()
     };
@@ -162,7 +162,7 @@ pub(super) fn reasons<'a>(room: &Room<'_>, need: &Need<'a>) -> Vec<Unfit<'a>> {
 }
 
 /// Checks what placing other tasks does not change.
-pub(super) fn check_node<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+pub(super) fn check_node<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
     #[cfg(test)]
     LOOKS.set(LOOKS.get() + 1);
     let unmet = || placement::first_unmet(room.node, &need.spec.task.constraints).map(Unfit::Constraint);
@@ -178,17 +178,17 @@ pub(super) fn check_node<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unf
 }
 
 /// Checks what each task placed takes away.
-pub(super) fn check_room<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+pub(super) fn check_room<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
     check_room_by(room, need, || need.rules.forbidding(room.node).next())
 }
 
 /// The same of a node whose kind no rule forbids.
-pub(super) fn check_room_among_kind<'a>(room: &Room<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
+pub(super) fn check_room_among_kind<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result<(), Unfit<'a>> {
     check_room_by(room, need, || need.rules.broken_by_node(room.id).find(|says| says.weight().is_none()))
 }
 
 fn check_room_by<'a>(
-    room: &Room<'_>,
+    room: &NodeCapacity<'_>,
     need: &Need<'a>,
     forbidding: impl FnOnce() -> Option<Says<'a>>,
 ) -> Result<(), Unfit<'a>> {
@@ -204,7 +204,7 @@ fn check_room_by<'a>(
         .map_or(Ok(()), Err)
 }
 
-fn state<'a>(room: &Room<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
+fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     match (room.node.status.state, room.node.spec.availability) {
         (NodeState::Down, _) => Some(Unfit::Down),
         (NodeState::Unknown, _) => Some(Unfit::Unregistered),
@@ -223,38 +223,38 @@ fn state<'a>(room: &Room<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     }
 }
 
-fn data<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn data<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     need.homes.iter().find(|(_, node)| *node != room.node.id).map(|(volume, _)| Unfit::Data(volume))
 }
 
-fn hidden<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn hidden<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     let network = need.networks.iter().find(|network| hidden_by(network, room.node).is_some())?;
     Some(Unfit::Hidden(network.spec.name.as_str()))
 }
 
-fn platform<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn platform<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     (!placement::has_platform(room.node, &need.spec.task)).then_some(Unfit::Platform)
 }
 
-fn runtime<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn runtime<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     placement::lacking_runtime(room.node, &need.spec.task).map(Unfit::Runtime)
 }
 
-fn volume_plugin<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn volume_plugin<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     placement::lacking_plugin(room.node, &need.spec.task).map(Unfit::VolumePlugin)
 }
 
-fn tainted<'a>(room: &Room<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
+fn tainted<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     taints::forbidding(room.node, &need.spec.task).next().map(|_| Unfit::Tainted)
 }
 
-fn generic<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn generic<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     let free = |kind: &str| room.generic.get(kind).map_or(0, GenericResource::amount);
     let short = need.spec.task.generic.iter().find(|(kind, wanted)| **wanted > free(kind));
     short.map(|(kind, _)| Unfit::Generic(kind)).or_else(|| devices(room, need))
 }
 
-fn devices<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn devices<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     need.spec.task.rules.devices.iter().find_map(|(kind, choice)| {
         let Some(named) = room.offered(kind).and_then(|offered| choice.among(offered)) else {
             return Some(Unfit::Devices(kind, false));
@@ -264,24 +264,24 @@ fn devices<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     })
 }
 
-fn cpus<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn cpus<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     (need.spec.task.reservations.nano_cpus > room.free.nano_cpus).then_some(Unfit::Cpus)
 }
 
-fn memory<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn memory<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     (need.spec.task.reservations.memory_bytes > room.free.memory_bytes).then_some(Unfit::Memory)
 }
 
-fn port<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn port<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     host_ports(need.spec).find(|port| room.has_port(*port)).map(Unfit::Port)
 }
 
-fn replicas<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn replicas<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     let most = need.spec.task.max_replicas_per_node?;
     (room.own >= most).then_some(Unfit::MaxReplicas(most))
 }
 
-fn addresses<'a>(room: &Room<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
+fn addresses<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     let network = need.scarce.iter().find(|network| !network.members.contains(&room.node.id))?;
     Some(Unfit::Addresses(network.name))
 }

@@ -3,13 +3,13 @@
 use super::{
     addresses::Addresses,
     choice,
-    company::Company,
+    company::AffinityPeers,
     explain,
     filter::{self, Need},
     pools::Pools,
     preemption,
-    room::Room,
-    rooms::Rooms,
+    room::NodeCapacity,
+    rooms::NodeSet,
 };
 use crate::{
     homes,
@@ -59,9 +59,9 @@ pub fn fits(
     }
     let networks = networks_of(state, spec).map_err(|missing| missing.to_string())?;
     let scarce = Addresses::new(state).scarce(&networks)?;
-    let mut rooms = Rooms::new(state, liveness);
+    let mut rooms = NodeSet::new(state, liveness);
     rooms.turn_to(state, service.id, true);
-    let rules = Company::new(state, [&**spec]).turn_to(service.id, spec);
+    let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);
     let mut need = Need::of_spec(service.id, spec, scarce, &networks).under(rules);
     need.homes = state.homes_of(spec, slot).collect();
     let is_global = service.spec.mode == ServiceMode::Global;
@@ -104,7 +104,7 @@ fn next_slot(state: &State, service: &Service) -> SlotKey {
     waiting.or_else(|| empty.next()).unwrap_or(SlotKey::Replica(u32::MAX))
 }
 
-fn fit(room: &Room<'_>, need: &Need<'_>) -> NodeFit {
+fn fit(room: &NodeCapacity<'_>, need: &Need<'_>) -> NodeFit {
     let reasons = filter::reasons(room, need);
     NodeFit {
         node: room.node.id,
@@ -121,21 +121,21 @@ fn fit(room: &Room<'_>, need: &Need<'_>) -> NodeFit {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{BROKEN_ON_FIRST_IMAGE, Bench, node, service};
+    use crate::testing::{BROKEN_ON_FIRST_IMAGE, TestHarness, node, service};
     use proto::model::Availability;
     use std::time::Duration;
 
     #[test]
     fn every_reason_of_every_node_is_told_and_the_next_one_named() {
-        let mut bench = Bench::new();
-        bench.add(node(1).label("disk", "hdd").resources(1, 1 << 30));
-        let drained = bench.add(node(2).label("disk", "ssd"));
-        bench.add(node(3).label("disk", "ssd"));
-        bench.drain(drained);
+        let mut harness = TestHarness::new();
+        harness.add(node(1).label("disk", "hdd").resources(1, 1 << 30));
+        let drained = harness.add(node(2).label("disk", "ssd"));
+        harness.add(node(3).label("disk", "ssd"));
+        harness.drain(drained);
         let spec = service("web").replicas(1).memory(2 << 30).constraint("node.labels.disk==ssd");
-        let web = bench.create(spec);
-        bench.settle();
-        let fits = fits(&bench.state, &bench.service(web), &bench.liveness, bench.now).unwrap();
+        let web = harness.create(spec);
+        harness.settle();
+        let fits = fits(&harness.state, &harness.service(web), &harness.liveness, harness.now).unwrap();
         let told: Vec<_> = fits.iter().map(|fit| (fit.reasons.join("; "), fit.is_next)).collect();
         let first = "lacks node.labels.disk==ssd; out of memory (needs 2 GiB, largest free 1 GiB)";
         assert_eq!(told, [(first.into(), false), ("drained".into(), false), (String::new(), true)]);
@@ -144,25 +144,25 @@ mod tests {
 
     #[test]
     fn what_it_says_is_what_the_scheduler_does() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         (1..=5).for_each(|n| {
-            bench.add(node(n));
+            harness.add(node(n));
         });
-        let web = bench.create(service("web").replicas(1).image(BROKEN_ON_FIRST_IMAGE));
-        bench.run_for(Duration::from_secs(200));
+        let web = harness.create(service("web").replicas(1).image(BROKEN_ON_FIRST_IMAGE));
+        harness.run_for(Duration::from_secs(200));
         for replicas in 2..12 {
-            let fits = fits(&bench.state, &bench.service(web), &bench.liveness, bench.now).unwrap();
+            let fits = fits(&harness.state, &harness.service(web), &harness.liveness, harness.now).unwrap();
             let next = fits.iter().find(|fit| fit.is_next).unwrap().node;
-            bench.scale(web, replicas);
-            bench.pass();
-            let newest = bench.live(web).into_iter().max_by_key(|task| task.slot).unwrap();
+            harness.scale(web, replicas);
+            harness.pass();
+            let newest = harness.live(web).into_iter().max_by_key(|task| task.slot).unwrap();
             assert_eq!(newest.node, Some(next));
-            bench.settle();
+            harness.settle();
         }
         for n in 1..=5 {
-            bench.edit_node(NodeId::from_bits(n), |node| node.spec.availability = Availability::Pause);
+            harness.edit_node(NodeId::from_bits(n), |node| node.spec.availability = Availability::Pause);
         }
-        let fits = fits(&bench.state, &bench.service(web), &bench.liveness, bench.now).unwrap();
+        let fits = fits(&harness.state, &harness.service(web), &harness.liveness, harness.now).unwrap();
         assert!(fits.iter().all(|fit| fit.reasons == ["paused"] && !fit.is_next));
     }
 }

@@ -56,14 +56,14 @@ pub use fits::{NodeFit, fits};
 pub(crate) use waiting::Waiting;
 
 use addresses::Addresses;
-use company::Company;
+use company::AffinityPeers;
 use filter::{Need, Unfit};
 use groups::{Group, Kind};
 use pools::{Pools, Source};
 use preemption::Preemption;
 use proto::model::{GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp};
-use room::Room;
-use rooms::Rooms;
+use room::NodeCapacity;
+use rooms::NodeSet;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},
@@ -151,15 +151,15 @@ fn place<'a>(
         (Reverse(priority(group[0].service)), since, group[0].service)
     });
     let rooms = match bound_to(state, &groups) {
-        Some(nodes) => Rooms::of(state, liveness, &nodes),
-        None => Rooms::new(state, liveness),
+        Some(nodes) => NodeSet::of(state, liveness, &nodes),
+        None => NodeSet::new(state, liveness),
     };
     let mut placing = Placing {
         state,
         rooms: rooms.with_returning(returning.into_iter()),
         pools,
         addresses: Addresses::new(state),
-        company: Company::new(state, groups.iter().map(|group| &*group[0].spec)),
+        company: AffinityPeers::new(state, groups.iter().map(|group| &*group[0].spec)),
         preemption: Preemption::default(),
         now,
         placed: Placed::default(),
@@ -193,10 +193,10 @@ fn bound_to(state: &State, groups: &[Group<'_, '_>]) -> Option<BTreeSet<NodeId>>
 /// What is left after the tasks that were placed so far.
 struct Placing<'a> {
     state: &'a State,
-    rooms: Rooms<'a>,
+    rooms: NodeSet<'a>,
     pools: Pools<'a>,
     addresses: Addresses<'a>,
-    company: Company<'a>,
+    company: AffinityPeers<'a>,
     preemption: Preemption,
     now: Timestamp,
     placed: Placed,
@@ -280,7 +280,7 @@ impl<'a> Placing<'a> {
         task: &'a Task,
         own: usize,
         networks: &[&'a Network],
-        explain: impl Fn(&Room<'_>, &Need<'_>, &Unfit<'_>) -> String,
+        explain: impl Fn(&NodeCapacity<'_>, &Need<'_>, &Unfit<'_>) -> String,
     ) {
         let scarce = match self.addresses.scarce(networks) {
             Ok(scarce) => scarce,

@@ -17,7 +17,7 @@ thread_local! {
 
 /// A node, and what it has left.
 #[derive(Clone)]
-pub(super) struct Room<'a> {
+pub(super) struct NodeCapacity<'a> {
     pub node: &'a Node,
     /// The node's id, and its processors and memory. Most tasks are placed without a look at the node itself, which among a hundred
     /// thousand means a wait for the memory.
@@ -38,7 +38,7 @@ pub(super) struct Room<'a> {
     given: Vec<(String, GenericResource)>,
 }
 
-impl Deref for Room<'_> {
+impl Deref for NodeCapacity<'_> {
     type Target = Load;
 
     fn deref(&self) -> &Load {
@@ -46,7 +46,7 @@ impl Deref for Room<'_> {
     }
 }
 
-impl<'a> Room<'a> {
+impl<'a> NodeCapacity<'a> {
     pub fn of(state: &'a State, node: &'a Arc<Node>, liveness: &Liveness) -> Self {
         #[cfg(test)]
         LOOKS.set(LOOKS.get() + 1);

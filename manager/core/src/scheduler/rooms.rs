@@ -2,7 +2,7 @@
 //!
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 
-use super::{filter::Need, room::Room};
+use super::{filter::Need, room::NodeCapacity};
 use crate::{liveness::Liveness, state::State};
 use proto::model::{GenericResources, NodeId, ServiceId};
 use std::{
@@ -25,15 +25,15 @@ impl Rank {
 }
 
 /// How busy a node is: its tasks, up to two million, and then what they have reserved.
-fn busyness(room: &Room<'_>) -> u32 {
+fn busyness(room: &NodeCapacity<'_>) -> u32 {
     /// Enough for the thousandths of processors and of memory together.
     const BITS: u32 = 11;
     (room.tasks.min(u32::MAX >> BITS) << BITS) | ((1 << BITS) - 1 - room.free_permille)
 }
 
 /// In order of the nodes' ids.
-pub(super) struct Rooms<'a> {
-    all: Vec<Room<'a>>,
+pub(super) struct NodeSet<'a> {
+    all: Vec<NodeCapacity<'a>>,
     /// How busy each is. Pools ask that of several nodes for each task, and by itself it stays in the processor's caches.
     busyness: Vec<u32>,
     /// The places of those that have tasks of the service whose turn it is.
@@ -42,28 +42,28 @@ pub(super) struct Rooms<'a> {
     returning: BTreeMap<ServiceId, Vec<usize>>,
 }
 
-impl<'a> Deref for Rooms<'a> {
-    type Target = [Room<'a>];
+impl<'a> Deref for NodeSet<'a> {
+    type Target = [NodeCapacity<'a>];
 
-    fn deref(&self) -> &[Room<'a>] {
+    fn deref(&self) -> &[NodeCapacity<'a>] {
         &self.all
     }
 }
 
-impl<'a> Rooms<'a> {
+impl<'a> NodeSet<'a> {
     /// What all nodes have left beside the tasks on them whose end is not confirmed.
     pub fn new(state: &'a State, liveness: &Liveness) -> Self {
-        Self::made_of(state.nodes().map(|node| Room::of(state, node, liveness)))
+        Self::made_of(state.nodes().map(|node| NodeCapacity::of(state, node, liveness)))
     }
 
     /// The same of some nodes, for tasks that can go nowhere else.
     pub fn of(state: &'a State, liveness: &Liveness, nodes: &BTreeSet<NodeId>) -> Self {
         let nodes = nodes.iter().filter_map(|node| state.node(*node));
-        Self::made_of(nodes.map(|node| Room::of(state, node, liveness)))
+        Self::made_of(nodes.map(|node| NodeCapacity::of(state, node, liveness)))
     }
 
-    fn made_of(all: impl Iterator<Item = Room<'a>>) -> Self {
-        let all: Vec<Room<'a>> = all.collect();
+    fn made_of(all: impl Iterator<Item = NodeCapacity<'a>>) -> Self {
+        let all: Vec<NodeCapacity<'a>> = all.collect();
         Self {
             busyness: all.iter().map(busyness).collect(),
             all,

@@ -8,8 +8,8 @@
 
 use super::{
     filter::{self, Need},
-    room::Room,
-    rooms::Rooms,
+    room::NodeCapacity,
+    rooms::NodeSet,
 };
 use crate::placement;
 use proto::model::{GenericResources, Preference};
@@ -42,7 +42,7 @@ impl Score {
     }
 
     /// That of a node for a task.
-    pub fn of(rooms: &[Room<'_>], need: &Need<'_>, place: usize) -> Self {
+    pub fn of(rooms: &[NodeCapacity<'_>], need: &Need<'_>, place: usize) -> Self {
         let room = &rooms[place];
         if need.rules.packs {
             // The fullest first, and where nothing is reserved the one with most tasks.
@@ -59,12 +59,16 @@ impl Score {
 
 impl Tree {
     /// A tree of those of some nodes that fit.
-    pub fn grow(rooms: &Rooms<'_>, need: &Need<'_>, among: Vec<usize>) -> Self {
+    pub fn grow(rooms: &NodeSet<'_>, need: &Need<'_>, among: Vec<usize>) -> Self {
         Tree(Branch::grow(rooms, need, &need.spec.task.preferences, among, rooms.own().to_vec()))
     }
 
     /// Leases what a task needs on the best node, and says what of it is the task's own; `None` if no node fits any more.
-    pub fn take_best(&mut self, rooms: &mut Rooms<'_>, need: &Need<'_>) -> Option<(usize, GenericResources)> {
+    pub fn take_best(
+        &mut self,
+        rooms: &mut NodeSet<'_>,
+        need: &Need<'_>,
+    ) -> Option<(usize, GenericResources)> {
         self.0.take_best(rooms, need)
     }
 }
@@ -72,7 +76,7 @@ impl Tree {
 impl Branch {
     /// `own` are the nodes that have tasks of the service: they count also where they take no new ones.
     fn grow(
-        rooms: &[Room<'_>],
+        rooms: &[NodeCapacity<'_>],
         need: &Need<'_>,
         preferences: &[Preference],
         members: Vec<usize>,
@@ -103,7 +107,7 @@ impl Branch {
         Branch::Fork { branches, order }
     }
 
-    fn take_best(&mut self, rooms: &mut Rooms<'_>, need: &Need<'_>) -> Option<(usize, GenericResources)> {
+    fn take_best(&mut self, rooms: &mut NodeSet<'_>, need: &Need<'_>) -> Option<(usize, GenericResources)> {
         match self {
             Branch::Leaf(order) => {
                 let place = loop {

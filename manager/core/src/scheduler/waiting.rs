@@ -11,7 +11,7 @@ use super::{
     filter::{self, Need},
     groups::{Group, Kind, kind},
     preemption::may_make_room,
-    room::Room,
+    room::NodeCapacity,
 };
 use crate::{
     homes::kept_volumes,
@@ -96,7 +96,7 @@ struct News<'a> {
     /// The kinds of tasks of which some are new.
     kinds: BTreeSet<Kind>,
     /// The nodes that differ, or on which tasks do, in order: as they were and as they are.
-    rooms: Vec<[Room<'a>; 2]>,
+    rooms: Vec<[NodeCapacity<'a>; 2]>,
     /// Whether there are other services, or some are asked for something else.
     has_services: bool,
     /// The lowest priority that any service has newly.
@@ -125,8 +125,8 @@ impl<'a> News<'a> {
             }
         }
         let rooms = nodes.into_iter().filter_map(|id| {
-            let was = Room::of(&last.state, last.state.node(id)?, &last.liveness);
-            Some([was, Room::of(state, state.node(id)?, liveness)])
+            let was = NodeCapacity::of(&last.state, last.state.node(id)?, &last.liveness);
+            Some([was, NodeCapacity::of(state, state.node(id)?, liveness)])
         });
         let rooms = rooms.collect();
         let mut news = Self { last, state, kinds, rooms, has_services: false, lowest: None };
@@ -186,7 +186,7 @@ impl<'a> News<'a> {
     /// Whether it matters to a task that may go anywhere that a node differs.
     fn counts(
         &self,
-        rooms: &[Room<'a>; 2],
+        rooms: &[NodeCapacity<'a>; 2],
         need: &Need<'_>,
         largest: Reservations,
         priority: Priority,

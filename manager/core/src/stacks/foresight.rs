@@ -28,7 +28,7 @@ const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// A task that would be started.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Foreseen {
+pub struct DryRunTask {
     /// Its service.
     pub service: ServiceId,
     /// Its place there.
@@ -48,11 +48,11 @@ pub fn foresee(
     now: Timestamp,
     liveness: &Liveness,
     ids: &mut dyn IdSource,
-) -> Vec<Foreseen> {
+) -> Vec<DryRunTask> {
     let jobs: BTreeSet<&Name> = completed_for_others(state).collect();
     let mut scratch = state.clone();
     let mut now = now;
-    let mut made: Vec<(Foreseen, TaskId)> = Vec::new();
+    let mut made: Vec<(DryRunTask, TaskId)> = Vec::new();
     for _ in 0..STEPS_MAX {
         let decision = reconcile::pass(&scratch, now, ids, &heard(state, liveness, now));
         let nothing_decided = decision.transactions.is_empty();
@@ -120,10 +120,10 @@ fn note(
     first: &State,
     before: &State,
     services: &BTreeSet<ServiceId>,
-    made: &mut Vec<(Foreseen, TaskId)>,
+    made: &mut Vec<(DryRunTask, TaskId)>,
 ) {
     let Change::CreateTask(new) = change else { return };
-    let is_known = |(one, _): &(Foreseen, TaskId)| (one.service, one.slot) == (new.service, new.slot);
+    let is_known = |(one, _): &(DryRunTask, TaskId)| (one.service, one.slot) == (new.service, new.slot);
     if !services.contains(&new.service) || made.iter().any(is_known) {
         return;
     }
@@ -134,16 +134,16 @@ fn note(
     // By now the old one may have been told to stop.
     let replaces = present(before).or_else(|| present(first));
     made.push((
-        Foreseen { service: new.service, slot: new.slot, replaces, node: None, message: String::new() },
+        DryRunTask { service: new.service, slot: new.slot, replaces, node: None, message: String::new() },
         new.id,
     ));
 }
 
 /// Fills in where the tasks went. Those that went nowhere before their places were given up are left out: a service may shrink
 /// while it is updated.
-fn finished(made: Vec<(Foreseen, TaskId)>, state: &State) -> Vec<Foreseen> {
+fn finished(made: Vec<(DryRunTask, TaskId)>, state: &State) -> Vec<DryRunTask> {
     let tasks: BTreeMap<TaskId, &Task> = state.tasks().map(|task| (task.id, task.as_ref())).collect();
-    let filled = |(mut foreseen, id): (Foreseen, TaskId)| {
+    let filled = |(mut foreseen, id): (DryRunTask, TaskId)| {
         let task = tasks.get(&id)?;
         let is_placed = task.status.state >= TaskState::Assigned;
         foreseen.node = task.node.filter(|_| is_placed);
@@ -185,7 +185,7 @@ fn reports(state: &State, jobs: &BTreeSet<&Name>, now: Timestamp) -> Transaction
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service, stack};
+    use crate::testing::{TestHarness, node, service, stack};
     use proto::model::RolloutOrder;
 
     struct Ids(u128);
@@ -197,11 +197,11 @@ mod tests {
         }
     }
 
-    fn foreseen(bench: &Bench) -> Vec<String> {
-        let services = bench.state.services().map(|service| service.id).collect();
-        let all = foresee(&bench.state, &services, bench.now, &bench.liveness, &mut Ids(1 << 100));
-        let shown = |one: Foreseen| {
-            let name = &bench.state.service(one.service).unwrap().spec.name;
+    fn foreseen(harness: &TestHarness) -> Vec<String> {
+        let services = harness.state.services().map(|service| service.id).collect();
+        let all = foresee(&harness.state, &services, harness.now, &harness.liveness, &mut Ids(1 << 100));
+        let shown = |one: DryRunTask| {
+            let name = &harness.state.service(one.service).unwrap().spec.name;
             let verb = if one.replaces.is_some() { "replace" } else { "start" };
             let at = one.node.map_or("nowhere".to_owned(), |node| format!("on {}", node.bits()));
             format!("{verb} {name}.{} {at}{}", one.slot, if one.message.is_empty() { "" } else { "!" })
@@ -211,9 +211,9 @@ mod tests {
 
     #[test]
     fn a_plan_is_what_then_happens() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.add(node(2).label("disk", "ssd"));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.add(node(2).label("disk", "ssd"));
         let shop = |image: &str| {
             let web =
                 service("shop_web").image(image).replicas(3).parallelism(1).order(RolloutOrder::StopFirst);
@@ -223,45 +223,45 @@ mod tests {
                 .service(service("shop_db").constraint("node.labels.disk==ssd"))
                 .service(service("shop_stuck").constraint("node.labels.disk==none"))
         };
-        bench.deploy(shop("app:1"), false).unwrap();
-        let plan = foreseen(&bench);
+        harness.deploy(shop("app:1"), false).unwrap();
+        let plan = foreseen(&harness);
         assert_eq!(plan.len(), 5, "{plan:?}");
         assert!(plan.contains(&"start shop_stuck.1 nowhere!".to_owned()), "{plan:?}");
         assert!(plan.contains(&"start shop_db.1 on 2".to_owned()), "{plan:?}");
-        bench.settle();
-        let db = bench.state.service_named(&"shop_db".parse().unwrap()).unwrap().id;
-        let done = bench.live(db)[0].clone();
-        bench.report(&done, TaskState::Complete);
-        bench.settle();
+        harness.settle();
+        let db = harness.state.service_named(&"shop_db".parse().unwrap()).unwrap().id;
+        let done = harness.live(db)[0].clone();
+        harness.report(&done, TaskState::Complete);
+        harness.settle();
 
-        bench.deploy(shop("app:2"), false).unwrap();
-        let plan = foreseen(&bench);
+        harness.deploy(shop("app:2"), false).unwrap();
+        let plan = foreseen(&harness);
         let order: Vec<_> = plan.iter().map(|line| line.rsplit_once(" on ").unwrap().0).collect();
         assert_eq!(order, ["replace shop_web.1", "replace shop_web.2", "replace shop_web.3"], "{plan:?}");
-        let web = bench.state.service_named(&"shop_web".parse().unwrap()).unwrap().id;
-        let nodes = |bench: &Bench| -> Vec<String> {
+        let web = harness.state.service_named(&"shop_web".parse().unwrap()).unwrap().id;
+        let nodes = |harness: &TestHarness| -> Vec<String> {
             let task =
                 |task: &Arc<Task>| format!("replace shop_web.{} on {}", task.slot, task.node.unwrap().bits());
-            bench.live(web).iter().map(task).collect()
+            harness.live(web).iter().map(task).collect()
         };
-        bench.settle();
-        assert_eq!(nodes(&bench), plan);
-        assert!(foreseen(&bench).is_empty(), "nothing more is to come");
+        harness.settle();
+        assert_eq!(nodes(&harness), plan);
+        assert!(foreseen(&harness).is_empty(), "nothing more is to come");
     }
 
     #[test]
     fn places_that_a_service_gives_up_get_no_task_in_a_plan() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for n in 1..=3 {
-            bench.add(node(n));
+            harness.add(node(n));
         }
         let shop = |image: &str, replicas| {
             stack("shop").service(service("shop_web").image(image).replicas(replicas).parallelism(1))
         };
-        bench.deploy(shop("app:1", 5), false).unwrap();
-        bench.settle();
-        bench.deploy(shop("app:2", 2), false).unwrap();
-        let plan = foreseen(&bench);
+        harness.deploy(shop("app:1", 5), false).unwrap();
+        harness.settle();
+        harness.deploy(shop("app:2", 2), false).unwrap();
+        let plan = foreseen(&harness);
         assert!(!plan.is_empty() && plan.iter().all(|line| line.contains(" on ")), "{plan:?}");
     }
 }

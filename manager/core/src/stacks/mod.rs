@@ -9,11 +9,11 @@ mod conditions;
 mod foresight;
 
 pub(crate) use conditions::check;
-pub use foresight::{Foreseen, TASKS_MAX, foresee};
+pub use foresight::{DryRunTask, TASKS_MAX, foresee};
 
 use crate::{
     Decision, payloads,
-    state::{Change, Expect, Holder, ObjectId, State},
+    state::{Change, Expect, IpamOwner, ObjectId, State},
 };
 use proto::model::{
     NetworkId, Payload, PayloadId, Service, ServiceId, Stack, StackDependency, Task, stack::stack_of,
@@ -107,6 +107,6 @@ fn is_unused(state: &State, id: NetworkId) -> bool {
         task.is_runnable() && task.spec.task.attachments.iter().any(|attachment| attachment.network == id)
     };
     state.services_in(id).next().is_none()
-        && !state.held_in(id).any(|(_, holder)| !matches!(holder, Holder::Node(_)))
+        && !state.held_in(id).any(|(_, holder)| !matches!(holder, IpamOwner::Node(_)))
         && !state.tasks().any(attaches)
 }

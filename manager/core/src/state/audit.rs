@@ -13,7 +13,7 @@ const RECORD_BYTES: usize = 160;
 
 /// What somebody did.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Deed {
+pub struct AuditEvent {
     /// When, by the leader's clock.
     pub at: Timestamp,
     /// Who.
@@ -26,7 +26,7 @@ pub struct Deed {
     pub objects: Vec<String>,
 }
 
-impl Deed {
+impl AuditEvent {
     /// What root did on a node, by a call to its daemon.
     pub(crate) fn by_root(on: &Node, call: &str, object: String, at: Timestamp) -> Self {
         let from = format!("node {}", name_of(on));
@@ -40,17 +40,17 @@ pub struct AuditRecord {
     /// One more than that of the record before; the first one has 1.
     pub number: u64,
     /// What was done.
-    pub deed: Deed,
+    pub deed: AuditEvent,
     /// SHA-256, in hexadecimal digits, of this record and of the digest of the one before: whoever has kept a later one can
     /// tell whether an earlier one was changed or left out.
     pub digest: String,
 }
 
 impl AuditRecord {
-    fn after(before: Option<&AuditRecord>, deed: &Deed) -> Self {
+    fn after(before: Option<&AuditRecord>, deed: &AuditEvent) -> Self {
         let number = before.map_or(0, |before| before.number) + 1;
         let mut hash = Sha256::new();
-        let Deed { at, who, from, call, objects } = deed;
+        let AuditEvent { at, who, from, call, objects } = deed;
         let (number_text, at) = (number.to_string(), at.0.to_string());
         let head = [before.map_or("", |before| &before.digest), &number_text, &at, who, from, call];
         // With its length before it, no text can be taken for two.
@@ -64,7 +64,7 @@ impl AuditRecord {
     }
 
     fn bytes(&self) -> u64 {
-        let Deed { at: _, who, from, call, objects } = &self.deed;
+        let AuditEvent { at: _, who, from, call, objects } = &self.deed;
         let texts = who.len() + from.len() + call.len() + objects.iter().map(String::len).sum::<usize>();
         u64::try_from(RECORD_BYTES + texts).unwrap_or(u64::MAX)
     }
@@ -86,7 +86,7 @@ impl Audit {
     }
 
     /// The newest one always stays: the next one rests on it.
-    fn write(&mut self, deed: &Deed, bytes_max: u64) {
+    fn write(&mut self, deed: &AuditEvent, bytes_max: u64) {
         let record = Arc::new(AuditRecord::after(self.last.as_deref(), deed));
         self.bytes += record.bytes();
         self.records.insert_mut(record.number, record.clone());
@@ -114,7 +114,7 @@ impl State {
         self.audit.last.as_deref()
     }
 
-    pub(super) fn write_audit(&mut self, deed: &Deed) {
+    pub(super) fn write_audit(&mut self, deed: &AuditEvent) {
         let bytes_max = self.cluster().map_or(AUDIT_BYTES, |cluster| cluster.spec.audit_bytes);
         self.audit.write(deed, bytes_max);
     }
@@ -123,11 +123,11 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{state::Change, testing::Bench};
+    use crate::{state::Change, testing::TestHarness};
 
-    fn deed(number: i64) -> Deed {
+    fn deed(number: i64) -> AuditEvent {
         let objects = vec![format!("service s{number}")];
-        Deed { at: Timestamp(number), who: "eve".into(), from: "::1".into(), call: "x".into(), objects }
+        AuditEvent { at: Timestamp(number), who: "eve".into(), from: "::1".into(), call: "x".into(), objects }
     }
 
     fn numbers(state: &State) -> Vec<u64> {
@@ -136,34 +136,34 @@ mod tests {
 
     #[test]
     fn records_rest_on_each_other_and_the_oldest_go_when_there_are_too_many() {
-        let mut bench = Bench::new();
+        let mut harness = TestHarness::new();
         for number in 1..=9 {
-            bench.change(Change::Audit(Box::new(deed(number))));
+            harness.change(Change::Audit(Box::new(deed(number))));
         }
-        let all: Vec<Arc<AuditRecord>> = bench.state.audit(0).cloned().collect();
+        let all: Vec<Arc<AuditRecord>> = harness.state.audit(0).cloned().collect();
         assert_eq!(all.len(), 9);
         for pair in all.windows(2) {
             assert_eq!(*pair[1], AuditRecord::after(Some(&pair[0]), &pair[1].deed));
             let changed = AuditRecord { digest: "0".into(), ..(*pair[0]).clone() };
             assert_ne!(*pair[1], AuditRecord::after(Some(&changed), &pair[1].deed));
         }
-        bench.edit_cluster(|cluster| cluster.spec.audit_bytes = 3 * all[8].bytes());
-        bench.change(Change::Audit(Box::new(deed(10))));
-        assert_eq!(numbers(&bench.state), [9, 10]);
-        bench.edit_cluster(|cluster| cluster.spec.audit_bytes = 0);
-        bench.change(Change::Audit(Box::new(deed(11))));
-        assert_eq!(numbers(&bench.state), [11]);
+        harness.edit_cluster(|cluster| cluster.spec.audit_bytes = 3 * all[8].bytes());
+        harness.change(Change::Audit(Box::new(deed(10))));
+        assert_eq!(numbers(&harness.state), [9, 10]);
+        harness.edit_cluster(|cluster| cluster.spec.audit_bytes = 0);
+        harness.change(Change::Audit(Box::new(deed(11))));
+        assert_eq!(numbers(&harness.state), [11]);
     }
 
     #[test]
     fn a_state_from_a_snapshot_goes_on_where_the_other_one_was() {
-        let mut bench = Bench::new();
-        (1..=3).for_each(|number| bench.change(Change::Audit(Box::new(deed(number)))));
-        let mut copy = State::from_image(bench.state.to_image()).unwrap();
-        assert_eq!(copy.audit, bench.state.audit);
-        for state in [&mut copy, &mut bench.state] {
+        let mut harness = TestHarness::new();
+        (1..=3).for_each(|number| harness.change(Change::Audit(Box::new(deed(number)))));
+        let mut copy = State::from_image(harness.state.to_image()).unwrap();
+        assert_eq!(copy.audit, harness.state.audit);
+        for state in [&mut copy, &mut harness.state] {
             state.write_audit(&deed(4));
         }
-        assert_eq!(copy.audit, bench.state.audit);
+        assert_eq!(copy.audit, harness.state.audit);
     }
 }

@@ -1,6 +1,6 @@
 //! Changes to the state: what is written to the log and applied by every member.
 
-use super::{Deed, ServiceUpdate};
+use super::{AuditEvent, ServiceUpdate};
 use proto::model::{
     Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, GenericResources,
     ImageWatch, JobRun, Moved, Network, NetworkAddress, NetworkId, Node, NodeId, NodeLease, NodeStatus,
@@ -302,7 +302,7 @@ pub enum Change {
     /// Removes a stack. What belongs to it stays.
     DeleteStack(StackId),
     /// Writes down who made the changes beside it.
-    Audit(Box<Deed>),
+    Audit(Box<AuditEvent>),
     /// The same as `PutService` for one that is there. Only made by [`Transaction::in_brief`].
     UpdateService(Box<ServiceUpdate>),
     /// Has a container that people run on a node be in a network. The node must take part there, and nobody else may hold the

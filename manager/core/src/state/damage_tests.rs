@@ -1,21 +1,21 @@
 //! Snapshots and log entries that were garbled: none makes its reader panic, or take memory that it has no use for.
 
-use super::{Change, Image, State, Transaction, samples};
-use crate::testing::{Bench, node, service};
+use super::{Change, State, StateSnapshot, Transaction, samples};
+use crate::testing::{TestHarness, node, service};
 use proptest::prelude::*;
 use proto::testing::{damaged, read_frugally};
 
 /// What the log has of a service's first moments, an entry each, and the objects that there are then.
 fn entries() -> Vec<Vec<u8>> {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    bench.create(service("web").replicas(2).ingress_port(80));
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    harness.create(service("web").replicas(2).ingress_port(80));
     let mut log = Vec::new();
     for _ in 0..4 {
-        log.extend(bench.pass().transactions);
-        bench.agents_obey();
+        log.extend(harness.pass().transactions);
+        harness.agents_obey();
     }
-    let state = &bench.state;
+    let state = &harness.state;
     let changes = state
         .nodes()
         .map(|node| Change::PutNode(Box::new(node.as_ref().clone())))
@@ -31,7 +31,7 @@ proptest! {
         bytes in damaged(samples::LEVELS.map(|level| samples::golden("level", level)).collect()),
     ) {
         read_frugally(&bytes, |bytes| {
-            let Ok(image) = rmp_serde::from_slice::<Image>(bytes) else { return };
+            let Ok(image) = rmp_serde::from_slice::<StateSnapshot>(bytes) else { return };
             let _ = State::from_image(image).map(|state| state.to_image());
         });
     }

@@ -18,7 +18,7 @@ use std::{
 };
 
 /// What is different between two values of one type.
-pub(super) trait Difference: Sized {
+pub(super) trait SpecDiff: Sized {
     /// The type.
     type Of;
 
@@ -33,7 +33,7 @@ pub(super) trait Difference: Sized {
 }
 
 /// The fields of which two values are different.
-fn fields_between<D: Difference>(known: &D::Of, new: &D::Of) -> Vec<String> {
+fn fields_between<D: SpecDiff>(known: &D::Of, new: &D::Of) -> Vec<String> {
     D::between(known, new).map_or_else(Vec::new, |difference| difference.fields())
 }
 
@@ -75,7 +75,7 @@ macro_rules! difference {
             $part: Option<Box<$difference>>,)*
         }
 
-        impl Difference for $name {
+        impl SpecDiff for $name {
             type Of = $whole;
 
             fn between(known: &$whole, new: &$whole) -> Option<Box<Self>> {

@@ -37,25 +37,29 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     #[test]
     fn a_rejected_task_counts_for_ever_and_one_that_failed_for_some_time() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(3));
-        bench.settle();
-        let (begun, tasks) = (bench.now, bench.live(web));
-        bench.report(&tasks[0], TaskState::Rejected);
-        bench.report(&tasks[1], TaskState::Failed);
-        let count = |bench: &Bench, version, after| bench.state.failures_of(web, version, after).count();
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(3));
+        harness.settle();
+        let (begun, tasks) = (harness.now, harness.live(web));
+        harness.report(&tasks[0], TaskState::Rejected);
+        harness.report(&tasks[1], TaskState::Failed);
+        let count =
+            |harness: &TestHarness, version, after| harness.state.failures_of(web, version, after).count();
         let before = Timestamp(tasks[1].created_at.0 - 1);
-        assert_eq!((count(&bench, 1, before), count(&bench, 1, begun), count(&bench, 2, before)), (2, 1, 0));
+        assert_eq!(
+            (count(&harness, 1, before), count(&harness, 1, begun), count(&harness, 2, before)),
+            (2, 1, 0)
+        );
         // It is no failure of its node that the managers give a task up.
-        bench.report(&tasks[0], TaskState::Orphaned);
-        assert_eq!(count(&bench, 1, before), 1);
-        bench.remove(web);
-        bench.settle();
-        assert!(bench.state.failures.is_empty());
+        harness.report(&tasks[0], TaskState::Orphaned);
+        assert_eq!(count(&harness, 1, before), 1);
+        harness.remove(web);
+        harness.settle();
+        assert!(harness.state.failures.is_empty());
     }
 }

@@ -46,19 +46,20 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, service};
+    use crate::testing::{TestHarness, service};
 
     #[test]
     fn a_service_is_among_the_followers_as_long_as_its_rules_say_so() {
-        let mut bench = Bench::new();
-        let web = bench.create(service("web").affinity("service==db").max_per("node.labels.rack=1"));
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").affinity("service==db").max_per("node.labels.rack=1"));
         let of = |name: &str| TasksOf::Service(name.parse().unwrap());
-        let followers = |bench: &Bench, name| bench.state.followers_of(&of(name)).collect::<Vec<_>>();
-        assert_eq!((followers(&bench, "db"), followers(&bench, "web")), (vec![web], vec![web]));
-        bench.update(web, |spec| spec.task.rules.affinities.clear());
-        assert_eq!((followers(&bench, "db"), followers(&bench, "web")), (vec![], vec![web]));
-        bench.remove(web);
-        bench.settle();
-        assert!(!bench.state.has_followers());
+        let followers =
+            |harness: &TestHarness, name| harness.state.followers_of(&of(name)).collect::<Vec<_>>();
+        assert_eq!((followers(&harness, "db"), followers(&harness, "web")), (vec![web], vec![web]));
+        harness.update(web, |spec| spec.task.rules.affinities.clear());
+        assert_eq!((followers(&harness, "db"), followers(&harness, "web")), (vec![], vec![web]));
+        harness.remove(web);
+        harness.settle();
+        assert!(!harness.state.has_followers());
     }
 }

@@ -12,7 +12,7 @@ use std::fmt;
 
 /// Who holds a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub enum Holder {
+pub enum IpamOwner {
     /// A task.
     Task(TaskId),
     /// A service, as its virtual address.
@@ -23,25 +23,25 @@ pub enum Holder {
     Container(TaskId),
 }
 
-impl fmt::Display for Holder {
+impl fmt::Display for IpamOwner {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Holder::Task(id) => write!(f, "task {id}"),
-            Holder::Service(id) => write!(f, "service {id}"),
-            Holder::Node(id) => write!(f, "node {id}"),
-            Holder::Container(id) => write!(f, "container {id}"),
+            IpamOwner::Task(id) => write!(f, "task {id}"),
+            IpamOwner::Service(id) => write!(f, "service {id}"),
+            IpamOwner::Node(id) => write!(f, "node {id}"),
+            IpamOwner::Container(id) => write!(f, "container {id}"),
         }
     }
 }
 
 impl State {
     /// Who holds a number of a network.
-    pub fn holder(&self, network: NetworkId, number: u32) -> Option<Holder> {
+    pub fn holder(&self, network: NetworkId, number: u32) -> Option<IpamOwner> {
         self.numbers.get(&(network, number)).copied()
     }
 
     /// The numbers of a network that are held, in order, and by whom.
-    pub fn held_in(&self, network: NetworkId) -> impl Iterator<Item = (u32, Holder)> {
+    pub fn held_in(&self, network: NetworkId) -> impl Iterator<Item = (u32, IpamOwner)> {
         let all = (network, 0)..=(network, u32::MAX);
         self.numbers.range(all).map(|(&(_, number), &holder)| (number, holder))
     }
@@ -57,7 +57,7 @@ impl State {
         &self,
         network: NetworkId,
         number: u32,
-        wanted_by: Holder,
+        wanted_by: IpamOwner,
     ) -> Result<(), Refusal> {
         let known = self.network(network).ok_or(Refusal::NotFound(ObjectId::Network(network)))?;
         match self.holder(network, number) {
@@ -67,12 +67,12 @@ impl State {
         }
     }
 
-    pub(super) fn hold(&mut self, network: NetworkId, number: u32, holder: Holder) {
+    pub(super) fn hold(&mut self, network: NetworkId, number: u32, holder: IpamOwner) {
         self.numbers.insert_mut((network, number), holder);
     }
 
     /// Gives a number up, if that one holds it.
-    pub(super) fn give_up(&mut self, network: NetworkId, number: u32, holder: Holder) {
+    pub(super) fn give_up(&mut self, network: NetworkId, number: u32, holder: IpamOwner) {
         if self.holder(network, number) == Some(holder) {
             self.numbers.remove_mut(&(network, number));
         }
@@ -82,21 +82,21 @@ impl State {
     pub(super) fn index_numbers_of(&mut self, task: &Task) {
         for address in &task.addresses {
             match holds_node(task) {
-                true => self.hold(address.network, address.number, Holder::Task(task.id)),
-                false => self.give_up(address.network, address.number, Holder::Task(task.id)),
+                true => self.hold(address.network, address.number, IpamOwner::Task(task.id)),
+                false => self.give_up(address.network, address.number, IpamOwner::Task(task.id)),
             }
         }
     }
 
     pub(super) fn index_lease(&mut self, network: NetworkId, node: NodeId, lease: &NodeLease) {
-        self.hold(network, lease.number, Holder::Node(node));
+        self.hold(network, lease.number, IpamOwner::Node(node));
         for &block in &lease.blocks {
             self.blocks.insert_mut((network, block), node);
         }
     }
 
     pub(super) fn forget_lease(&mut self, network: NetworkId, node: NodeId, lease: &NodeLease) {
-        self.give_up(network, lease.number, Holder::Node(node));
+        self.give_up(network, lease.number, IpamOwner::Node(node));
         for &block in &lease.blocks {
             self.blocks.remove_mut(&(network, block));
         }

@@ -19,7 +19,7 @@ const SLOT_MAX: usize = 10 * REVISIONS_MAX;
 
 /// Which data is meant.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct HomeKey {
+pub(super) struct VolumeBindingKey {
     service: Name,
     slot: SlotKey,
     /// The volume's name as the spec has it, with its expressions.
@@ -28,7 +28,7 @@ pub(super) struct HomeKey {
 
 /// Where it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Home {
+pub(super) struct VolumeBinding {
     node: NodeId,
     /// The version of the state in which a task was last seen to begin there.
     since: u64,
@@ -42,7 +42,7 @@ impl State {
         slot: SlotKey,
     ) -> impl Iterator<Item = (&'a str, NodeId)> {
         kept_volumes(&spec.task).filter_map(move |volume| {
-            let key = HomeKey { service: spec.name.clone(), slot, volume: volume.to_owned() };
+            let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: volume.to_owned() };
             Some((volume, self.homes.get(&key)?.node))
         })
     }
@@ -77,8 +77,8 @@ impl State {
         }
         for volume in kept_volumes(&task.spec.task) {
             let (service, slot) = (task.spec.name.clone(), task.slot);
-            let key = HomeKey { service, slot, volume: volume.to_owned() };
-            self.homes.insert_mut(key, Home { node, since: self.version });
+            let key = VolumeBindingKey { service, slot, volume: volume.to_owned() };
+            self.homes.insert_mut(key, VolumeBinding { node, since: self.version });
         }
         self.trim_slot(task);
     }
@@ -91,7 +91,8 @@ impl State {
             return;
         }
         let known = self.homes_in(&task.spec.name, task.slot);
-        let mut known: Vec<(u64, HomeKey)> = known.map(|(key, home)| (home.since, key.clone())).collect();
+        let mut known: Vec<(u64, VolumeBindingKey)> =
+            known.map(|(key, home)| (home.since, key.clone())).collect();
         known.sort();
         for (_, key) in known.iter().take(surplus) {
             self.homes.remove_mut(key);
@@ -101,7 +102,7 @@ impl State {
     /// Lets go of what a slot has on its node.
     pub(super) fn leave_data(&mut self, id: ServiceId, slot: SlotKey) -> Option<Event> {
         let name = self.service(id)?.spec.name.clone();
-        let left: Vec<HomeKey> = self.homes_in(&name, slot).map(|(key, _)| key.clone()).collect();
+        let left: Vec<VolumeBindingKey> = self.homes_in(&name, slot).map(|(key, _)| key.clone()).collect();
         if left.is_empty() {
             return None;
         }
@@ -130,7 +131,8 @@ impl State {
             return;
         }
         let left = self.homes.iter().filter(|(key, _)| !self.service_names.contains_key(&key.service));
-        let mut left: Vec<(u64, HomeKey)> = left.map(|(key, home)| (home.since, key.clone())).collect();
+        let mut left: Vec<(u64, VolumeBindingKey)> =
+            left.map(|(key, home)| (home.since, key.clone())).collect();
         left.sort();
         let surplus = left.len().saturating_sub(LEFT_MAX);
         for (_, key) in left.iter().take(surplus) {
@@ -139,14 +141,19 @@ impl State {
     }
 
     /// The homes of one slot.
-    fn homes_in(&self, service: &Name, slot: SlotKey) -> impl Iterator<Item = (&HomeKey, &Home)> {
-        let first = HomeKey { service: service.clone(), slot, volume: String::new() };
+    fn homes_in(
+        &self,
+        service: &Name,
+        slot: SlotKey,
+    ) -> impl Iterator<Item = (&VolumeBindingKey, &VolumeBinding)> {
+        let first = VolumeBindingKey { service: service.clone(), slot, volume: String::new() };
         self.homes.range(first..).take_while(move |(key, _)| key.service == *service && key.slot == slot)
     }
 
     /// The homes of a service's slots.
-    fn homes_from(&self, service: &Name) -> impl Iterator<Item = (&HomeKey, &Home)> {
-        let first = HomeKey { service: service.clone(), slot: SlotKey::Replica(0), volume: String::new() };
+    fn homes_from(&self, service: &Name) -> impl Iterator<Item = (&VolumeBindingKey, &VolumeBinding)> {
+        let first =
+            VolumeBindingKey { service: service.clone(), slot: SlotKey::Replica(0), volume: String::new() };
         self.homes.range(first..).take_while(move |(key, _)| key.service == *service)
     }
 }

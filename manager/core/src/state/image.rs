@@ -1,6 +1,6 @@
 //! The state as a value that can be written down: what a snapshot holds.
 
-use super::{AuditRecord, Home, HomeKey, State, TaskKey, audit::Audit};
+use super::{AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit};
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
     Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
@@ -15,7 +15,7 @@ const FORMAT: u32 = 1;
 /// A whole state, flat.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[serde(transparent)]
-pub struct Image(Flat<Vec<TaskImage>>);
+pub struct StateSnapshot(Flat<Vec<SnapshotTask>>);
 
 /// The same with its tasks in some form. Specs shared by many tasks are written once.
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -36,12 +36,12 @@ struct Flat<T> {
     #[serde(default)]
     audit: Vec<Arc<AuditRecord>>,
     #[serde(default)]
-    homes: Vec<(HomeKey, Home)>,
+    homes: Vec<(VolumeBindingKey, VolumeBinding)>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
 #[derive(Debug, Clone, Serialize, Deserialize)]
-struct TaskImage {
+struct SnapshotTask {
     spec: u32,
     task: BareTask,
 }
@@ -73,7 +73,7 @@ struct BareTask {
 
 /// Says why a snapshot can't be taken in.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum ImageError {
+pub enum StateSnapshotError {
     /// Written by a newer program.
     #[error(
         "the snapshot has format {found}, and this program knows {FORMAT}: run the newer version of shoal"
@@ -89,10 +89,10 @@ pub enum ImageError {
 
 impl State {
     /// The state as a flat value.
-    pub fn to_image(&self) -> Image {
+    pub fn to_image(&self) -> StateSnapshot {
         let (specs, places) = self.specs_of_tasks();
-        let tasks = self.tasks().map(|task| TaskImage::of(task, &places)).collect();
-        Image(self.flat(specs, tasks))
+        let tasks = self.tasks().map(|task| SnapshotTask::of(task, &places)).collect();
+        StateSnapshot(self.flat(specs, tasks))
     }
 
     /// What is written as the same, without being made first: a million tasks would be in memory twice.
@@ -131,9 +131,9 @@ impl State {
     }
 
     /// The state that an image was made of.
-    pub fn from_image(Image(image): Image) -> Result<State, ImageError> {
+    pub fn from_image(StateSnapshot(image): StateSnapshot) -> Result<State, StateSnapshotError> {
         if image.format > FORMAT {
-            return Err(ImageError::Newer { found: image.format });
+            return Err(StateSnapshotError::Newer { found: image.format });
         }
         let mut state = State { version: image.version, cluster: image.cluster, ..State::default() };
         for node in image.nodes {
@@ -153,8 +153,8 @@ impl State {
             state.index_vips(&service);
             state.services.insert_mut(service.id, service);
         }
-        for TaskImage { spec, task } in image.tasks {
-            let spec = image.specs.get(spec as usize).ok_or(ImageError::NoSpec(spec))?;
+        for SnapshotTask { spec, task } in image.tasks {
+            let spec = image.specs.get(spec as usize).ok_or(StateSnapshotError::NoSpec(spec))?;
             let task = task.with_spec(spec.clone());
             state.index_new_task(&task);
             state.tasks.insert_mut(TaskKey(task.id), Arc::new(task));
@@ -185,13 +185,13 @@ impl Serialize for Tasks<'_> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let mut tasks = serializer.serialize_seq(Some(self.state.tasks.size()))?;
         for task in self.state.tasks() {
-            tasks.serialize_element(&TaskImage::of(task, &self.places))?;
+            tasks.serialize_element(&SnapshotTask::of(task, &self.places))?;
         }
         tasks.end()
     }
 }
 
-impl TaskImage {
+impl SnapshotTask {
     fn of(task: &Task, places: &SpecPlaces) -> Self {
         Self { spec: places[&Arc::as_ptr(&task.spec)], task: BareTask::of(task) }
     }
@@ -271,26 +271,28 @@ impl BareTask {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     #[test]
     fn a_state_is_written_alike_whether_its_image_is_made_first_or_not() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let web = bench.create(service("web").replicas(3));
-        bench.create(service("db"));
-        bench.pass();
-        bench.update_image(web, "web:2");
-        bench.settle();
-        let written = rmp_serde::to_vec_named(&bench.state.as_image()).unwrap();
-        assert_eq!(written, rmp_serde::to_vec_named(&bench.state.to_image()).unwrap());
-        assert_eq!(State::from_image(rmp_serde::from_slice(&written).unwrap()).unwrap(), bench.state);
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let web = harness.create(service("web").replicas(3));
+        harness.create(service("db"));
+        harness.pass();
+        harness.update_image(web, "web:2");
+        harness.settle();
+        let written = rmp_serde::to_vec_named(&harness.state.as_image()).unwrap();
+        assert_eq!(written, rmp_serde::to_vec_named(&harness.state.to_image()).unwrap());
+        assert_eq!(State::from_image(rmp_serde::from_slice(&written).unwrap()).unwrap(), harness.state);
     }
 
     #[test]
     fn an_image_by_a_newer_program_is_refused() {
-        let mut image = Bench::new().state.to_image();
+        let mut image = TestHarness::new().state.to_image();
         image.0.format = FORMAT + 1;
-        assert!(matches!(State::from_image(image), Err(ImageError::Newer { found }) if found == FORMAT + 1));
+        assert!(
+            matches!(State::from_image(image), Err(StateSnapshotError::Newer { found }) if found == FORMAT + 1)
+        );
     }
 }

@@ -4,12 +4,12 @@
 //! `SHOAL_WRITE=1` writes the journal of the current level if it is missing. Existing files never change.
 
 use super::{
-    Change, Image, State, Transaction, level_7_sample,
+    Change, State, StateSnapshot, Transaction, level_7_sample,
     samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
     requests::{connection, network, payload, stack as stacks},
-    testing::{Bench, network_in, node, service, stack},
+    testing::{TestHarness, network_in, node, service, stack},
 };
 use proto::model::{NetworkSpec, NodeState, NodeStatus, Roll, cluster::FEATURE_LEVEL};
 use serde::{
@@ -20,9 +20,9 @@ use std::{collections::BTreeSet, time::Duration};
 
 #[derive(Serialize, Deserialize)]
 struct Journal {
-    before: Image,
+    before: StateSnapshot,
     transactions: Vec<Transaction>,
-    after: Image,
+    after: StateSnapshot,
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
@@ -30,78 +30,78 @@ const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
-    let mut bench = Bench::new();
-    let before = bench.state.to_image();
-    bench.journal = Some(Vec::new());
-    bench.edit_cluster(|cluster| cluster.spec.task_history_limit = 1);
+    let mut harness = TestHarness::new();
+    let before = harness.state.to_image();
+    harness.journal = Some(Vec::new());
+    harness.edit_cluster(|cluster| cluster.spec.task_history_limit = 1);
     // Ids with a letter: a slot made of digits only is read back as a replica number.
-    let ids = [11, 12, 13].map(|number| bench.add(node(number).label("disk", "ssd").generic(&["gpu=2"])));
-    let front = bench.add_network(network_in("front", "10.9.0.0/24"));
-    let back = bench.add_network(NetworkSpec { attachable: true, ..network_in("back", "10.9.1.0/24") });
-    let spare = bench.add_network(network_in("spare", "10.9.2.0/24"));
-    let password = bench.add_secret("password", "hunter2");
-    let unused = bench.add_secret("unused", "nothing");
+    let ids = [11, 12, 13].map(|number| harness.add(node(number).label("disk", "ssd").generic(&["gpu=2"])));
+    let front = harness.add_network(network_in("front", "10.9.0.0/24"));
+    let back = harness.add_network(NetworkSpec { attachable: true, ..network_in("back", "10.9.1.0/24") });
+    let spare = harness.add_network(network_in("spare", "10.9.2.0/24"));
+    let password = harness.add_secret("password", "hunter2");
+    let unused = harness.add_secret("unused", "nothing");
 
-    let web = service("web").replicas(3).network(front).secret(&bench.payload(password)).generic("gpu", 1);
-    let web = bench.create(web);
-    let agent = bench.create(service("agent").global().host_port(9100));
-    let report = bench.create(service("report").job(2, 1));
-    bench.deploy(stack("shop").network("shelves").service(service("db")), false).unwrap();
-    bench.settle();
-    bench.fail_one(web);
-    bench.unready_one(agent);
-    bench.settle();
-    bench.update_payload(password, "hunter3", Roll::Restart);
-    bench.settle();
-    bench.update_image(web, "web:2");
-    bench.pass();
-    bench.agents_obey();
-    bench.rollback(web);
-    bench.settle();
-    bench.update_image(report, "report:2");
-    bench.scale(web, 2);
-    bench.settle();
+    let web = service("web").replicas(3).network(front).secret(&harness.payload(password)).generic("gpu", 1);
+    let web = harness.create(web);
+    let agent = harness.create(service("agent").global().host_port(9100));
+    let report = harness.create(service("report").job(2, 1));
+    harness.deploy(stack("shop").network("shelves").service(service("db")), false).unwrap();
+    harness.settle();
+    harness.fail_one(web);
+    harness.unready_one(agent);
+    harness.settle();
+    harness.update_payload(password, "hunter3", Roll::Restart);
+    harness.settle();
+    harness.update_image(web, "web:2");
+    harness.pass();
+    harness.agents_obey();
+    harness.rollback(web);
+    harness.settle();
+    harness.update_image(report, "report:2");
+    harness.scale(web, 2);
+    harness.settle();
 
-    let task = bench.live(agent)[0].clone();
+    let task = harness.live(agent)[0].clone();
     let connected = connection::connect(
-        &bench.state,
+        &harness.state,
         &task,
-        &bench.state.network(back).unwrap().clone(),
+        &harness.state.network(back).unwrap().clone(),
         BTreeSet::new(),
     );
-    bench.apply(&connected.unwrap());
-    bench.settle();
-    let task = bench.state.task(task.id).unwrap().clone();
-    let left = connection::disconnect(&task, &bench.state.network(back).unwrap().clone(), false);
-    bench.apply(&left.unwrap());
-    bench.settle();
+    harness.apply(&connected.unwrap());
+    harness.settle();
+    let task = harness.state.task(task.id).unwrap().clone();
+    let left = connection::disconnect(&task, &harness.state.network(back).unwrap().clone(), false);
+    harness.apply(&left.unwrap());
+    harness.settle();
 
-    bench.drain_within(ids[0], Duration::from_secs(60));
-    bench.run_for(Duration::from_secs(120));
+    harness.drain_within(ids[0], Duration::from_secs(60));
+    harness.run_for(Duration::from_secs(120));
     let down =
-        NodeStatus { state: NodeState::Down, message: "is silent".into(), addr: None, since: bench.now };
-    bench.change(Change::SetNodeStatus { node: ids[0], status: down });
-    bench.remove_node(ids[0]);
-    bench.remove(agent);
-    bench.settle();
+        NodeStatus { state: NodeState::Down, message: "is silent".into(), addr: None, since: harness.now };
+    harness.change(Change::SetNodeStatus { node: ids[0], status: down });
+    harness.remove_node(ids[0]);
+    harness.remove(agent);
+    harness.settle();
     let labels = [("tier".to_owned(), "back".to_owned())].into();
-    bench.change(Change::SetPayloadLabels { payload: password, labels, at: bench.now });
-    bench.change(Change::DropEditions { payload: password, editions: [1].into() });
-    let mut run = bench.service(report).job.clone().unwrap();
+    harness.change(Change::SetPayloadLabels { payload: password, labels, at: harness.now });
+    harness.change(Change::DropEditions { payload: password, editions: [1].into() });
+    let mut run = harness.service(report).job.clone().unwrap();
     run.failures += 1;
-    bench.change(Change::SetJobRun { service: report, run });
-    bench.apply(&payload::remove(&bench.state, &bench.payload(unused)).unwrap());
-    bench.apply(&network::remove(&bench.state, &bench.state.network(spare).unwrap().clone()).unwrap());
-    let shop = bench.state.stacks().next().unwrap().clone();
-    bench.apply(&stacks::remove(&bench.state, &shop, bench.now).unwrap().transaction);
-    bench.settle();
-    bench.apply(&audit_event());
-    bench.create(service("unschedulable").constraint("node.labels.disk==tape"));
-    let store = bench.create(level_7_sample::store(front));
-    bench.settle();
-    level_7_sample::add(&mut bench, store, front);
-    level_7_sample::add_spec_diffs(&mut bench, web);
-    Journal { before, transactions: bench.journal.unwrap_or_default(), after: bench.state.to_image() }
+    harness.change(Change::SetJobRun { service: report, run });
+    harness.apply(&payload::remove(&harness.state, &harness.payload(unused)).unwrap());
+    harness.apply(&network::remove(&harness.state, &harness.state.network(spare).unwrap().clone()).unwrap());
+    let shop = harness.state.stacks().next().unwrap().clone();
+    harness.apply(&stacks::remove(&harness.state, &shop, harness.now).unwrap().transaction);
+    harness.settle();
+    harness.apply(&audit_event());
+    harness.create(service("unschedulable").constraint("node.labels.disk==tape"));
+    let store = harness.create(level_7_sample::store(front));
+    harness.settle();
+    level_7_sample::add(&mut harness, store, front);
+    level_7_sample::add_spec_diffs(&mut harness, web);
+    Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }
 }
 
 /// The kinds of changes in a journal, as the log names them.

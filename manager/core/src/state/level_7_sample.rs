@@ -4,7 +4,7 @@
 
 use crate::{
     state::{Change, Expect, NewRun, NewTask, ObjectId, State, Transaction},
-    testing::{Bench, ServiceBuilder, service},
+    testing::{ServiceBuilder, TestHarness, service},
 };
 use proptest::collection::vec;
 use proto::{
@@ -30,14 +30,14 @@ pub(super) fn store(network: NetworkId) -> ServiceBuilder {
 }
 
 /// Sets the fields and applies the changes of level 7, except for those of [`add_spec_diffs`].
-pub(super) fn add(bench: &mut Bench, store: ServiceId, network: NetworkId) {
-    let node = bench.live(store)[0].node.unwrap();
-    add_task_changes(bench, store);
-    add_containers(bench, network, node);
-    add_cluster_fields(bench);
-    add_node_fields(bench, node);
-    add_service_fields(bench);
-    add_scheduled_job(bench);
+pub(super) fn add(harness: &mut TestHarness, store: ServiceId, network: NetworkId) {
+    let node = harness.live(store)[0].node.unwrap();
+    add_task_changes(harness, store);
+    add_containers(harness, network, node);
+    add_cluster_fields(harness);
+    add_node_fields(harness, node);
+    add_service_fields(harness);
+    add_scheduled_job(harness);
 }
 
 /// Asserts that a state contains data from each part of [`add`].
@@ -57,29 +57,29 @@ fn credentials() -> RegistryLogin {
     RegistryLogin { registry: "registry.example".into(), username: "eve".into(), password: "hunter2".into() }
 }
 
-fn add_task_changes(bench: &mut Bench, store: ServiceId) {
-    let tasks = bench.live(store);
-    bench.change(Change::LeaveData { service: store, slot: tasks[0].slot });
+fn add_task_changes(harness: &mut TestHarness, store: ServiceId) {
+    let tasks = harness.live(store);
+    harness.change(Change::LeaveData { service: store, slot: tasks[0].slot });
     let preemptor = Box::new(Preemptor { task: tasks[0].id, name: "store.1".into() });
-    bench.apply(&Transaction {
+    harness.apply(&Transaction {
         expect: vec![Expect { object: ObjectId::Spare(store), version: 0 }],
         changes: vec![Change::PreemptTask { task: tasks[1].id, preemptor }],
     });
-    bench.change(Change::SetDesired { task: tasks[2].id, desired: DesiredState::Shutdown });
-    bench.change(Change::CreateTask(NewTask {
+    harness.change(Change::SetDesired { task: tasks[2].id, desired: DesiredState::Shutdown });
+    harness.change(Change::CreateTask(NewTask {
         id: Id::from_bits(70),
         service: store,
         slot: tasks[2].slot,
         node: None,
         desired: DesiredState::Ready,
         start_after: Some(AT),
-        at: bench.now,
+        at: harness.now,
         moved: Some(Box::new(Moved { from: tasks[2].node.unwrap(), at: AT, reason: "uneven spread".into() })),
     }));
 }
 
 /// Attaches two standalone containers and detaches one of them.
-fn add_containers(bench: &mut Bench, network: NetworkId, node: NodeId) {
+fn add_containers(harness: &mut TestHarness, network: NetworkId, node: NodeId) {
     for number in [200_u32, 201] {
         let attached = Box::new(AttachedContainer {
             node,
@@ -89,15 +89,19 @@ fn add_containers(bench: &mut Bench, network: NetworkId, node: NodeId) {
             asked_at: AT,
             edition: 0,
         });
-        bench.change(Change::AttachContainer { network, container: Id::from_bits(number.into()), attached });
+        harness.change(Change::AttachContainer {
+            network,
+            container: Id::from_bits(number.into()),
+            attached,
+        });
     }
     let container = TaskId::from_bits(201);
-    let edition = bench.state.network(network).unwrap().containers[&container].edition;
-    bench.change(Change::DetachContainer { network, container, edition });
+    let edition = harness.state.network(network).unwrap().containers[&container].edition;
+    harness.change(Change::DetachContainer { network, container, edition });
 }
 
-fn add_cluster_fields(bench: &mut Bench) {
-    bench.edit_cluster(|cluster| {
+fn add_cluster_fields(harness: &mut TestHarness) {
+    harness.edit_cluster(|cluster| {
         let ca = ExternalCa { url: "https://ca.example/sign".into(), root_pem: "root certificate".into() };
         cluster.spec.external_cas = vec![ca];
         cluster.spec.replace_managers_after = 10 * MINUTE;
@@ -111,8 +115,8 @@ fn add_cluster_fields(bench: &mut Bench) {
     });
 }
 
-fn add_node_fields(bench: &mut Bench, node: NodeId) {
-    bench.edit_node(node, |node| {
+fn add_node_fields(harness: &mut TestHarness, node: NodeId) {
+    harness.edit_node(node, |node| {
         let taint: Taint = "broken:NoExecute".parse().unwrap();
         node.spec.taints = [taint.clone(), "gpu=yes:NoSchedule".parse().unwrap()].into();
         node.taint_ages = [(taint, TaintAge { since: AT, tolerated: MINUTE })].into();
@@ -126,14 +130,14 @@ fn add_node_fields(bench: &mut Bench, node: NodeId) {
 }
 
 /// Creates a service with default settings, then replaces its spec.
-fn put_service(bench: &mut Bench, spec: ServiceSpec) -> ServiceId {
-    let id = bench.create(service(&spec.name.to_string()));
-    let replaced = Service { spec: Arc::new(spec), ..Service::clone(&bench.service(id)) };
-    bench.change(Change::PutService(Box::new(replaced)));
+fn put_service(harness: &mut TestHarness, spec: ServiceSpec) -> ServiceId {
+    let id = harness.create(service(&spec.name.to_string()));
+    let replaced = Service { spec: Arc::new(spec), ..Service::clone(&harness.service(id)) };
+    harness.change(Change::PutService(Box::new(replaced)));
     id
 }
 
-fn add_service_fields(bench: &mut Bench) {
+fn add_service_fields(harness: &mut TestHarness) {
     let query = MetricQuery {
         url: "http://metrics.example:9090".into(),
         query: "sum(queue_length)".into(),
@@ -185,16 +189,16 @@ fn add_service_fields(bench: &mut Bench) {
     task.log.driver = LogDriver::Syslog;
     task.log.options = [("syslog-address".into(), "udp://192.0.2.5:514".into())].into();
     (task.log.is_named, task.log.is_size_given, task.log.are_files_given) = (true, true, true);
-    let service = put_service(bench, spec);
+    let service = put_service(harness, spec);
 
     let autoscaling = Autoscaling { replicas: 4, at: AT, reason: "CPU at 90%".into() };
-    bench.change(Change::SetAutoscaling { service, autoscaling });
+    harness.change(Change::SetAutoscaling { service, autoscaling });
     let watch = Box::new(ImageWatch {
         last: Some(ImageUpdate { revision: 1, digest: "sha256:aa".into(), at: AT }),
         rejected: vec!["sha256:bb".into()],
         waits: Some("sha256:cc".into()),
     });
-    bench.change(Change::SetImageWatch { service, watch });
+    harness.change(Change::SetImageWatch { service, watch });
 }
 
 fn job_run() -> JobRun {
@@ -202,33 +206,34 @@ fn job_run() -> JobRun {
     JobRun { iteration: 2, started_at: AT, failures: 1, end, awaits_image: true }
 }
 
-fn add_scheduled_job(bench: &mut Bench) {
-    let service = put_service(bench, service("nightly").job(1, 1).at("@daily").build());
+fn add_scheduled_job(harness: &mut TestHarness) {
+    let service = put_service(harness, service("nightly").job(1, 1).at("@daily").build());
     let outcomes = [CronOutcome::Begun(job_run()), CronOutcome::Skipped, CronOutcome::Missed];
     let runs = outcomes.map(|outcome| CronRun { due: Some(AT), last_due: Some(AT), at: AT, outcome }).into();
     let cron = Cron { settled: Some(AT), waiting: vec![AT], runs, wished: Some(AT), behind_since: Some(AT) };
-    let run = NewRun { task_version: bench.service(service).task_version + 1, run: job_run() };
-    bench.change(Change::SetCron { service, cron: Some(Box::new(cron)), run: Some(run) });
+    let run = NewRun { task_version: harness.service(service).task_version + 1, run: job_run() };
+    harness.change(Change::SetCron { service, cron: Some(Box::new(cron)), run: Some(run) });
 }
 
 /// Applies `UpdateService` changes that between them set every field of a service diff. Generated specs supply the values.
 ///
 /// `template` is a service with a secret, a network and a rollout.
-pub(super) fn add_spec_diffs(bench: &mut Bench, template: ServiceId) {
-    let template = bench.service(template);
+pub(super) fn add_spec_diffs(harness: &mut TestHarness, template: ServiceId) {
+    let template = harness.service(template);
     let secrets = &template.spec.task.container.secrets;
-    let mut config = Payload { id: Id::from_bits(71), ..Payload::clone(&bench.payload(secrets[0].payload)) };
+    let mut config =
+        Payload { id: Id::from_bits(71), ..Payload::clone(&harness.payload(secrets[0].payload)) };
     config.spec.kind = PayloadKind::Config;
     let configs = vec![PayloadUse { payload: config.id, ..secrets[0].clone() }];
-    bench.change(Change::PutPayload(Box::new(config)));
+    harness.change(Change::PutPayload(Box::new(config)));
 
-    let id = bench.create(service("generated"));
+    let id = harness.create(service("generated"));
     for mut spec in sample(vec(service_spec(), 16)) {
         spec.endpoint_mode = EndpointMode::Dnsrr;
         spec.task.attachments.clone_from(&template.spec.task.attachments);
         spec.task.container.secrets.clone_from(secrets);
         spec.task.container.configs.clone_from(&configs);
-        update(bench, id, |service| {
+        update(harness, id, |service| {
             let spec = std::mem::replace(&mut service.spec, Arc::new(spec));
             let (mark, task_version) = (service.revision, service.task_version);
             service.revisions.push(Revision { mark, spec: spec.clone(), task_version, rollout: None });
@@ -237,7 +242,7 @@ pub(super) fn add_spec_diffs(bench: &mut Bench, template: ServiceId) {
             service.task_version += 1;
         });
     }
-    update(bench, id, |service| {
+    update(harness, id, |service| {
         service.spec = service.revisions[0].spec.clone();
         service.revisions.clear();
         (service.created_at, service.updated_at, service.removing) = (AT, AT, true);
@@ -255,10 +260,10 @@ pub(super) fn add_spec_diffs(bench: &mut Bench, template: ServiceId) {
 }
 
 /// Edits a service and applies the edit as an `UpdateService`.
-fn update(bench: &mut Bench, id: ServiceId, edit: impl FnOnce(&mut Service)) {
-    let mut service = Service::clone(bench.state.service(id).unwrap());
+fn update(harness: &mut TestHarness, id: ServiceId, edit: impl FnOnce(&mut Service)) {
+    let mut service = Service::clone(harness.state.service(id).unwrap());
     let expect = vec![Expect { object: ObjectId::Service(id), version: service.version }];
     edit(&mut service);
     let changes = vec![Change::PutService(Box::new(service))];
-    bench.apply(&Transaction { expect, changes }.in_brief(&bench.state));
+    harness.apply(&Transaction { expect, changes }.in_brief(&harness.state));
 }

@@ -134,27 +134,27 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::TaskState;
 
     #[test]
     fn a_task_holds_what_it_has_until_its_end_is_confirmed_and_counts_until_it_is_to_stop() {
-        let mut bench = Bench::new();
-        let on = bench.add(node(1).resources(4, 1 << 30));
-        let web = bench.create(service("web").replicas(2).memory(100));
-        bench.settle();
-        let held = |bench: &Bench| {
-            let load = bench.state.load_of(on);
-            (load.memory_bytes, load.tasks, bench.state.tasks_of_by_node(web).values().sum::<u32>())
+        let mut harness = TestHarness::new();
+        let on = harness.add(node(1).resources(4, 1 << 30));
+        let web = harness.create(service("web").replicas(2).memory(100));
+        harness.settle();
+        let held = |harness: &TestHarness| {
+            let load = harness.state.load_of(on);
+            (load.memory_bytes, load.tasks, harness.state.tasks_of_by_node(web).values().sum::<u32>())
         };
-        assert_eq!(held(&bench), (200, 2, 2));
-        bench.scale(web, 1);
-        bench.pass();
-        assert_eq!(held(&bench), (200, 1, 1));
-        bench.settle();
-        assert_eq!(held(&bench), (100, 1, 1));
-        let last = bench.live(web)[0].clone();
-        bench.report(&last, TaskState::Failed);
-        assert_eq!(bench.state.load_of(on), Load::default());
+        assert_eq!(held(&harness), (200, 2, 2));
+        harness.scale(web, 1);
+        harness.pass();
+        assert_eq!(held(&harness), (200, 1, 1));
+        harness.settle();
+        assert_eq!(held(&harness), (100, 1, 1));
+        let last = harness.live(web)[0].clone();
+        harness.report(&last, TaskState::Failed);
+        assert_eq!(harness.state.load_of(on), Load::default());
     }
 }

@@ -36,22 +36,22 @@ mod touched;
 mod users;
 
 pub use apply::{Applied, Refusal};
-pub use audit::{AuditRecord, Deed};
+pub use audit::{AuditEvent, AuditRecord};
 pub use change::{Change, Event, EventKind, Expect, NewRun, NewTask, ObjectId, Transaction};
 pub use difference::changed_fields;
-pub use holder::Holder;
-pub use image::{Image, ImageError};
+pub use holder::IpamOwner;
+pub use image::{StateSnapshot, StateSnapshotError};
 pub(crate) use loads::{Load, host_ports};
 pub use service_update::ServiceUpdate;
 pub(crate) use task_key::new_task_id;
 
 use audit::Audit;
 use failures::Failure;
-use homes::{Home, HomeKey};
+use homes::{VolumeBinding, VolumeBindingKey};
 use loads::OnNode;
 pub(crate) use ordered::Map;
 use ordered::Set;
-use places::Places;
+use places::NodeTaskCounts;
 use proto::model::{
     Cluster, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind, PayloadName, Service,
     ServiceId, Slot, Stack, StackId, Task, TaskId, TasksOf,
@@ -60,7 +60,7 @@ use served::Served;
 use std::sync::Arc;
 use task_key::TaskKey;
 use touched::Touched;
-use users::Users;
+use users::SecretIndex;
 
 /// Everything the managers agree on.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -98,7 +98,7 @@ pub struct State {
     /// Secrets and configs that have several contents.
     payloads_renewed: Set<PayloadId>,
     /// Who holds which number of which network.
-    numbers: Map<(NetworkId, u32), Holder>,
+    numbers: Map<(NetworkId, u32), IpamOwner>,
     /// Which node holds which block of which network.
     blocks: Map<(NetworkId, u32), NodeId>,
     /// The tasks of each service, in order of their slots: those of replicas, and those that it has on every node.
@@ -111,15 +111,15 @@ pub struct State {
     /// Tasks that wait for a node, so that the scheduler need not look at the others. Those of a service are side by side.
     tasks_unplaced: Set<(ServiceId, TaskId)>,
     /// Where the tasks of large services are.
-    places: Map<ServiceId, Places>,
+    places: Map<ServiceId, NodeTaskCounts>,
     /// Tasks that were rejected or have failed.
     failures: Set<Failure>,
     /// Where slots have the data of their volumes.
-    homes: Map<HomeKey, Home>,
+    homes: Map<VolumeBindingKey, VolumeBinding>,
     /// What people did.
     audit: Audit,
     touched: Touched,
-    users: Users,
+    users: SecretIndex,
     /// How the slots of each service are served.
     served: Map<ServiceId, Served>,
 }

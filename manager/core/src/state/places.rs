@@ -13,7 +13,7 @@ use std::collections::BTreeMap;
 const LARGE: usize = if cfg!(test) { 4 } else { 100 };
 
 /// How many tasks a service has on each node, but those on their way out.
-pub(super) type Places = Map<NodeId, u32>;
+pub(super) type NodeTaskCounts = Map<NodeId, u32>;
 
 /// Whether a task counts that has that share of its node's load.
 fn counts(share: Share) -> bool {
@@ -69,30 +69,30 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
 
     #[test]
     fn the_tasks_of_a_service_are_counted_alike_whether_it_is_large_or_small() {
-        let mut bench = Bench::new();
-        (1..=3).for_each(|n| _ = bench.add(node(n)));
-        let web = bench.create(service("web").replicas(0));
+        let mut harness = TestHarness::new();
+        (1..=3).for_each(|n| _ = harness.add(node(n)));
+        let web = harness.create(service("web").replicas(0));
         for replicas in [2, 9, 3, 12, 1, 0] {
-            bench.scale(web, replicas);
+            harness.scale(web, replicas);
             for is_settled in [false, true] {
                 if is_settled {
-                    bench.settle();
+                    harness.settle();
                 } else {
-                    bench.pass();
+                    harness.pass();
                 }
                 let mut counted = BTreeMap::new();
                 for node in
-                    bench.tasks(web).iter().filter(|task| counts(share(task))).filter_map(|it| it.node)
+                    harness.tasks(web).iter().filter(|task| counts(share(task))).filter_map(|it| it.node)
                 {
                     *counted.entry(node).or_default() += 1;
                 }
-                assert_eq!(bench.state.tasks_of_by_node(web), counted);
-                let is_large = bench.tasks(web).len() >= LARGE;
-                assert_eq!(bench.state.places.contains_key(&web), is_large);
+                assert_eq!(harness.state.tasks_of_by_node(web), counted);
+                let is_large = harness.tasks(web).len() >= LARGE;
+                assert_eq!(harness.state.places.contains_key(&web), is_large);
             }
         }
     }

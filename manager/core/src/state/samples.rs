@@ -2,8 +2,8 @@
 //!
 //! `SHOAL_WRITE=1` writes the files of the current level and format if they are missing. Existing files never change.
 
-use super::{Change, Deed, Image, State, Transaction, level_7_sample};
-use crate::testing::{Bench, network_in, node, service, stack};
+use super::{AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample};
+use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
     cluster::FEATURE_LEVEL,
@@ -23,28 +23,28 @@ pub(super) const FIRST_RELEASED_LEVEL: u32 = 7;
 
 /// A state with objects of every kind.
 fn sample() -> State {
-    let mut bench = Bench::new();
+    let mut harness = TestHarness::new();
     // Ids with a letter: a slot made of digits only is read back as a replica number.
     for number in 11..=13 {
-        bench.add(node(number).label("disk", "ssd").generic(&["gpu=2"]));
+        harness.add(node(number).label("disk", "ssd").generic(&["gpu=2"]));
     }
     let manager = ManagerStatus { raft_id: 7, addr: "192.0.2.9:2377".into() };
-    let id = bench.add(node(19).manager());
-    bench.edit_node(id, |node| node.manager = Some(manager));
-    let front = bench.add_network(network_in("front", "10.9.0.0/24"));
-    let password = bench.add_secret("password", "hunter2");
-    let password = bench.payload(password);
+    let id = harness.add(node(19).manager());
+    harness.edit_node(id, |node| node.manager = Some(manager));
+    let front = harness.add_network(network_in("front", "10.9.0.0/24"));
+    let password = harness.add_secret("password", "hunter2");
+    let password = harness.payload(password);
     let web = service("web").replicas(3).network(front).secret(&password).ingress_port(80).generic("gpu", 1);
-    let web = bench.create(web);
-    bench.create(service("agent").global().host_port(9100));
-    bench.create(service("report").job(2, 1));
-    bench.deploy(stack("shop").network("back").service(service("db")), false).unwrap();
-    let store = bench.create(level_7_sample::store(front));
-    bench.settle();
+    let web = harness.create(web);
+    harness.create(service("agent").global().host_port(9100));
+    harness.create(service("report").job(2, 1));
+    harness.deploy(stack("shop").network("back").service(service("db")), false).unwrap();
+    let store = harness.create(level_7_sample::store(front));
+    harness.settle();
     // Half way through a rollout.
-    bench.update_image(web, "web:2");
-    bench.pass();
-    bench.agents_obey();
+    harness.update_image(web, "web:2");
+    harness.pass();
+    harness.agents_obey();
     let eve = User {
         id: PersonId::from_bits(1),
         name: "eve".parse().unwrap(),
@@ -53,26 +53,26 @@ fn sample() -> State {
         token: TokenDigest([7; 32]),
         created_at: Timestamp(5),
     };
-    bench.edit_cluster(|cluster| cluster.people = [(eve.id, eve)].into());
-    bench.apply(&audit_event());
-    level_7_sample::add(&mut bench, store, front);
-    bench.state
+    harness.edit_cluster(|cluster| cluster.people = [(eve.id, eve)].into());
+    harness.apply(&audit_event());
+    level_7_sample::add(&mut harness, store, front);
+    harness.state
 }
 
 /// A small state with an entry in every section of a snapshot.
 fn small_sample() -> State {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    bench.add_secret("password", "hunter2");
-    bench.deploy(stack("shop").service(service("db").volume("data")), false).unwrap();
-    bench.settle();
-    bench.apply(&audit_event());
-    bench.state
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    harness.add_secret("password", "hunter2");
+    harness.deploy(stack("shop").service(service("db").volume("data")), false).unwrap();
+    harness.settle();
+    harness.apply(&audit_event());
+    harness.state
 }
 
 /// A transaction that records one audit event.
 pub(super) fn audit_event() -> Transaction {
-    let event = Deed {
+    let event = AuditEvent {
         at: Timestamp(6),
         who: "eve".into(),
         from: "192.0.2.1".into(),
@@ -83,7 +83,7 @@ pub(super) fn audit_event() -> Transaction {
 }
 
 fn read(bytes: &[u8]) -> State {
-    let image: Image = rmp_serde::from_slice(bytes).unwrap();
+    let image: StateSnapshot = rmp_serde::from_slice(bytes).unwrap();
     State::from_image(image).unwrap()
 }
 

@@ -104,39 +104,39 @@ impl State {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::RolloutOrder;
     use std::time::Duration;
 
-    fn served(bench: &Bench, service: ServiceId) -> (usize, usize) {
-        let Served { filled, serving } = bench.state.served(service);
+    fn served(harness: &TestHarness, service: ServiceId) -> (usize, usize) {
+        let Served { filled, serving } = harness.state.served(service);
         (filled, serving)
     }
 
     #[test]
     fn a_slot_is_served_by_any_of_its_tasks_and_not_by_those_of_a_node_that_is_lost() {
-        let mut bench = Bench::new();
-        let first = bench.add(node(1));
-        let web = bench.create(service("web").replicas(3).order(RolloutOrder::StartFirst).parallelism(0));
-        bench.pass();
-        assert_eq!(served(&bench, web), (3, 0));
-        bench.settle();
-        bench.update_image(web, "app:2");
-        bench.pass();
+        let mut harness = TestHarness::new();
+        let first = harness.add(node(1));
+        let web = harness.create(service("web").replicas(3).order(RolloutOrder::StartFirst).parallelism(0));
+        harness.pass();
+        assert_eq!(served(&harness, web), (3, 0));
+        harness.settle();
+        harness.update_image(web, "app:2");
+        harness.pass();
         // The old and the new tasks run side by side, all on the only node.
-        bench.agents_obey();
-        assert_eq!((served(&bench, web), bench.live(web).len()), ((3, 3), 6));
-        bench.offline.insert(first);
-        bench.now = bench.now + Duration::from_secs(60);
-        bench.pass();
-        assert_eq!(served(&bench, web), (3, 0));
-        bench.offline.remove(&first);
-        bench.settle();
-        assert_eq!(served(&bench, web), (3, 3));
-        bench.unready_one(web);
-        assert_eq!(served(&bench, web), (3, 2));
-        bench.remove(web);
-        bench.settle();
-        assert_eq!(served(&bench, web), (0, 0));
+        harness.agents_obey();
+        assert_eq!((served(&harness, web), harness.live(web).len()), ((3, 3), 6));
+        harness.offline.insert(first);
+        harness.now = harness.now + Duration::from_secs(60);
+        harness.pass();
+        assert_eq!(served(&harness, web), (3, 0));
+        harness.offline.remove(&first);
+        harness.settle();
+        assert_eq!(served(&harness, web), (3, 3));
+        harness.unready_one(web);
+        assert_eq!(served(&harness, web), (3, 2));
+        harness.remove(web);
+        harness.settle();
+        assert_eq!(served(&harness, web), (0, 0));
     }
 }

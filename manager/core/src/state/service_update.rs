@@ -3,7 +3,7 @@
 
 use super::{
     Change, Expect, ObjectId, State, Transaction,
-    difference::{Difference, ServiceDifference, SpecDifference},
+    difference::{ServiceDifference, SpecDiff, SpecDifference},
 };
 use proto::model::{
     PreviousSpec, RegistryLogin, Revision, RevisionMark, Rollout, Service, ServiceId, ServiceSpec,
@@ -163,7 +163,7 @@ mod tests {
     use crate::{
         requests::service::{remove, rollback, update},
         state::Refusal,
-        testing::{Bench, node, service},
+        testing::{TestHarness, node, service},
         updater::GoBack,
     };
     use proto::model::REVISIONS_MAX;
@@ -174,24 +174,24 @@ mod tests {
 
     #[test]
     fn an_update_in_brief_does_the_same_and_does_not_grow_with_the_revisions() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let id = bench.create(service("web"));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let id = harness.create(service("web"));
         for number in 0..=REVISIONS_MAX {
-            bench.update_image(id, &format!("web:{number}"));
-            bench.settle();
+            harness.update_image(id, &format!("web:{number}"));
+            harness.settle();
         }
-        let known = bench.service(id);
+        let known = harness.service(id);
         let mut spec = ServiceSpec::clone(&known.spec);
         spec.task.container.image = "web:new".parse().unwrap();
-        let updated = update(&bench.state, &known, known.version, spec, bench.now).unwrap();
-        let back = rollback(&bench.state, &known, GoBack::default(), bench.now).unwrap();
-        for whole in [updated, back, remove(&known, bench.now)] {
-            let brief = whole.clone().in_brief(&bench.state);
+        let updated = update(&harness.state, &known, known.version, spec, harness.now).unwrap();
+        let back = rollback(&harness.state, &known, GoBack::default(), harness.now).unwrap();
+        for whole in [updated, back, remove(&known, harness.now)] {
+            let brief = whole.clone().in_brief(&harness.state);
             assert!(size(&brief) * 3 < size(&whole), "{} and {} bytes", size(&brief), size(&whole));
             let brief: Transaction =
                 rmp_serde::from_slice(&rmp_serde::to_vec_named(&brief).unwrap()).unwrap();
-            let (mut one, mut other) = (bench.state.clone(), bench.state.clone());
+            let (mut one, mut other) = (harness.state.clone(), harness.state.clone());
             assert_eq!(one.apply(&whole), other.apply(&brief));
             assert_eq!(one, other);
         }
@@ -199,37 +199,37 @@ mod tests {
 
     #[test]
     fn a_label_is_written_without_the_rest_of_its_spec() {
-        let mut bench = Bench::new();
-        let id = bench.create(service("web"));
-        let known = bench.service(id);
+        let mut harness = TestHarness::new();
+        let id = harness.create(service("web"));
+        let known = harness.service(id);
         let mut spec = ServiceSpec::clone(&known.spec);
         spec.labels.insert("tier".into(), "front".into());
-        let whole = update(&bench.state, &known, known.version, spec, bench.now).unwrap();
-        let brief = whole.clone().in_brief(&bench.state);
+        let whole = update(&harness.state, &known, known.version, spec, harness.now).unwrap();
+        let brief = whole.clone().in_brief(&harness.state);
         assert!(size(&brief) < 512, "{} bytes instead of {}", size(&brief), size(&whole));
     }
 
     #[test]
     fn an_update_of_an_older_version_is_refused_in_brief_as_well() {
-        let mut bench = Bench::new();
-        let id = bench.create(service("web"));
-        let whole = remove(&bench.service(id), bench.now);
-        let brief = whole.clone().in_brief(&bench.state);
-        bench.scale(id, 5);
-        assert_eq!(whole.clone().in_brief(&bench.state), whole);
+        let mut harness = TestHarness::new();
+        let id = harness.create(service("web"));
+        let whole = remove(&harness.service(id), harness.now);
+        let brief = whole.clone().in_brief(&harness.state);
+        harness.scale(id, 5);
+        assert_eq!(whole.clone().in_brief(&harness.state), whole);
         for transaction in [whole, brief] {
-            let refused = bench.state.clone().apply(&transaction);
+            let refused = harness.state.clone().apply(&transaction);
             assert!(matches!(refused, Err(Refusal::Stale { .. })), "{refused:?}");
         }
     }
 
     #[test]
     fn a_service_that_is_not_expected_is_written_whole() {
-        let mut bench = Bench::new();
-        let id = bench.create(service("web"));
-        let mut removal = remove(&bench.service(id), bench.now);
-        assert_ne!(removal.clone().in_brief(&bench.state), removal);
+        let mut harness = TestHarness::new();
+        let id = harness.create(service("web"));
+        let mut removal = remove(&harness.service(id), harness.now);
+        assert_ne!(removal.clone().in_brief(&harness.state), removal);
         removal.expect.clear();
-        assert_eq!(removal.clone().in_brief(&bench.state), removal);
+        assert_eq!(removal.clone().in_brief(&harness.state), removal);
     }
 }

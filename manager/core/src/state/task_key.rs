@@ -37,20 +37,20 @@ impl PartialOrd for TaskKey {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{Bench, node, service};
+    use crate::testing::{TestHarness, node, service};
     use proto::model::Id;
     use std::collections::BTreeSet;
 
     #[test]
     fn tasks_of_a_service_are_side_by_side_though_their_ids_begin_at_random() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let services = ["web", "db", "cache"].map(|name| bench.create(service(name)));
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let services = ["web", "db", "cache"].map(|name| harness.create(service(name)));
         for replicas in [5, 20] {
-            services.iter().for_each(|&service| bench.scale(service, replicas));
-            bench.pass();
+            services.iter().for_each(|&service| harness.scale(service, replicas));
+            harness.pass();
         }
-        let tasks: Vec<_> = bench.state.tasks().cloned().collect();
+        let tasks: Vec<_> = harness.state.tasks().cloned().collect();
         let together: Vec<usize> =
             tasks.chunk_by(|one, next| one.service == next.service).map(<[_]>::len).collect();
         assert_eq!(together, [20; 3]);

@@ -171,33 +171,33 @@ impl State {
 
 #[cfg(test)]
 mod tests {
-    use crate::testing::{Bench, network_spec, node, service};
+    use crate::testing::{TestHarness, network_spec, node, service};
     use proto::model::{NetworkKind, NetworkSpec, TaskState};
 
     #[test]
     fn a_task_that_changes_concerns_its_own_networks_only() {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        let [front, back] = ["front", "back"].map(|name| bench.add_network(network_spec(name)));
-        let web = bench.create(service("web").network(front));
-        bench.create(service("db").network(back));
-        bench.settle();
-        let at = |bench: &Bench, network| bench.state.network_changed_at(network);
-        let before = (at(&bench, front), at(&bench, back));
-        bench.report(&bench.live(web)[0].clone(), TaskState::Failed);
-        assert_eq!((at(&bench, front), at(&bench, back)), (bench.state.version(), before.1));
-        assert!(before.0 < bench.state.version());
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
+        let web = harness.create(service("web").network(front));
+        harness.create(service("db").network(back));
+        harness.settle();
+        let at = |harness: &TestHarness, network| harness.state.network_changed_at(network);
+        let before = (at(&harness, front), at(&harness, back));
+        harness.report(&harness.live(web)[0].clone(), TaskState::Failed);
+        assert_eq!((at(&harness, front), at(&harness, back)), (harness.state.version(), before.1));
+        assert!(before.0 < harness.state.version());
     }
 
     #[test]
     fn a_node_that_changes_concerns_networks_in_which_no_node_has_a_router() {
-        let mut bench = Bench::new();
-        let changed = bench.add(node(1));
-        let front = bench.add_network(network_spec("front"));
-        let local = bench.add_network(NetworkSpec { kind: NetworkKind::Bridge, ..network_spec("local") });
-        bench.settle();
-        bench.edit_node(changed, |node| node.spec.labels = [("a".to_owned(), "b".to_owned())].into());
-        assert_eq!(bench.state.network_changed_at(local), bench.state.version());
-        assert!(bench.state.network_changed_at(front) < bench.state.version());
+        let mut harness = TestHarness::new();
+        let changed = harness.add(node(1));
+        let front = harness.add_network(network_spec("front"));
+        let local = harness.add_network(NetworkSpec { kind: NetworkKind::Bridge, ..network_spec("local") });
+        harness.settle();
+        harness.edit_node(changed, |node| node.spec.labels = [("a".to_owned(), "b".to_owned())].into());
+        assert_eq!(harness.state.network_changed_at(local), harness.state.version());
+        assert!(harness.state.network_changed_at(front) < harness.state.version());
     }
 }

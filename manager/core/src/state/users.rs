@@ -9,9 +9,9 @@ use std::{collections::BTreeSet, sync::Arc};
 /// All services that use a payload, now or by a spec to which they may go back, and perhaps some that do no more. It is
 /// worked out along with the state and is no part of it: states are equal whatever it says.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Users(Set<(PayloadId, ServiceId)>);
+pub(super) struct SecretIndex(Set<(PayloadId, ServiceId)>);
 
-impl PartialEq for Users {
+impl PartialEq for SecretIndex {
     fn eq(&self, _: &Self) -> bool {
         true
     }

@@ -23,13 +23,13 @@ use proto::model::{
 };
 use std::{cell::RefCell, collections::BTreeSet, sync::Arc, time::Duration};
 
-/// The longest wait that [`Bench::settle`] sits out. It is longer than any restart delay, and shorter
+/// The longest wait that [`TestHarness::settle`] sits out. It is longer than any restart delay, and shorter
 /// than what makes tasks of a lost node orphans.
 const PATIENCE: Duration = Duration::from_secs(3600);
 
 /// A cluster in memory.
 #[derive(Debug)]
-pub struct Bench {
+pub struct TestHarness {
     /// What the managers agree on.
     pub state: State,
     /// The time.
@@ -62,16 +62,16 @@ fn look(state: &State, now: Timestamp, ids: &mut dyn IdSource, liveness: &Livene
     rebalancer::after(decision, state, now, ids, liveness)
 }
 
-impl Default for Bench {
+impl Default for TestHarness {
     fn default() -> Self {
         Self::new()
     }
 }
 
-impl Bench {
+impl TestHarness {
     /// A cluster without nodes.
     pub fn new() -> Self {
-        let mut bench = Self {
+        let mut harness = Self {
             state: State::default(),
             now: Timestamp(1_000_000),
             liveness: Liveness { leader_since: Timestamp(1_000_000), ..Liveness::default() },
@@ -80,10 +80,10 @@ impl Bench {
             ids: Ids(0),
             tables: RefCell::default(),
         };
-        bench.change(Change::PutCluster(Box::new(cluster())));
-        let ingress = ipam::ingress_network(&bench.state, Id::from_bits(1), bench.now);
-        bench.change(Change::PutNetwork(Box::new(ingress.expect("there is none before"))));
-        bench
+        harness.change(Change::PutCluster(Box::new(cluster())));
+        let ingress = ipam::ingress_network(&harness.state, Id::from_bits(1), harness.now);
+        harness.change(Change::PutNetwork(Box::new(ingress.expect("there is none before"))));
+        harness
     }
 
     /// Applies a transaction, which must be good.

@@ -23,14 +23,14 @@ pub fn unfit(
     task: &Task,
     is_gone: &dyn Fn(&Task) -> bool,
 ) -> Option<&'static str> {
-    Place { state, node, is_gone }.unfit(task)
+    NodeOccupancy { state, node, is_gone }.unfit(task)
 }
 
 /// The node that a task is to go to, of those that are there: one that breaks the least of what it would rather have, then where its
 /// spread preferences lead, then the emptiest one, or with bin-packing the fullest.
 pub fn best(state: &State, task: &Task, is_there: impl Fn(NodeId) -> bool) -> Option<NodeId> {
     let places = state.nodes().filter(|node| is_there(node.id));
-    let places = places.map(|node| Place { state, node, is_gone: &nobody });
+    let places = places.map(|node| NodeOccupancy { state, node, is_gone: &nobody });
     let fitting = places.filter(|place| place.unfit(task).is_none());
     fitting.min_by_key(|place| place.rank(task)).map(|place| place.node.id)
 }
@@ -40,13 +40,13 @@ fn nobody(_: &Task) -> bool {
 }
 
 /// A node, and the tasks that are there.
-struct Place<'a> {
+struct NodeOccupancy<'a> {
     state: &'a State,
     node: &'a Node,
     is_gone: &'a dyn Fn(&Task) -> bool,
 }
 
-impl<'a> Place<'a> {
+impl<'a> NodeOccupancy<'a> {
     fn unfit(&self, task: &Task) -> Option<&'static str> {
         let Some(has) = &self.node.description else { return Some("has never called") };
         let (wants, others) = (&task.spec.task, self.others());

@@ -1,9 +1,9 @@
 //! The stages of a pass that take new services to assigned tasks, one by one, to see what each costs.
 
-use super::Bench;
+use super::TestHarness;
 use crate::{allocator, moment::Moment, orchestrator::replicated, reconcile::Scope, scheduler};
 
-impl Bench {
+impl TestHarness {
     /// Makes the tasks that services lack, which wait for a node then.
     pub fn fill_slots(&mut self) {
         let (all, moment) = (Scope::default(), Moment { now: self.now, leader_since: self.now });

@@ -15,15 +15,15 @@ pub(super) struct Unfinished {
 }
 
 /// Whether a task runs in a slot, and which slot it is: those in which none does go first.
-type Place = (bool, SlotKey);
+type SlotOrder = (bool, SlotKey);
 
 /// Those that are still to be begun.
 #[derive(Debug, Clone, Default)]
 pub(super) struct Unbegun {
     /// The first to go first.
-    pub outdated: BTreeSet<Place>,
+    pub outdated: BTreeSet<SlotOrder>,
     /// Those of them that serve nobody.
-    pub unserved: BTreeSet<Place>,
+    pub unserved: BTreeSet<SlotOrder>,
     /// Those that are left out, as their nodes take no tasks now; they follow when they do.
     pub left_out: BTreeSet<SlotKey>,
 }
@@ -38,10 +38,10 @@ impl Unbegun {
     }
 
     /// The outdated slot that is next behind a place, maybe only of those that serve nobody.
-    pub fn next(&self, behind: Option<Place>, only_unserved: bool) -> Option<Place> {
+    pub fn next(&self, behind: Option<SlotOrder>, only_unserved: bool) -> Option<SlotOrder> {
         let slots = if only_unserved { &self.unserved } else { &self.outdated };
         let from = behind.map_or(Bound::Unbounded, Bound::Excluded);
-        slots.range::<Place, _>((from, Bound::Unbounded)).next().copied()
+        slots.range::<SlotOrder, _>((from, Bound::Unbounded)).next().copied()
     }
 }
 

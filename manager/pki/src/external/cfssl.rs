@@ -60,7 +60,7 @@ impl<'a> SignRequest<'a> {
 
 #[derive(Debug, Default, Deserialize)]
 #[serde(default)]
-struct Answer {
+struct CfsslResponse {
     success: bool,
     result: Option<Signed>,
     errors: Vec<Said>,
@@ -125,10 +125,10 @@ pub(super) async fn ask(
 }
 
 fn read(status: StatusCode, body: &[u8]) -> Result<String, Refusal> {
-    let answer: Answer = serde_json::from_slice(body).map_err(|_| Refusal::Foreign(status))?;
+    let answer: CfsslResponse = serde_json::from_slice(body).map_err(|_| Refusal::Foreign(status))?;
     match answer {
-        Answer { success: true, result: Some(signed), .. } => Ok(signed.certificate),
-        Answer { errors, .. } if !errors.is_empty() => {
+        CfsslResponse { success: true, result: Some(signed), .. } => Ok(signed.certificate),
+        CfsslResponse { errors, .. } if !errors.is_empty() => {
             let words: Vec<_> = errors.into_iter().map(|said| said.message).collect();
             Err(Refusal::Refused(
                 words.join("; ").chars().filter(|char| !char.is_control()).take(WORDS_MAX).collect(),

@@ -19,7 +19,7 @@ const SHARED_BYTES_MAX: usize = 64 << 10;
 
 /// The way of entries to one follower. Clones share it; while one uses the call, others make their own.
 #[derive(Clone, Default)]
-pub(super) struct Line(Arc<Mutex<Kept>>);
+pub(super) struct AppendStream(Arc<Mutex<Kept>>);
 
 /// What is left of the last message.
 #[derive(Default)]
@@ -40,7 +40,7 @@ struct Call {
     answers: Streaming<RaftMessage>,
 }
 
-impl Line {
+impl AppendStream {
     /// Sends a message, and waits for the answer no longer than that.
     pub async fn append(
         &self,

@@ -26,7 +26,7 @@ struct Echo {
     is_stuck: Arc<Notify>,
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 
 impl Echo {
     async fn answer(self, message: RaftMessage) -> Result<RaftMessage, Status> {
@@ -50,20 +50,23 @@ impl Echo {
         let endpoint = Endpoint::try_from(format!("http://{}", listener.local_addr().unwrap())).unwrap();
         let server = Server::builder().add_service(RaftServer::new(self.clone()));
         tokio::spawn(server.serve_with_incoming(TcpListenerStream::new(listener)));
-        Leader(Line::default(), RaftClient::new(endpoint.connect_lazy()))
+        Leader(AppendStream::default(), RaftClient::new(endpoint.connect_lazy()))
     }
 }
 
 #[tonic::async_trait]
 impl Raft for Echo {
-    async fn append(&self, request: Request<RaftMessage>) -> Answer<RaftMessage> {
+    async fn append(&self, request: Request<RaftMessage>) -> RpcResult<RaftMessage> {
         self.calls.lock().unwrap().push("one");
         self.clone().answer(request.into_inner()).await.map(Response::new)
     }
 
     type AppendEachStream = BoxStream<'static, Result<RaftMessage, Status>>;
 
-    async fn append_each(&self, request: Request<Streaming<RaftMessage>>) -> Answer<Self::AppendEachStream> {
+    async fn append_each(
+        &self,
+        request: Request<Streaming<RaftMessage>>,
+    ) -> RpcResult<Self::AppendEachStream> {
         self.calls.lock().unwrap().push("each");
         if self.is_older {
             return Err(Status::unimplemented(""));
@@ -72,24 +75,24 @@ impl Raft for Echo {
         Ok(Response::new(request.into_inner().and_then(move |message| echo.clone().answer(message)).boxed()))
     }
 
-    async fn vote(&self, _: Request<RaftMessage>) -> Answer<RaftMessage> {
+    async fn vote(&self, _: Request<RaftMessage>) -> RpcResult<RaftMessage> {
         unreachable!("only entries are sent")
     }
 
-    async fn install_snapshot(&self, _: Request<RaftMessage>) -> Answer<RaftMessage> {
+    async fn install_snapshot(&self, _: Request<RaftMessage>) -> RpcResult<RaftMessage> {
         unreachable!("only entries are sent")
     }
 
-    async fn canvass(&self, _: Request<CanvassRequest>) -> Answer<CanvassResponse> {
+    async fn canvass(&self, _: Request<CanvassRequest>) -> RpcResult<CanvassResponse> {
         unreachable!("only entries are sent")
     }
 
-    async fn take_over(&self, _: Request<TakeOverRequest>) -> Answer<TakeOverResponse> {
+    async fn take_over(&self, _: Request<TakeOverRequest>) -> RpcResult<TakeOverResponse> {
         unreachable!("only entries are sent")
     }
 }
 
-struct Leader(Line, RaftClient<Channel>);
+struct Leader(AppendStream, RaftClient<Channel>);
 
 impl Leader {
     async fn send(&self, payload: &[u8], longest: Duration) -> Result<Vec<u8>, Code> {

@@ -66,38 +66,39 @@ mod tests {
     use super::*;
     use crate::{
         requests::attachment::{Wanted, attach},
-        testing::{Bench, network_spec, node, service},
+        testing::{TestHarness, network_spec, node, service},
     };
     use proto::model::NetworkSpec;
 
     #[test]
     fn other_nodes_find_a_container_by_the_names_that_are_no_services() {
-        let mut bench = Bench::new();
-        let [one, other] = [1, 2].map(|number| bench.add(node(number)));
-        let front = bench.add_network(NetworkSpec { attachable: true, ..network_spec("front") });
-        bench.create(service("web").constraint("node.hostname==node-2").network(front));
-        bench.settle();
+        let mut harness = TestHarness::new();
+        let [one, other] = [1, 2].map(|number| harness.add(node(number)));
+        let front = harness.add_network(NetworkSpec { attachable: true, ..network_spec("front") });
+        harness.create(service("web").constraint("node.hostname==node-2").network(front));
+        harness.settle();
         let id = TaskId::from_bits(70);
         let wanted = Wanted {
             network: front,
             aliases: ["db".parse().unwrap(), "sql".parse().unwrap()].into(),
             number: None,
         };
-        let made = attach(&bench.state, bench.now, one, id, &"shell".parse().unwrap(), &[wanted]).unwrap();
-        bench.apply(&made.transaction.unwrap());
-        let known = |bench: &Bench| {
-            let tables = bench.tables();
+        let made =
+            attach(&harness.state, harness.now, one, id, &"shell".parse().unwrap(), &[wanted]).unwrap();
+        harness.apply(&made.transaction.unwrap());
+        let known = |harness: &TestHarness| {
+            let tables = harness.tables();
             let update = tables.of_node(other).next().unwrap().1.in_full(other);
             assert!(update.put_peers.iter().any(|peer| peer.node == one), "it is not reached");
             let found = update.put_services.into_iter().find(|it| it.endpoints.contains_key(&id)).unwrap();
             let aliases: Vec<String> = found.aliases.iter().map(ToString::to_string).collect();
             (found.name.to_string(), aliases.join(" "), found.endpoints[&id].serves())
         };
-        assert_eq!(known(&bench), ("shell".into(), "db sql".into(), true));
+        assert_eq!(known(&harness), ("shell".into(), "db sql".into(), true));
         // They come later, and have their names all the same.
-        bench.create(service("shell").network(front));
-        bench.create(service("DB").network(front));
-        bench.edit_node(one, |node| node.status.state = NodeState::Down);
-        assert_eq!(known(&bench), (id.to_string()[..SHORT_ID].to_owned(), "sql".into(), false));
+        harness.create(service("shell").network(front));
+        harness.create(service("DB").network(front));
+        harness.edit_node(one, |node| node.status.state = NodeState::Down);
+        assert_eq!(known(&harness), (id.to_string()[..SHORT_ID].to_owned(), "sql".into(), false));
     }
 }

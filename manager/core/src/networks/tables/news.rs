@@ -3,7 +3,7 @@
 use super::Table;
 use crate::{
     networks::{others_holding, uses},
-    state::{Holder, State},
+    state::{IpamOwner, State},
 };
 use proto::model::{Network, NetworkId, NodeId, Service, ServiceId, Task, TaskId};
 use std::{
@@ -88,8 +88,8 @@ impl Affected {
         };
         all.nodes.extend(network.containers.values().map(|attached| attached.node));
         let tasks = state.held_in(network.id).filter_map(|(_, holder)| match holder {
-            Holder::Task(id) => state.task(id),
-            Holder::Container(_) | Holder::Service(_) | Holder::Node(_) => None,
+            IpamOwner::Task(id) => state.task(id),
+            IpamOwner::Container(_) | IpamOwner::Service(_) | IpamOwner::Node(_) => None,
         });
         tasks.for_each(|task| all.add(task));
         all

@@ -178,62 +178,62 @@ fn set_history(service: &Service, slot: SlotKey, history: RestartHistory) -> Opt
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::testing::{BROKEN_IMAGE, Bench, MISSING_IMAGE, ServiceBuilder, node, service};
+    use crate::testing::{BROKEN_IMAGE, MISSING_IMAGE, ServiceBuilder, TestHarness, node, service};
     use proto::model::{FailureAction, RestartCondition, RestartPolicy, RolloutConfig, ServiceId};
     use std::time::Duration;
 
-    fn bench(service: ServiceBuilder) -> (Bench, ServiceId) {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.add(node(2));
-        let web = bench.create(service);
-        bench.settle();
-        (bench, web)
+    fn harness(service: ServiceBuilder) -> (TestHarness, ServiceId) {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.add(node(2));
+        let web = harness.create(service);
+        harness.settle();
+        (harness, web)
     }
 
-    fn history(bench: &Bench, service: ServiceId) -> RestartHistory {
-        bench.service(service).restarts.get(&SlotKey::Replica(1)).cloned().unwrap_or_default()
+    fn history(harness: &TestHarness, service: ServiceId) -> RestartHistory {
+        harness.service(service).restarts.get(&SlotKey::Replica(1)).cloned().unwrap_or_default()
     }
 
     #[test]
     fn a_task_that_failed_is_replaced_in_its_slot_after_the_delay() {
-        let (mut bench, web) = bench(service("web"));
-        bench.fail_one(web);
-        bench.pass();
-        let new = bench.live(web)[0].clone();
+        let (mut harness, web) = harness(service("web"));
+        harness.fail_one(web);
+        harness.pass();
+        let new = harness.live(web)[0].clone();
         assert_eq!((new.slot, new.desired), (SlotKey::Replica(1), DesiredState::Ready));
-        assert_eq!(new.start_after, Some(bench.now + Duration::from_secs(5)));
-        assert_eq!(bench.settle(), Duration::from_secs(5));
-        assert_eq!(bench.live(web)[0].status.state, TaskState::Running);
-        assert_eq!(bench.live(web)[0].id, new.id);
+        assert_eq!(new.start_after, Some(harness.now + Duration::from_secs(5)));
+        assert_eq!(harness.settle(), Duration::from_secs(5));
+        assert_eq!(harness.live(web)[0].status.state, TaskState::Running);
+        assert_eq!(harness.live(web)[0].id, new.id);
     }
 
     #[test]
     fn a_crash_loop_slows_down() {
-        let (mut bench, web) = bench(service("web").replicas(0).image(BROKEN_IMAGE));
-        bench.scale(web, 1);
-        bench.run_for(Duration::from_secs(600));
+        let (mut harness, web) = harness(service("web").replicas(0).image(BROKEN_IMAGE));
+        harness.scale(web, 1);
+        harness.run_for(Duration::from_secs(600));
         // After 0, 5, 15, 35, 75, 155 and 315 s; the next one would be after 615 s.
-        assert_eq!(history(&bench, web).streak, 7);
+        assert_eq!(history(&harness, web).streak, 7);
     }
 
     #[test]
     fn a_task_that_can_not_be_prepared_is_not_tried_again_before_its_time() {
-        let (mut bench, web) = bench(service("web").replicas(0).image(MISSING_IMAGE));
-        bench.scale(web, 1);
-        bench.run_for(Duration::from_secs(600));
-        assert_eq!(history(&bench, web).streak, 7);
+        let (mut harness, web) = harness(service("web").replicas(0).image(MISSING_IMAGE));
+        harness.scale(web, 1);
+        harness.run_for(Duration::from_secs(600));
+        assert_eq!(history(&harness, web).streak, 7);
     }
 
     #[test]
     fn a_slot_that_is_given_up_stays_empty_and_says_why() {
         let policy = |policy: &mut RestartPolicy| policy.condition = RestartCondition::OnFailure;
-        let (mut bench, web) = bench(service("web").restart(policy));
-        let task = bench.live(web)[0].clone();
-        bench.report(&task, TaskState::Complete);
-        bench.settle();
-        assert_eq!((bench.tasks(web).len(), bench.live(web).len()), (1, 0));
-        let given_up = history(&bench, web).given_up.unwrap();
+        let (mut harness, web) = harness(service("web").restart(policy));
+        let task = harness.live(web)[0].clone();
+        harness.report(&task, TaskState::Complete);
+        harness.settle();
+        assert_eq!((harness.tasks(web).len(), harness.live(web).len()), (1, 0));
+        let given_up = history(&harness, web).given_up.unwrap();
         assert_eq!(
             (given_up.task, given_up.reason.as_str()),
             (task.id, "it completed, and the restart condition is on-failure")
@@ -242,64 +242,64 @@ mod tests {
 
     #[test]
     fn the_number_of_attempts_is_bounded() {
-        let (mut bench, web) = bench(service("web").restart(|policy| policy.max_attempts = 2));
+        let (mut harness, web) = harness(service("web").restart(|policy| policy.max_attempts = 2));
         for _ in 0..3 {
-            bench.fail_one(web);
-            bench.settle();
+            harness.fail_one(web);
+            harness.settle();
         }
-        assert_eq!((bench.tasks(web).len(), bench.live(web).len()), (3, 0));
+        assert_eq!((harness.tasks(web).len(), harness.live(web).len()), (3, 0));
     }
 
     #[test]
     fn an_update_gives_a_slot_another_chance() {
-        let (mut bench, web) =
-            bench(service("web").restart(|policy| policy.condition = RestartCondition::None));
-        bench.fail_one(web);
-        bench.settle();
-        bench.update_image(web, "app:2");
-        bench.settle();
-        assert_eq!(bench.live(web)[0].status.state, TaskState::Running);
-        assert_eq!(history(&bench, web), RestartHistory::default());
+        let (mut harness, web) =
+            harness(service("web").restart(|policy| policy.condition = RestartCondition::None));
+        harness.fail_one(web);
+        harness.settle();
+        harness.update_image(web, "app:2");
+        harness.settle();
+        assert_eq!(harness.live(web)[0].status.state, TaskState::Running);
+        assert_eq!(history(&harness, web), RestartHistory::default());
     }
 
     #[test]
     fn the_tasks_of_a_lost_node_are_replaced_at_once_and_not_counted() {
-        let (mut bench, web) = bench(service("web"));
-        let lost = bench.live(web)[0].node.unwrap();
-        bench.offline.insert(lost);
-        let took = bench.settle();
+        let (mut harness, web) = harness(service("web"));
+        let lost = harness.live(web)[0].node.unwrap();
+        harness.offline.insert(lost);
+        let took = harness.settle();
         assert_eq!(took, Duration::from_secs(3));
-        let new = bench.live(web)[0].clone();
+        let new = harness.live(web)[0].clone();
         assert_eq!((new.status.state, new.node != Some(lost)), (TaskState::Running, true));
-        assert_eq!(history(&bench, web), RestartHistory::default());
+        assert_eq!(history(&harness, web), RestartHistory::default());
     }
 
     #[test]
     fn the_task_before_stays_if_its_successor_is_lost_with_its_node() {
-        let (mut bench, web) = bench(service("web").order(RolloutOrder::StartFirst));
-        let old = bench.live(web)[0].clone();
-        bench.update_image(web, "app:2");
-        bench.pass();
-        bench.agents_obey();
-        let successor = bench.live(web).into_iter().find(|task| task.id != old.id).unwrap();
+        let (mut harness, web) = harness(service("web").order(RolloutOrder::StartFirst));
+        let old = harness.live(web)[0].clone();
+        harness.update_image(web, "app:2");
+        harness.pass();
+        harness.agents_obey();
+        let successor = harness.live(web).into_iter().find(|task| task.id != old.id).unwrap();
         assert_eq!(successor.status.state, TaskState::Running);
-        bench.offline.insert(successor.node.unwrap());
-        bench.now = bench.now + Duration::from_secs(3);
-        bench.pass();
-        assert_eq!(bench.state.task(old.id).unwrap().desired, DesiredState::Running);
-        assert_eq!(bench.state.task(successor.id).unwrap().desired, DesiredState::Shutdown);
-        assert_eq!(bench.live(web).len(), 2);
+        harness.offline.insert(successor.node.unwrap());
+        harness.now = harness.now + Duration::from_secs(3);
+        harness.pass();
+        assert_eq!(harness.state.task(old.id).unwrap().desired, DesiredState::Running);
+        assert_eq!(harness.state.task(successor.id).unwrap().desired, DesiredState::Shutdown);
+        assert_eq!(harness.live(web).len(), 2);
     }
 
     #[test]
     fn a_node_that_comes_back_stops_what_was_replaced() {
-        let (mut bench, web) = bench(service("web"));
-        let lost = bench.live(web)[0].node.unwrap();
-        bench.offline.insert(lost);
-        bench.settle();
-        bench.offline.remove(&lost);
-        bench.settle();
-        let mut states = bench.states(web);
+        let (mut harness, web) = harness(service("web"));
+        let lost = harness.live(web)[0].node.unwrap();
+        harness.offline.insert(lost);
+        harness.settle();
+        harness.offline.remove(&lost);
+        harness.settle();
+        let mut states = harness.states(web);
         states.sort();
         assert_eq!(states, [TaskState::Running, TaskState::Shutdown]);
     }
@@ -309,42 +309,42 @@ mod tests {
         let both_at_once = |config: &mut RolloutConfig| {
             (config.parallelism, config.failure_action) = (0, FailureAction::Continue);
         };
-        let (mut bench, web) = bench(
+        let (mut harness, web) = harness(
             service("web")
                 .replicas(2)
                 .order(RolloutOrder::StartFirst)
                 .update(both_at_once)
                 .restart(|policy| policy.delay = Duration::ZERO),
         );
-        bench.update_image(web, BROKEN_IMAGE);
-        bench.run_for(Duration::from_secs(1));
-        bench.update(web, |spec| {
+        harness.update_image(web, BROKEN_IMAGE);
+        harness.run_for(Duration::from_secs(1));
+        harness.update(web, |spec| {
             spec.task.container.image = "app:2".into();
             (spec.update.parallelism, spec.update.order) = (1, RolloutOrder::StopFirst);
             spec.update.delay = Duration::from_secs(30);
         });
         for _ in 0..90 {
-            bench.pass();
-            bench.agents_obey();
-            let live = bench.live(web);
+            harness.pass();
+            harness.agents_obey();
+            let live = harness.live(web);
             let running = live.iter().filter(|task| task.status.state == TaskState::Running);
             assert!(running.count() <= 2, "{live:?}");
-            bench.now = bench.now + Duration::from_millis(500);
+            harness.now = harness.now + Duration::from_millis(500);
         }
-        assert!(bench.live(web).iter().all(|task| task.spec.task.container.image == "app:2"));
+        assert!(harness.live(web).iter().all(|task| task.spec.task.container.image == "app:2"));
     }
 
     #[test]
     fn the_delay_survives_a_change_of_leader() {
-        let (mut bench, web) = bench(service("web"));
-        bench.fail_one(web);
-        bench.pass();
-        bench.liveness = crate::liveness::Liveness { leader_since: bench.now, ..Default::default() };
-        bench.now = Timestamp(bench.now.0 + 4_999);
-        bench.pass();
-        assert_eq!(bench.live(web)[0].desired, DesiredState::Ready);
-        bench.now = Timestamp(bench.now.0 + 1);
-        bench.pass();
-        assert_eq!(bench.live(web)[0].desired, DesiredState::Running);
+        let (mut harness, web) = harness(service("web"));
+        harness.fail_one(web);
+        harness.pass();
+        harness.liveness = crate::liveness::Liveness { leader_since: harness.now, ..Default::default() };
+        harness.now = Timestamp(harness.now.0 + 4_999);
+        harness.pass();
+        assert_eq!(harness.live(web)[0].desired, DesiredState::Ready);
+        harness.now = Timestamp(harness.now.0 + 1);
+        harness.pass();
+        assert_eq!(harness.live(web)[0].desired, DesiredState::Running);
     }
 }

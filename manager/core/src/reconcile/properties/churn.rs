@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     requests::service::Control,
-    testing::{BROKEN_IMAGE, Bench, MISSING_IMAGE, ServiceBuilder, network_in, node},
+    testing::{BROKEN_IMAGE, MISSING_IMAGE, ServiceBuilder, TestHarness, network_in, node},
 };
 use proptest::prelude::*;
 use proto::model::{
@@ -80,7 +80,7 @@ fn control() -> impl Strategy<Value = Control> {
 
 /// A cluster to which things happen.
 pub(super) struct World {
-    pub bench: Bench,
+    pub harness: TestHarness,
     /// Whether people are careful: some services have budgets, canaries and delays, or are jobs, and drains have deadlines. In the end not
     /// everything is as asked then.
     pub is_careful: bool,
@@ -91,13 +91,13 @@ pub(super) struct World {
 
 impl World {
     pub fn new() -> Self {
-        let mut bench = Bench::new();
-        let front = bench.add_network(network_in("front", "10.1.0.0/24"));
-        let tiny = bench.add_network(network_in("tiny", "10.2.0.0/29"));
+        let mut harness = TestHarness::new();
+        let front = harness.add_network(network_in("front", "10.1.0.0/24"));
+        let tiny = harness.add_network(network_in("tiny", "10.2.0.0/29"));
         for name in ["key", "cert"] {
-            bench.add_secret(name, "first content");
+            harness.add_secret(name, "first content");
         }
-        let mut world = World { bench, is_careful: false, made: 0, front, tiny };
+        let mut world = World { harness, is_careful: false, made: 0, front, tiny };
         world.happen(Event::AddNode { ssd: true });
         world.happen(Event::AddNode { ssd: false });
         world
@@ -106,7 +106,7 @@ impl World {
     /// Lets it happen; what makes no sense now does not.
     pub fn happen(&mut self, event: Event) {
         let ids = Networks { front: self.front, tiny: self.tiny };
-        let bench = &mut self.bench;
+        let harness = &mut self.harness;
         match event {
             Event::Create(wish) => {
                 self.made += 1;
@@ -120,157 +120,157 @@ impl World {
                     4 => spec.update(|config| config.delay = Duration::from_secs(40)),
                     _ => spec,
                 };
-                if !is_refused(bench, &spec) {
-                    bench.create(spec);
+                if !is_refused(harness, &spec) {
+                    harness.create(spec);
                 }
             }
             Event::Attach { service, networks } => {
-                let Some(id) = pick(services(bench), service) else { return };
+                let Some(id) = pick(services(harness), service) else { return };
                 let attach = |network| NetworkAttachment { network, aliases: Default::default() };
-                bench.update(id, |spec| {
+                harness.update(id, |spec| {
                     spec.task.attachments = ids.of(networks).into_iter().map(attach).collect();
                 });
             }
             Event::EndpointMode { service, dnsrr } => {
-                let Some(id) = pick(services(bench), service) else { return };
+                let Some(id) = pick(services(harness), service) else { return };
                 let mode = if dnsrr { EndpointMode::Dnsrr } else { EndpointMode::Vip };
-                bench.update(id, |spec| spec.endpoint_mode = mode);
+                harness.update(id, |spec| spec.endpoint_mode = mode);
             }
             Event::Network(event) => {
                 self.made += 1;
-                super::networks::happen(bench, event, self.made);
+                super::networks::happen(harness, event, self.made);
             }
             Event::Payload(event) => {
                 self.made += 1;
-                super::payloads::happen(bench, event, self.made);
+                super::payloads::happen(harness, event, self.made);
             }
-            Event::Stack(event) => super::stacks::happen(bench, event),
+            Event::Stack(event) => super::stacks::happen(harness, event),
             Event::Update { service, image } => {
-                let Some(id) = pick(services(bench), service) else { return };
+                let Some(id) = pick(services(harness), service) else { return };
                 let images = ["app:1", "app:2", "app:3", BROKEN_IMAGE, MISSING_IMAGE];
-                bench.update_image(id, images[image % images.len()]);
+                harness.update_image(id, images[image % images.len()]);
             }
             Event::Scale { service, replicas } => {
-                let Some(id) = pick(services(bench), service) else { return };
-                if matches!(bench.service(id).spec.mode, ServiceMode::Replicated { .. }) {
+                let Some(id) = pick(services(harness), service) else { return };
+                if matches!(harness.service(id).spec.mode, ServiceMode::Replicated { .. }) {
                     // So few may be too few for what has to stay up.
-                    let _ = bench.try_update(id, |spec| spec.mode = ServiceMode::Replicated { replicas });
+                    let _ = harness.try_update(id, |spec| spec.mode = ServiceMode::Replicated { replicas });
                 }
             }
             Event::Rollback { service } => {
-                let Some(id) = pick(services(bench), service) else { return };
-                if bench.service(id).previous.is_some() {
-                    bench.rollback(id);
+                let Some(id) = pick(services(harness), service) else { return };
+                if harness.service(id).previous.is_some() {
+                    harness.rollback(id);
                 }
             }
             Event::Repeat { service } => {
-                let Some(id) = pick(services(bench), service) else { return };
-                bench.update(id, |_| {});
+                let Some(id) = pick(services(harness), service) else { return };
+                harness.update(id, |_| {});
             }
             Event::Control { service, control } => {
-                let Some(id) = pick(services(bench), service).filter(|_| self.is_careful) else { return };
+                let Some(id) = pick(services(harness), service).filter(|_| self.is_careful) else { return };
                 // There may be nothing to control.
-                let _ = bench.control(id, control);
+                let _ = harness.control(id, control);
             }
             Event::Remove { service } => {
-                let Some(id) = pick(services(bench), service) else { return };
-                bench.remove(id);
+                let Some(id) = pick(services(harness), service) else { return };
+                harness.remove(id);
             }
             Event::End { task, state } => {
-                let Some(task) = pick(running(bench), task) else { return };
-                bench.report(&task, state);
+                let Some(task) = pick(running(harness), task) else { return };
+                harness.report(&task, state);
             }
             Event::AddNode { ssd } => {
                 self.made += 1;
                 let new = node(self.made).resources(4, 4 << 30);
-                bench.add(if ssd { new.label("disk", "ssd") } else { new });
+                harness.add(if ssd { new.label("disk", "ssd") } else { new });
             }
             Event::RemoveNode { node } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
-                bench.remove_node(id);
+                let Some(id) = pick(nodes(harness), node) else { return };
+                harness.remove_node(id);
             }
             Event::Availability { node, availability } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
+                let Some(id) = pick(nodes(harness), node) else { return };
                 match availability {
                     Availability::Drain if self.is_careful => {
-                        bench.drain_within(id, Duration::from_secs(30));
+                        harness.drain_within(id, Duration::from_secs(30));
                     }
-                    _ => bench.edit_node(id, |node| node.spec.availability = availability),
+                    _ => harness.edit_node(id, |node| node.spec.availability = availability),
                 }
             }
             Event::Label { node, ssd } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
+                let Some(id) = pick(nodes(harness), node) else { return };
                 let disk = if ssd { "ssd" } else { "hdd" };
-                bench.edit_node(id, |node| drop(node.spec.labels.insert("disk".into(), disk.into())));
+                harness.edit_node(id, |node| drop(node.spec.labels.insert("disk".into(), disk.into())));
             }
             Event::Disk { node, is_full } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
-                fill_disk(bench, id, is_full);
+                let Some(id) = pick(nodes(harness), node) else { return };
+                fill_disk(harness, id, is_full);
             }
             Event::Offline { node } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
-                bench.offline.insert(id);
+                let Some(id) = pick(nodes(harness), node) else { return };
+                harness.offline.insert(id);
             }
             Event::Online { node } => {
-                let Some(id) = pick(nodes(bench), node) else { return };
-                bench.offline.remove(&id);
+                let Some(id) = pick(nodes(harness), node) else { return };
+                harness.offline.remove(&id);
             }
-            Event::AgentsObey => drop(bench.agents_obey()),
-            Event::Time { ms } => bench.now = bench.now + Duration::from_millis(ms),
+            Event::AgentsObey => drop(harness.agents_obey()),
+            Event::Time { ms } => harness.now = harness.now + Duration::from_millis(ms),
         }
     }
 
     /// Nothing fails any more, and every service is asked for something that works.
     pub fn calm_down(&mut self) {
-        let bench = &mut self.bench;
-        bench.offline.clear();
-        super::networks::calm_down(bench);
-        for id in nodes(bench) {
-            bench.edit_node(id, |node| node.spec.availability = Availability::Active);
-            fill_disk(bench, id, false);
+        let harness = &mut self.harness;
+        harness.offline.clear();
+        super::networks::calm_down(harness);
+        for id in nodes(harness) {
+            harness.edit_node(id, |node| node.spec.availability = Availability::Active);
+            fill_disk(harness, id, false);
         }
-        for id in services(bench) {
-            bench.update_image(id, "app:final");
+        for id in services(harness) {
+            harness.update_image(id, "app:final");
         }
     }
 
     /// Every service, every stack and every container beside them is removed.
     pub fn clear(&mut self) {
-        for id in services(&self.bench) {
-            self.bench.remove(id);
+        for id in services(&self.harness) {
+            self.harness.remove(id);
         }
-        super::networks::clear(&mut self.bench);
-        super::stacks::clear(&mut self.bench);
+        super::networks::clear(&mut self.harness);
+        super::stacks::clear(&mut self.harness);
     }
 }
 
-fn fill_disk(bench: &mut Bench, node: NodeId, is_full: bool) {
-    bench.edit_node(node, |node| {
+fn fill_disk(harness: &mut TestHarness, node: NodeId, is_full: bool) {
+    harness.edit_node(node, |node| {
         let said = node.description.get_or_insert_default();
         said.disk.pressure = if is_full { "full".into() } else { String::new() };
     });
 }
 
 /// Whether the request would be refused because of a port.
-fn is_refused(bench: &Bench, spec: &ServiceBuilder) -> bool {
+fn is_refused(harness: &TestHarness, spec: &ServiceBuilder) -> bool {
     let spec = spec.clone().build();
-    crate::requests::service::create(&bench.state, ServiceId::from_bits(0), spec, bench.now).is_err()
+    crate::requests::service::create(&harness.state, ServiceId::from_bits(0), spec, harness.now).is_err()
 }
 
 pub(super) fn pick<T: Clone>(choices: Vec<T>, which: usize) -> Option<T> {
     choices.get(which.checked_rem(choices.len())?).cloned()
 }
 
-pub(super) fn services(bench: &Bench) -> Vec<ServiceId> {
-    bench.state.services().filter(|service| !service.removing).map(|service| service.id).collect()
+pub(super) fn services(harness: &TestHarness) -> Vec<ServiceId> {
+    harness.state.services().filter(|service| !service.removing).map(|service| service.id).collect()
 }
 
-pub(super) fn nodes(bench: &Bench) -> Vec<NodeId> {
-    bench.state.nodes().map(|node| node.id).collect()
+pub(super) fn nodes(harness: &TestHarness) -> Vec<NodeId> {
+    harness.state.nodes().map(|node| node.id).collect()
 }
 
-pub(super) fn running(bench: &Bench) -> Vec<Arc<Task>> {
+pub(super) fn running(harness: &TestHarness) -> Vec<Arc<Task>> {
     let is_running = |task: &&Arc<Task>| task.status.state == TaskState::Running;
-    let is_heard = |task: &&Arc<Task>| task.node.is_some_and(|node| !bench.offline.contains(&node));
-    bench.state.tasks().filter(is_running).filter(is_heard).cloned().collect()
+    let is_heard = |task: &&Arc<Task>| task.node.is_some_and(|node| !harness.offline.contains(&node));
+    harness.state.tasks().filter(is_running).filter(is_heard).cloned().collect()
 }

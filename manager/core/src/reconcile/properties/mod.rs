@@ -14,7 +14,7 @@ mod wish;
 use super::*;
 use crate::{
     state::{Change, State},
-    testing::{Bench, node, service},
+    testing::{TestHarness, node, service},
 };
 use churn::{Event, World};
 use invariants::Watch;
@@ -44,20 +44,20 @@ proptest! {
         let mut watch = Watch::default();
         for event in history {
             world.happen(event);
-            watch.check(&world.bench.state)?;
-            world.bench.pass();
-            watch.check(&world.bench.state)?;
+            watch.check(&world.harness.state)?;
+            world.harness.pass();
+            watch.check(&world.harness.state)?;
         }
         world.calm_down();
-        world.bench.settle();
-        watch.check(&world.bench.state)?;
-        invariants::check_converged(&world.bench.state)?;
-        priorities::check_converged(&world.bench.state)?;
+        world.harness.settle();
+        watch.check(&world.harness.state)?;
+        invariants::check_converged(&world.harness.state)?;
+        priorities::check_converged(&world.harness.state)?;
         world.clear();
-        world.bench.settle();
-        numbers::check_nothing_held(&world.bench.state)?;
-        payloads::check_nothing_kept(&world.bench.state)?;
-        stacks::check_nothing_left(&world.bench.state)?;
+        world.harness.settle();
+        numbers::check_nothing_held(&world.harness.state)?;
+        payloads::check_nothing_kept(&world.harness.state)?;
+        stacks::check_nothing_left(&world.harness.state)?;
     }
 
     #[test]
@@ -65,8 +65,8 @@ proptest! {
         let mut world = World::new();
         for event in history {
             world.happen(event);
-            world.bench.pass();
-            prop_assert_eq!(world.bench.pass().transactions, vec![]);
+            world.harness.pass();
+            prop_assert_eq!(world.harness.pass().transactions, vec![]);
         }
     }
 
@@ -76,21 +76,21 @@ proptest! {
         let mut agents = tables::Agents::default();
         for event in history {
             world.happen(event);
-            agents.listen(&world.bench)?;
-            world.bench.pass();
-            agents.listen(&world.bench)?;
+            agents.listen(&world.harness)?;
+            world.harness.pass();
+            agents.listen(&world.harness)?;
         }
     }
 
     #[test]
     fn whoever_is_not_woken_for_a_change_has_nothing_to_be_told(history in histories()) {
         let mut world = World::new();
-        let mut sessions = sessions::Sessions::new(&world.bench.state);
+        let mut sessions = sessions::Sessions::new(&world.harness.state);
         for event in history {
-            world.bench.journal = Some(Vec::new());
+            world.harness.journal = Some(Vec::new());
             world.happen(event);
-            world.bench.pass();
-            sessions.follow(&world.bench.journal.take().unwrap_or_default(), world.bench.now)?;
+            world.harness.pass();
+            sessions.follow(&world.harness.journal.take().unwrap_or_default(), world.harness.now)?;
         }
     }
 
@@ -102,9 +102,9 @@ proptest! {
             world.happen(event);
             // Passes that follow each other soon go by the same contacts.
             if number % 3 > 0 {
-                world.bench.hear_all();
+                world.harness.hear_all();
             }
-            let (state, now, liveness) = (&world.bench.state, world.bench.now, &world.bench.liveness);
+            let (state, now, liveness) = (&world.harness.state, world.harness.now, &world.harness.liveness);
             let ids = || Counting(number << 64);
             let part = reconciler.pass(state, now, &mut ids(), liveness);
             let whole = pass(state, now, &mut ids(), liveness);
@@ -116,7 +116,7 @@ proptest! {
                 5 => 1,
                 _ => usize::MAX,
             };
-            part.transactions.iter().take(made).for_each(|transaction| world.bench.apply(transaction));
+            part.transactions.iter().take(made).for_each(|transaction| world.harness.apply(transaction));
         }
     }
 
@@ -125,43 +125,43 @@ proptest! {
         let mut world = World::new();
         for event in history {
             world.happen(event);
-            let (state, now, liveness) = (&world.bench.state, world.bench.now, &world.bench.liveness);
+            let (state, now, liveness) = (&world.harness.state, world.harness.now, &world.harness.liveness);
             let restored = State::from_image(state.to_image()).unwrap();
             prop_assert_eq!(&restored, state);
             let old = pass(state, now, &mut Counting(1 << 64), liveness);
             let new = pass(&restored, now, &mut Counting(1 << 64), liveness);
             prop_assert_eq!(old, new);
-            world.bench.pass();
+            world.harness.pass();
         }
     }
 }
 
 #[test]
 fn one_pass_takes_a_new_service_to_assigned_tasks() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    let web = bench.create(service("web").replicas(3));
-    bench.pass();
-    assert_eq!(bench.states(web), [TaskState::Assigned; 3]);
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    let web = harness.create(service("web").replicas(3));
+    harness.pass();
+    assert_eq!(harness.states(web), [TaskState::Assigned; 3]);
 }
 
 #[test]
 fn transactions_stay_small() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    bench.create(service("web").replicas(2500));
-    let decision = bench.pass();
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    harness.create(service("web").replicas(2500));
+    let decision = harness.pass();
     assert!(decision.transactions.iter().all(|transaction| transaction.changes.len() <= crate::CHANGES_MAX));
 }
 
 #[test]
 fn a_task_too_many_that_was_never_placed_goes_though_the_first_plan_did_not_come_about() {
-    let mut bench = Bench::new();
-    let web = bench.create(service("web").replicas(2));
-    bench.pass();
-    bench.scale(web, 1);
+    let mut harness = TestHarness::new();
+    let web = harness.create(service("web").replicas(2));
+    harness.pass();
+    harness.scale(web, 1);
     let mut reconciler = Reconciler::default();
-    let mut look = || reconciler.pass(&bench.state, bench.now, &mut Counting(1 << 64), &bench.liveness);
+    let mut look = || reconciler.pass(&harness.state, harness.now, &mut Counting(1 << 64), &harness.liveness);
     let (plan, again) = (look(), look());
     assert!(!plan.is_empty());
     assert_eq!(again.transactions, plan.transactions);
@@ -169,34 +169,34 @@ fn a_task_too_many_that_was_never_placed_goes_though_the_first_plan_did_not_come
 
 #[test]
 fn what_a_pass_has_overlooked_is_found_by_a_leader_that_nothing_wakes() {
-    let mut bench = Bench::new();
-    bench.settle();
-    bench.create(service("web").replicas(1));
+    let mut harness = TestHarness::new();
+    harness.settle();
+    harness.create(service("web").replicas(1));
     let mut reconciler = Reconciler::default();
     // A pass in which no loop finds anything to do.
-    reconciler.focus.begin(&bench.state, bench.now, 0);
-    reconciler.focus.end(&bench.state, &bench.state, Asked::default());
-    let mut look = |now| reconciler.pass(&bench.state, now, &mut Counting(1 << 64), &bench.liveness);
-    assert_eq!(look(bench.now), Decision::default());
-    assert!(!look(bench.now + PAUSE_MAX).is_empty());
+    reconciler.focus.begin(&harness.state, harness.now, 0);
+    reconciler.focus.end(&harness.state, &harness.state, Asked::default());
+    let mut look = |now| reconciler.pass(&harness.state, now, &mut Counting(1 << 64), &harness.liveness);
+    assert_eq!(look(harness.now), Decision::default());
+    assert!(!look(harness.now + PAUSE_MAX).is_empty());
 }
 
 #[test]
 fn a_shorter_heartbeat_period_is_not_applied_to_what_was_heard_long_ago() {
-    let mut bench = Bench::new();
-    let period = |bench: &mut Bench, seconds| {
+    let mut harness = TestHarness::new();
+    let period = |harness: &mut TestHarness, seconds| {
         let period = std::time::Duration::from_secs(seconds);
-        bench.edit_cluster(|cluster| cluster.spec.heartbeat_period = period);
+        harness.edit_cluster(|cluster| cluster.spec.heartbeat_period = period);
     };
-    period(&mut bench, 5);
-    bench.add(node(1));
-    bench.settle();
+    period(&mut harness, 5);
+    harness.add(node(1));
+    harness.settle();
     let mut reconciler = Reconciler::default();
-    assert!(reconciler.pass(&bench.state, bench.now, &mut Counting(0), &bench.liveness).is_empty());
-    let later = bench.now + std::time::Duration::from_secs(10);
-    assert!(!reconciler.needs_contacts(&bench.state, later));
-    period(&mut bench, 1);
-    assert!(reconciler.needs_contacts(&bench.state, later));
+    assert!(reconciler.pass(&harness.state, harness.now, &mut Counting(0), &harness.liveness).is_empty());
+    let later = harness.now + std::time::Duration::from_secs(10);
+    assert!(!reconciler.needs_contacts(&harness.state, later));
+    period(&mut harness, 1);
+    assert!(reconciler.needs_contacts(&harness.state, later));
 }
 
 #[test]
@@ -207,15 +207,15 @@ fn before_the_cluster_is_made_there_is_nothing_to_decide() {
 
 #[test]
 fn nothing_is_written_of_the_wait_of_a_task_that_has_its_node_at_once() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    let web = bench.create(service("web").replicas(2));
-    let lost = bench.create(service("lost").constraint("node.hostname==nowhere"));
-    let decided = bench.pass().transactions;
-    assert_eq!(bench.states(web), [TaskState::Assigned; 2]);
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    let web = harness.create(service("web").replicas(2));
+    let lost = harness.create(service("lost").constraint("node.hostname==nowhere"));
+    let decided = harness.pass().transactions;
+    assert_eq!(harness.states(web), [TaskState::Assigned; 2]);
     let waiting =
         decided.iter().flat_map(|transaction| &transaction.changes).filter_map(|change| match change {
-            Change::SetPending { task, .. } => Some(bench.state.task(*task).unwrap().service),
+            Change::SetPending { task, .. } => Some(harness.state.task(*task).unwrap().service),
             _ => None,
         });
     assert!(waiting.eq([lost, lost]), "first that it waits, then why");
@@ -223,37 +223,37 @@ fn nothing_is_written_of_the_wait_of_a_task_that_has_its_node_at_once() {
 
 #[test]
 fn a_leader_makes_many_tasks_in_several_passes_and_forgets_none() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
     for name in ["web", "db", "cache"] {
-        bench.create(service(name).replicas(5));
+        harness.create(service(name).replicas(5));
     }
-    let (mut leader, liveness) = (Reconciler::default(), bench.liveness.clone());
+    let (mut leader, liveness) = (Reconciler::default(), harness.liveness.clone());
     let mut made = Vec::new();
     loop {
-        let decision = bench.decide(|state, now, ids| leader.pass_making(4, state, now, ids, &liveness));
+        let decision = harness.decide(|state, now, ids| leader.pass_making(4, state, now, ids, &liveness));
         if decision.is_empty() {
             break;
         }
-        let goes_on = decision.wake_at == Some(bench.now);
-        made.push((bench.state.tasks().filter(|task| task.node.is_some()).count(), goes_on));
+        let goes_on = decision.wake_at == Some(harness.now);
+        made.push((harness.state.tasks().filter(|task| task.node.is_some()).count(), goes_on));
     }
     assert_eq!(made, [(4, true), (8, true), (12, true), (15, false)]);
 }
 
 #[test]
 fn a_user_who_is_faster_than_the_leader_wins() {
-    let mut bench = Bench::new();
-    bench.add(node(1));
-    let web = bench.create(service("web").replicas(2));
-    let late = pass(&bench.state, bench.now, &mut Counting(0), &bench.liveness);
-    bench.scale(web, 1);
-    assert!(bench.state.apply(&late.transactions[0]).is_err());
-    bench.settle();
-    assert_eq!(bench.live(web).iter().map(|task| task.slot).collect::<Vec<_>>(), [SlotKey::Replica(1)]);
+    let mut harness = TestHarness::new();
+    harness.add(node(1));
+    let web = harness.create(service("web").replicas(2));
+    let late = pass(&harness.state, harness.now, &mut Counting(0), &harness.liveness);
+    harness.scale(web, 1);
+    assert!(harness.state.apply(&late.transactions[0]).is_err());
+    harness.settle();
+    assert_eq!(harness.live(web).iter().map(|task| task.slot).collect::<Vec<_>>(), [SlotKey::Replica(1)]);
     let made = late.transactions[0].changes.iter().find_map(|change| match change {
         Change::CreateTask(new) => Some(new.id),
         _ => None,
     });
-    assert_eq!(bench.state.task(made.unwrap()), None);
+    assert_eq!(harness.state.task(made.unwrap()), None);
 }

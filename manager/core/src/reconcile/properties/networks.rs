@@ -6,7 +6,7 @@ use crate::{
         attachment::{self, Wanted},
         connection, network,
     },
-    testing::{Bench, network_in, network_spec},
+    testing::{TestHarness, network_in, network_spec},
 };
 use proptest::prelude::*;
 use proto::model::{Network, NetworkAttachment, NetworkSpec, NodeId, TaskId};
@@ -74,34 +74,34 @@ pub(super) fn event() -> impl Strategy<Value = NetworkEvent> {
 }
 
 /// Lets it happen; what is refused does not. `number` was in no name before.
-pub(super) fn happen(bench: &mut Bench, event: NetworkEvent, number: u32) {
+pub(super) fn happen(harness: &mut TestHarness, event: NetworkEvent, number: u32) {
     let name = format!("net-{number}");
     match event {
-        NetworkEvent::Create { small } if bench.state.networks().count() < NETWORKS_MAX => {
+        NetworkEvent::Create { small } if harness.state.networks().count() < NETWORKS_MAX => {
             let spec = match small {
                 true => network_in(&name, &format!("10.200.{}.{}/29", number / 32, number % 32 * 8)),
                 false => network_spec(&name),
             };
-            bench.add_network(NetworkSpec { attachable: true, ..spec });
+            harness.add_network(NetworkSpec { attachable: true, ..spec });
         }
         NetworkEvent::Create { .. } => {}
         NetworkEvent::Remove { network } => {
             // Those that histories begin with stay.
             let made = |it: &Network| !it.spec.ingress && it.spec.attachable;
-            let Some(network) = pick(networks(bench, made), network) else { return };
-            remove(bench, &network);
+            let Some(network) = pick(networks(harness, made), network) else { return };
+            remove(harness, &network);
         }
-        NetworkEvent::ReplaceIngress => match crate::networks::ingress(&bench.state).cloned() {
-            Some(ingress) => remove(bench, &ingress),
-            None => drop(bench.add_network(NetworkSpec { ingress: true, ..network_spec(&name) })),
+        NetworkEvent::ReplaceIngress => match crate::networks::ingress(&harness.state).cloned() {
+            Some(ingress) => remove(harness, &ingress),
+            None => drop(harness.add_network(NetworkSpec { ingress: true, ..network_spec(&name) })),
         },
         NetworkEvent::Attach { service, network } => {
-            let Some(service) = pick(services(bench), service) else { return };
+            let Some(service) = pick(services(harness), service) else { return };
             // What is to go with a stack is refused.
-            let is_leaving = |id| bench.state.stacks().any(|stack| stack.leaving.contains(&id));
-            let staying = networks(bench, |it| !it.spec.ingress && !is_leaving(it.id));
+            let is_leaving = |id| harness.state.stacks().any(|stack| stack.leaving.contains(&id));
+            let staying = networks(harness, |it| !it.spec.ingress && !is_leaving(it.id));
             let Some(network) = pick(staying, network) else { return };
-            bench.update(service, |spec| {
+            harness.update(service, |spec| {
                 let attachments = &mut spec.task.attachments;
                 if attachments.iter().all(|it| it.network != network.id) {
                     attachments.push(NetworkAttachment { network: network.id, aliases: BTreeSet::new() });
@@ -109,35 +109,36 @@ pub(super) fn happen(bench: &mut Bench, event: NetworkEvent, number: u32) {
             });
         }
         NetworkEvent::Connect { task, network } => {
-            let Some(task) = pick(running(bench), task) else { return };
-            let Some(network) = pick(networks(bench, |it| it.spec.attachable), network) else { return };
-            if let Ok(connected) = connection::connect(&bench.state, &task, &network, BTreeSet::new()) {
-                bench.apply(&connected);
+            let Some(task) = pick(running(harness), task) else { return };
+            let Some(network) = pick(networks(harness, |it| it.spec.attachable), network) else { return };
+            if let Ok(connected) = connection::connect(&harness.state, &task, &network, BTreeSet::new()) {
+                harness.apply(&connected);
             }
         }
         NetworkEvent::Disconnect { task, network, force } => {
             let connected: Vec<_> =
-                bench.state.tasks().filter(|task| !task.connections.is_empty()).cloned().collect();
+                harness.state.tasks().filter(|task| !task.connections.is_empty()).cloned().collect();
             let Some(task) = pick(connected, task) else { return };
             let Some(connection) = pick(task.connections.to_vec(), network) else { return };
-            let Some(network) = bench.state.network(connection.network).cloned() else { return };
+            let Some(network) = harness.state.network(connection.network).cloned() else { return };
             if let Ok(disconnected) = connection::disconnect(&task, &network, force) {
-                bench.apply(&disconnected);
+                harness.apply(&disconnected);
             }
         }
         NetworkEvent::AttachContainer { node, network, container, number } => {
-            let Some(node) = pick(nodes(bench), node) else { return };
-            let Some(network) = pick(networks(bench, |it| it.spec.attachable), network) else { return };
+            let Some(node) = pick(nodes(harness), node) else { return };
+            let Some(network) = pick(networks(harness, |it| it.spec.attachable), network) else { return };
             let wanted = Wanted { network: network.id, aliases: BTreeSet::new(), number };
             let name = format!("shell-{container}").parse().expect("it is a good name");
-            let asked = attachment::attach(&bench.state, bench.now, node, id(container), &name, &[wanted]);
+            let asked =
+                attachment::attach(&harness.state, harness.now, node, id(container), &name, &[wanted]);
             if let Some(transaction) = asked.ok().and_then(|attached| attached.transaction) {
-                bench.apply(&transaction);
+                harness.apply(&transaction);
             }
         }
         NetworkEvent::DetachContainer { node, container } => {
-            let Some(node) = pick(nodes(bench), node) else { return };
-            give_back(bench, node, |it| it == id(container));
+            let Some(node) = pick(nodes(harness), node) else { return };
+            give_back(harness, node, |it| it == id(container));
         }
     }
 }
@@ -147,34 +148,34 @@ fn id(container: u8) -> TaskId {
 }
 
 /// Nodes remove the containers that people ran on them.
-pub(super) fn clear(bench: &mut Bench) {
-    for node in nodes(bench) {
-        give_back(bench, node, |_| true);
+pub(super) fn clear(harness: &mut TestHarness) {
+    for node in nodes(harness) {
+        give_back(harness, node, |_| true);
     }
 }
 
-fn give_back(bench: &mut Bench, node: NodeId, is_wanted: impl Fn(TaskId) -> bool) {
-    let attached = bench.state.attached().remove(&node).unwrap_or_default().into_iter();
+fn give_back(harness: &mut TestHarness, node: NodeId, is_wanted: impl Fn(TaskId) -> bool) {
+    let attached = harness.state.attached().remove(&node).unwrap_or_default().into_iter();
     let wanted = attached.filter(|(_, container, _)| is_wanted(*container));
     let places = wanted.map(|(network, container, known)| ((network, container), known.edition)).collect();
-    if let Some(given_back) = attachment::detach(&bench.state, node, &places).transaction {
-        bench.apply(&given_back);
+    if let Some(given_back) = attachment::detach(&harness.state, node, &places).transaction {
+        harness.apply(&given_back);
     }
 }
 
 /// Published ports are carried again.
-pub(super) fn calm_down(bench: &mut Bench) {
-    if crate::networks::ingress(&bench.state).is_none() {
-        bench.add_network(NetworkSpec { ingress: true, ..network_spec("mesh") });
+pub(super) fn calm_down(harness: &mut TestHarness) {
+    if crate::networks::ingress(&harness.state).is_none() {
+        harness.add_network(NetworkSpec { ingress: true, ..network_spec("mesh") });
     }
 }
 
-fn networks(bench: &Bench, is_wanted: impl Fn(&Network) -> bool) -> Vec<Arc<Network>> {
-    bench.state.networks().filter(|network| is_wanted(network)).cloned().collect()
+fn networks(harness: &TestHarness, is_wanted: impl Fn(&Network) -> bool) -> Vec<Arc<Network>> {
+    harness.state.networks().filter(|network| is_wanted(network)).cloned().collect()
 }
 
-fn remove(bench: &mut Bench, it: &Network) {
-    if let Ok(removal) = network::remove(&bench.state, it) {
-        bench.apply(&removal);
+fn remove(harness: &mut TestHarness, it: &Network) {
+    if let Ok(removal) = network::remove(&harness.state, it) {
+        harness.apply(&removal);
     }
 }

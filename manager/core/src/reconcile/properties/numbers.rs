@@ -3,7 +3,7 @@
 use crate::{
     networks::networks_of,
     orchestrator::slots::holds_node,
-    state::{Holder, State},
+    state::{IpamOwner, State},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::NetworkId;
@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 /// Works out from the objects who holds what, and compares it with the index.
 pub(super) fn check(state: &State) -> Result<(), TestCaseError> {
-    let mut held: BTreeMap<(NetworkId, u32), Holder> = BTreeMap::new();
+    let mut held: BTreeMap<(NetworkId, u32), IpamOwner> = BTreeMap::new();
     let mut hold = |network, number, holder| {
         let before = held.insert((network, number), holder);
         prop_assert!(before.is_none(), "{number} of {network} is held by {holder} and {before:?}");
@@ -27,7 +27,7 @@ pub(super) fn check(state: &State) -> Result<(), TestCaseError> {
         let has: Vec<NetworkId> = task.addresses.iter().map(|address| address.network).collect();
         prop_assert_eq!(&has, &wanted, "task {} of {}", task.id, task.spec.name);
         for address in &task.addresses {
-            hold(address.network, address.number, Holder::Task(task.id))?;
+            hold(address.network, address.number, IpamOwner::Task(task.id))?;
             let node = task.node.expect("it was assigned");
             let lease = state.network(address.network).and_then(|network| network.nodes.get(&node));
             prop_assert!(lease.is_some() || state.node(node).is_none(), "node {node} takes no part");
@@ -35,18 +35,18 @@ pub(super) fn check(state: &State) -> Result<(), TestCaseError> {
     }
     for service in state.services() {
         for (&network, &number) in &service.vips {
-            hold(network, number, Holder::Service(service.id))?;
+            hold(network, number, IpamOwner::Service(service.id))?;
         }
     }
     for network in state.networks() {
         for (&container, attached) in &network.containers {
-            hold(network.id, attached.number, Holder::Container(container))?;
+            hold(network.id, attached.number, IpamOwner::Container(container))?;
             let takes_part = network.nodes.contains_key(&attached.node) || !network.spec.kind.has_routers();
             prop_assert!(takes_part, "node {} of container {container} takes no part", attached.node);
         }
         let mut blocks = BTreeSet::new();
         for (&node, lease) in &network.nodes {
-            hold(network.id, lease.number, Holder::Node(node))?;
+            hold(network.id, lease.number, IpamOwner::Node(node))?;
             for &block in &lease.blocks {
                 prop_assert!(blocks.insert(block), "block {block} of {} is leased twice", network.spec.name);
             }

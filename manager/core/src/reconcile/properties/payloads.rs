@@ -1,7 +1,7 @@
 //! Secrets that come, get new contents, are used by services, and go.
 
 use super::churn::{pick, services};
-use crate::{payloads, requests::payload::remove, state::State, testing::Bench};
+use crate::{payloads, requests::payload::remove, state::State, testing::TestHarness};
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{PayloadId, PayloadUse, Roll, payload::PAYLOAD_MODE};
 
@@ -28,48 +28,48 @@ pub(super) fn event() -> impl Strategy<Value = PayloadEvent> {
 }
 
 /// Lets it happen; what makes no sense now does not.
-pub(super) fn happen(bench: &mut Bench, event: PayloadEvent, number: u32) {
+pub(super) fn happen(harness: &mut TestHarness, event: PayloadEvent, number: u32) {
     match event {
         PayloadEvent::Create => {
-            bench.add_secret(&format!("secret-{number}"), "content");
+            harness.add_secret(&format!("secret-{number}"), "content");
         }
         PayloadEvent::Renew { payload, roll } => {
-            let Some(id) = pick(all(bench), payload) else { return };
-            bench.update_payload(id, &format!("content {number}"), roll);
+            let Some(id) = pick(all(harness), payload) else { return };
+            harness.update_payload(id, &format!("content {number}"), roll);
         }
         PayloadEvent::Use { service, payload } => {
-            let (Some(service), Some(id)) = (pick(services(bench), service), pick(all(bench), payload))
+            let (Some(service), Some(id)) = (pick(services(harness), service), pick(all(harness), payload))
             else {
                 return;
             };
             // What is to go with a stack is refused.
-            if bench.state.stacks().any(|stack| stack.leaving_payloads.contains(&id)) {
+            if harness.state.stacks().any(|stack| stack.leaving_payloads.contains(&id)) {
                 return;
             }
-            let known = bench.payload(id);
+            let known = harness.payload(id);
             let (name, edition) = (known.spec.name.clone(), known.newest());
             let target = name.to_string();
             let used = PayloadUse { payload: id, name, edition, target, uid: 0, gid: 0, mode: PAYLOAD_MODE };
-            bench.update(service, |spec| {
+            harness.update(service, |spec| {
                 spec.task.container.secrets.retain(|known| known.payload != id);
                 spec.task.container.secrets.push(used);
             });
         }
         PayloadEvent::Leave { service } => {
-            let Some(id) = pick(services(bench), service) else { return };
-            bench.update(id, |spec| spec.task.container.secrets.clear());
+            let Some(id) = pick(services(harness), service) else { return };
+            harness.update(id, |spec| spec.task.container.secrets.clear());
         }
         PayloadEvent::Remove { payload } => {
-            let Some(id) = pick(all(bench), payload) else { return };
-            if let Ok(removal) = remove(&bench.state, &bench.payload(id)) {
-                bench.apply(&removal);
+            let Some(id) = pick(all(harness), payload) else { return };
+            if let Ok(removal) = remove(&harness.state, &harness.payload(id)) {
+                harness.apply(&removal);
             }
         }
     }
 }
 
-fn all(bench: &Bench) -> Vec<PayloadId> {
-    bench.state.payloads().map(|payload| payload.id).collect()
+fn all(harness: &TestHarness) -> Vec<PayloadId> {
+    harness.state.payloads().map(|payload| payload.id).collect()
 }
 
 /// What a service's next tasks are to find is there, also if it goes back by itself.

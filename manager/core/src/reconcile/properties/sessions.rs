@@ -1,9 +1,9 @@
 //! Sessions of nodes, each of which is woken only for changes that may concern it.
 
 use crate::{
-    assignments::Told,
-    audience::{Audience, Concerned, News},
-    network_news::NetworkNews,
+    assignments::SentAssignments,
+    audience::{AffectedNodes, Concerned, News},
+    network_news::NetworkUpdates,
     state::{State, Transaction},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
@@ -13,16 +13,16 @@ use std::collections::BTreeMap;
 /// The sessions of all nodes.
 pub(super) struct Sessions {
     state: State,
-    audience: Audience,
-    networks: NetworkNews,
+    audience: AffectedNodes,
+    networks: NetworkUpdates,
     all: BTreeMap<NodeId, Session>,
 }
 
 /// A session that looks at what is news, and what it would say if it looked at everything.
 #[derive(Default)]
 struct Session {
-    told: Told,
-    whole: Told,
+    told: SentAssignments,
+    whole: SentAssignments,
     news: News,
     is_woken: bool,
 }
@@ -32,8 +32,8 @@ impl Sessions {
     pub fn new(state: &State) -> Self {
         Self {
             state: state.clone(),
-            audience: Audience::default(),
-            networks: NetworkNews::default(),
+            audience: AffectedNodes::default(),
+            networks: NetworkUpdates::default(),
             all: BTreeMap::new(),
         }
     }
@@ -60,8 +60,9 @@ impl Sessions {
                 if number % 3 == 1 && number < applied.len() {
                     continue;
                 }
-                let say =
-                    |told: &mut Told, news: &News| told.tell(&self.state, &tables, node.id, news, |_| false);
+                let say = |told: &mut SentAssignments, news: &News| {
+                    told.tell(&self.state, &tables, node.id, news, |_| false)
+                };
                 let all = say(&mut session.whole, &News::default());
                 match std::mem::take(&mut session.is_woken) {
                     true => prop_assert_eq!(say(&mut session.told, &session.news.take()), all),

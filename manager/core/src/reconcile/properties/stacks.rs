@@ -3,7 +3,7 @@
 use crate::{
     requests::stack,
     state::State,
-    testing::{Bench, service, stack as a_stack},
+    testing::{TestHarness, service, stack as a_stack},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{Name, StackCondition, stack::stack_of};
@@ -29,7 +29,7 @@ pub(super) fn event() -> impl Strategy<Value = StackEvent> {
     prop_oneof![4 => deploy, 1 => Just(StackEvent::Remove)]
 }
 
-pub(super) fn happen(bench: &mut Bench, event: StackEvent) {
+pub(super) fn happen(harness: &mut TestHarness, event: StackEvent) {
     match event {
         StackEvent::Deploy { image, with_db, with_network, healthy, prune, secret } => {
             let image = ["app:1", "app:2", crate::testing::BROKEN_IMAGE][image];
@@ -49,26 +49,26 @@ pub(super) fn happen(bench: &mut Bench, event: StackEvent) {
             if with_network {
                 wanted = wanted.network("shop_front");
             }
-            let mut ids = bench.stack_ids(&wanted);
+            let mut ids = harness.stack_ids(&wanted);
             if with_network {
                 let front: Name = "shop_front".parse().expect("a valid name");
-                if let Some(present) = bench.state.network_named(&front) {
+                if let Some(present) = harness.state.network_named(&front) {
                     ids.networks.insert(front.clone(), present.id);
                 }
                 wanted = wanted.attached(ids.networks[&front]);
             }
             // What is refused leaves everything as it was.
-            let _ = bench.deploy_as(wanted, prune, &ids);
+            let _ = harness.deploy_as(wanted, prune, &ids);
         }
-        StackEvent::Remove => remove(bench),
+        StackEvent::Remove => remove(harness),
     }
 }
 
-fn remove(bench: &mut Bench) {
+fn remove(harness: &mut TestHarness) {
     let name: Name = "shop".parse().expect("a valid name");
-    let Some(known) = bench.state.stack_named(&name).cloned() else { return };
-    if let Ok(removed) = stack::remove(&bench.state, &known, bench.now) {
-        bench.apply(&removed.transaction);
+    let Some(known) = harness.state.stack_named(&name).cloned() else { return };
+    if let Ok(removed) = stack::remove(&harness.state, &known, harness.now) {
+        harness.apply(&removed.transaction);
     }
 }
 
@@ -82,6 +82,6 @@ pub(super) fn check_nothing_left(state: &State) -> Result<(), TestCaseError> {
 }
 
 /// The stack is removed.
-pub(super) fn clear(bench: &mut Bench) {
-    remove(bench);
+pub(super) fn clear(harness: &mut TestHarness) {
+    remove(harness);
 }

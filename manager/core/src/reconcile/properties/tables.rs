@@ -1,7 +1,8 @@
 //! Nodes that put together what they know of networks from what they are told.
 
 use crate::{
-    assignments::Told, audience::News, networks::Tables, orchestrator::slots::holds_node, testing::Bench,
+    assignments::SentAssignments, audience::News, networks::Tables, orchestrator::slots::holds_node,
+    testing::TestHarness,
 };
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{NetworkId, NetworkTable, NodeId};
@@ -13,14 +14,14 @@ pub(super) struct Agents(BTreeMap<NodeId, Agent>);
 
 #[derive(Default)]
 struct Agent {
-    told: Told,
+    told: SentAssignments,
     knows: BTreeMap<NetworkId, NetworkTable>,
 }
 
 impl Agents {
     /// Each agent is told what is new, and knows then what it would be told if it knew nothing.
-    pub fn listen(&mut self, bench: &Bench) -> Result<(), TestCaseError> {
-        let (state, tables) = (&bench.state, bench.tables());
+    pub fn listen(&mut self, harness: &TestHarness) -> Result<(), TestCaseError> {
+        let (state, tables) = (&harness.state, harness.tables());
         let anew = Tables::default().next(state);
         for node in state.nodes() {
             let agent = self.0.entry(node.id).or_default();

@@ -13,7 +13,7 @@
 mod pool;
 mod wishes;
 
-use super::{filter::Need, rooms::Rooms, spread::Tree};
+use super::{filter::Need, rooms::NodeSet, spread::Tree};
 use pool::Pool;
 use proto::model::GenericResources;
 use wishes::Wishes;
@@ -58,7 +58,7 @@ impl<'a> Pools<'a> {
     }
 
     /// What to choose from for tasks of the service whose turn it is.
-    pub fn source(&mut self, rooms: &Rooms<'_>, need: &Need<'a>) -> Source {
+    pub fn source(&mut self, rooms: &NodeSet<'_>, need: &Need<'a>) -> Source {
         let among = match need.rules.confining(need.cost_max) {
             _ if self.most == 0 => None,
             Some((nodes, weight)) => {
@@ -73,7 +73,7 @@ impl<'a> Pools<'a> {
     }
 
     /// The place of a pool that has begun a group.
-    fn pool(&mut self, rooms: &Rooms<'_>, need: &Need<'a>) -> usize {
+    fn pool(&mut self, rooms: &NodeSet<'_>, need: &Need<'a>) -> usize {
         self.group += 1;
         let wishes = Wishes::of(need);
         let fitting = self.kept.iter().enumerate().filter(|(_, pool)| pool.suits(&wishes, need));
@@ -101,7 +101,7 @@ impl<'a> Pools<'a> {
     pub fn take_best(
         &mut self,
         source: &mut Source,
-        rooms: &mut Rooms<'_>,
+        rooms: &mut NodeSet<'_>,
         need: &Need<'_>,
     ) -> Option<(usize, GenericResources)> {
         match source {

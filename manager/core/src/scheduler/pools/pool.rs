@@ -8,7 +8,7 @@ use crate::{
     placement,
     scheduler::{
         filter::{self, Need, Unfit},
-        rooms::{Rank, Rooms},
+        rooms::{NodeSet, Rank},
         spread::Score,
     },
 };
@@ -78,7 +78,7 @@ struct Kind {
 }
 
 impl<'a> Pool<'a> {
-    pub fn grow(rooms: &Rooms<'_>, need: &Need<'_>, wishes: Wishes<'a>) -> Self {
+    pub fn grow(rooms: &NodeSet<'_>, need: &Need<'_>, wishes: Wishes<'a>) -> Self {
         let mut pool = Self {
             wishes,
             size: None,
@@ -109,7 +109,7 @@ impl<'a> Pool<'a> {
     fn branch(
         &mut self,
         parent: Option<usize>,
-        rooms: &Rooms<'_>,
+        rooms: &NodeSet<'_>,
         need: &Need<'_>,
         preferences: &[Preference],
         members: Vec<usize>,
@@ -132,7 +132,7 @@ impl<'a> Pool<'a> {
         at
     }
 
-    fn fill_leaf(&mut self, leaf: usize, rooms: &Rooms<'_>, need: &Need<'_>, members: Vec<usize>) {
+    fn fill_leaf(&mut self, leaf: usize, rooms: &NodeSet<'_>, need: &Need<'_>, members: Vec<usize>) {
         let suits = |place: &usize| filter::check_node(&rooms[*place], need).is_ok();
         let (suitable, others): (Vec<usize>, Vec<usize>) = members.into_iter().partition(suits);
         let mut by_traits: BTreeMap<(u32, Vec<Cow<'_, str>>), Vec<usize>> = BTreeMap::new();
@@ -170,7 +170,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Begins a group of tasks, for which all nodes are there again.
-    pub fn begin(&mut self, group: u64, rooms: &Rooms<'_>, need: &Need<'_>) {
+    pub fn begin(&mut self, group: u64, rooms: &NodeSet<'_>, need: &Need<'_>) {
         self.group = group;
         let Reservations { nano_cpus, memory_bytes } = need.spec.task.reservations;
         for (full, wanted) in self.full.iter_mut().zip([nano_cpus, memory_bytes]) {
@@ -196,7 +196,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Counts the tasks that the service has on a node, whether that takes more or not.
-    fn count(&mut self, place: usize, rooms: &Rooms<'_>, need: &Need<'_>) {
+    fn count(&mut self, place: usize, rooms: &NodeSet<'_>, need: &Need<'_>) {
         let mut at = self.kinds[self.kind_of[place] as usize].leaf;
         if need.prefers(rooms[place].node) && filter::check(&rooms[place], need).is_ok() {
             self.of_group(at).own.push(Reverse(Score::of(rooms, need, place)));
@@ -225,14 +225,18 @@ impl<'a> Pool<'a> {
     }
 
     /// Leases what a task needs on the best node.
-    pub fn take_best(&mut self, rooms: &mut Rooms<'_>, need: &Need<'_>) -> Option<(usize, GenericResources)> {
+    pub fn take_best(
+        &mut self,
+        rooms: &mut NodeSet<'_>,
+        need: &Need<'_>,
+    ) -> Option<(usize, GenericResources)> {
         self.take_from(0, rooms, need)
     }
 
     fn take_from(
         &mut self,
         at: usize,
-        rooms: &mut Rooms<'_>,
+        rooms: &mut NodeSet<'_>,
         need: &Need<'_>,
     ) -> Option<(usize, GenericResources)> {
         if self.branches[at].parts.is_empty() {
@@ -263,7 +267,7 @@ impl<'a> Pool<'a> {
     fn take_from_leaf(
         &mut self,
         at: usize,
-        rooms: &mut Rooms<'_>,
+        rooms: &mut NodeSet<'_>,
         need: &Need<'_>,
     ) -> Option<(usize, GenericResources)> {
         self.of_group(at);
@@ -285,7 +289,7 @@ impl<'a> Pool<'a> {
     }
 
     /// Takes the least busy node out that has no task of the service and fits.
-    fn first_without(&mut self, at: usize, rooms: &Rooms<'_>, need: &Need<'_>) -> Option<usize> {
+    fn first_without(&mut self, at: usize, rooms: &NodeSet<'_>, need: &Need<'_>) -> Option<usize> {
         loop {
             let (kind, cost) = self.first_kind(at, rooms, need)?;
             let place = self.kinds[kind].nodes.pop()?.0.place();
@@ -310,7 +314,7 @@ impl<'a> Pool<'a> {
     }
 
     /// The kind in a leaf that has the least busy node, of those that may be taken, and what taking one costs.
-    fn first_kind(&mut self, leaf: usize, rooms: &Rooms<'_>, need: &Need<'_>) -> Option<(usize, u32)> {
+    fn first_kind(&mut self, leaf: usize, rooms: &NodeSet<'_>, need: &Need<'_>) -> Option<(usize, u32)> {
         loop {
             let mut first = self.branches[leaf].kinds.peek_mut()?;
             let at = self.kind_of[first.0.place()] as usize;
@@ -339,7 +343,7 @@ impl<'a> Pool<'a> {
 
 impl Kind {
     /// Its least busy node.
-    fn first(&mut self, rooms: &Rooms<'_>) -> Option<Rank> {
+    fn first(&mut self, rooms: &NodeSet<'_>) -> Option<Rank> {
         loop {
             let mut first = self.nodes.peek_mut()?;
             let place = first.0.place();

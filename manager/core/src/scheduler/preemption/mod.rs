@@ -24,7 +24,7 @@ mod offer;
 mod tests;
 mod victims;
 
-use super::{Placing, explain, filter::Need, room::Room};
+use super::{Placing, explain, filter::Need, room::NodeCapacity};
 use crate::{
     budget::{Budget, as_seen},
     decision::unchanged,
@@ -160,7 +160,12 @@ impl<'a> Placing<'a> {
 type Offers<'a> = BTreeMap<(Cost, usize), Offer<'a>>;
 
 /// Whether there may be room for a task on a node once others there have ended, or were stopped for it.
-pub(super) fn may_make_room(state: &State, room: &Room<'_>, need: &Need<'_>, priority: Priority) -> bool {
+pub(super) fn may_make_room(
+    state: &State,
+    room: &NodeCapacity<'_>,
+    need: &Need<'_>,
+    priority: Priority,
+) -> bool {
     priority.preemption == Policy::Lower
         && Offer::of(state, &mut Preemption::default(), room, need, priority).is_some()
 }
@@ -168,7 +173,7 @@ pub(super) fn may_make_room(state: &State, room: &Room<'_>, need: &Need<'_>, pri
 /// On which node room would be made for one more task, and the tasks that would be stopped for that.
 pub(super) fn foresee(
     state: &State,
-    rooms: &[Room<'_>],
+    rooms: &[NodeCapacity<'_>],
     need: &Need<'_>,
     priority: Priority,
 ) -> Option<(usize, Vec<String>)> {

@@ -9,7 +9,7 @@ use crate::{
     orchestrator::slots::{SlotTasks, holds_node, is_live},
     scheduler::{
         filter::{self, Need},
-        room::Room,
+        room::NodeCapacity,
     },
     state::State,
 };
@@ -50,7 +50,7 @@ impl<'a> Offer<'a> {
     pub fn of(
         state: &'a State,
         preemption: &mut Preemption,
-        room: &Room<'_>,
+        room: &NodeCapacity<'_>,
         need: &Need<'_>,
         priority: Priority,
     ) -> Option<Self> {

@@ -7,7 +7,7 @@
 use crate::{
     scheduler::{
         filter::{self, Need},
-        room::Room,
+        room::NodeCapacity,
     },
     state::State,
 };
@@ -28,7 +28,7 @@ pub(super) struct Candidate<'a> {
 /// them did.
 pub(super) fn choose<'a>(
     state: &State,
-    mut room: Room<'_>,
+    mut room: NodeCapacity<'_>,
     need: &Need<'_>,
     mut candidates: Vec<Candidate<'a>>,
 ) -> Option<Vec<Candidate<'a>>> {

@@ -12,7 +12,8 @@ use crate::{
     liveness::Liveness,
     state::Change,
     testing::{
-        BROKEN_ON_FIRST_IMAGE, Bench, MISSING_ON_FIRST_IMAGE, NodeBuilder, ServiceBuilder, node, service,
+        BROKEN_ON_FIRST_IMAGE, MISSING_ON_FIRST_IMAGE, NodeBuilder, ServiceBuilder, TestHarness, node,
+        service,
     },
 };
 use proto::model::{
@@ -23,33 +24,33 @@ use std::{collections::BTreeMap, time::Duration};
 
 const GIB: u64 = 1 << 30;
 
-fn bench(nodes: impl IntoIterator<Item = NodeBuilder>) -> Bench {
-    let mut bench = Bench::new();
+fn harness(nodes: impl IntoIterator<Item = NodeBuilder>) -> TestHarness {
+    let mut harness = TestHarness::new();
     for node in nodes {
-        bench.add(node);
+        harness.add(node);
     }
-    bench
+    harness
 }
 
 /// Makes a service and lets one pass place its tasks; says how many are on each node, by its number.
-fn placed(bench: &mut Bench, service: ServiceBuilder) -> BTreeMap<u128, usize> {
-    let id = bench.create(service);
-    bench.pass();
-    per_node(bench, id)
+fn placed(harness: &mut TestHarness, service: ServiceBuilder) -> BTreeMap<u128, usize> {
+    let id = harness.create(service);
+    harness.pass();
+    per_node(harness, id)
 }
 
-fn per_node(bench: &Bench, id: ServiceId) -> BTreeMap<u128, usize> {
+fn per_node(harness: &TestHarness, id: ServiceId) -> BTreeMap<u128, usize> {
     let mut counts = BTreeMap::new();
-    for node in bench.live(id).iter().filter_map(|task| task.node) {
+    for node in harness.live(id).iter().filter_map(|task| task.node) {
         *counts.entry(node.bits()).or_default() += 1;
     }
     counts
 }
 
 /// What is said of a service's first task that waits.
-fn said(bench: &Bench, name: &str) -> String {
-    let id = bench.state.service_named(&name.parse().unwrap()).unwrap().id;
-    let tasks = bench.live(id);
+fn said(harness: &TestHarness, name: &str) -> String {
+    let id = harness.state.service_named(&name.parse().unwrap()).unwrap().id;
+    let tasks = harness.live(id);
     tasks
         .iter()
         .find(|task| task.status.state == TaskState::Pending)
@@ -61,288 +62,290 @@ fn said(bench: &Bench, name: &str) -> String {
 
 #[test]
 fn the_tasks_of_a_service_are_spread_over_the_nodes() {
-    let mut bench = bench((1..=3).map(node));
-    assert_eq!(placed(&mut bench, service("web").replicas(7)), BTreeMap::from([(1, 3), (2, 2), (3, 2)]));
+    let mut harness = harness((1..=3).map(node));
+    assert_eq!(placed(&mut harness, service("web").replicas(7)), BTreeMap::from([(1, 3), (2, 2), (3, 2)]));
 }
 
 #[test]
 fn a_node_with_fewer_tasks_of_the_service_comes_before_one_with_fewer_tasks() {
-    let mut bench = bench((1..=2).map(node));
-    placed(&mut bench, service("db").replicas(3).constraint("node.id==0000000000000000000000001"));
-    let web = bench.create(service("web").replicas(1));
-    bench.pass();
-    assert_eq!(per_node(&bench, web), BTreeMap::from([(2, 1)]));
-    bench.scale(web, 2);
-    bench.pass();
-    assert_eq!(per_node(&bench, web), BTreeMap::from([(1, 1), (2, 1)]));
+    let mut harness = harness((1..=2).map(node));
+    placed(&mut harness, service("db").replicas(3).constraint("node.id==0000000000000000000000001"));
+    let web = harness.create(service("web").replicas(1));
+    harness.pass();
+    assert_eq!(per_node(&harness, web), BTreeMap::from([(2, 1)]));
+    harness.scale(web, 2);
+    harness.pass();
+    assert_eq!(per_node(&harness, web), BTreeMap::from([(1, 1), (2, 1)]));
 }
 
 #[test]
 fn among_equal_nodes_the_one_with_more_left_is_taken() {
-    let mut bench = bench((1..=2).map(node));
-    placed(&mut bench, service("db").memory(6 * GIB));
-    placed(&mut bench, service("cache").memory(GIB));
-    assert_eq!(placed(&mut bench, service("web")), BTreeMap::from([(2, 1)]));
+    let mut harness = harness((1..=2).map(node));
+    placed(&mut harness, service("db").memory(6 * GIB));
+    placed(&mut harness, service("cache").memory(GIB));
+    assert_eq!(placed(&mut harness, service("web")), BTreeMap::from([(2, 1)]));
 }
 
 #[test]
 fn a_task_on_its_way_out_is_none_to_spread_against() {
-    let mut bench = bench((1..=3).map(node));
-    let id = bench.create(service("web").replicas(3));
-    bench.settle();
-    let before: BTreeMap<_, _> = bench.live(id).iter().map(|task| (task.slot, task.node)).collect();
-    bench.update_image(id, "app:2");
-    bench.settle();
-    let after: BTreeMap<_, _> = bench.live(id).iter().map(|task| (task.slot, task.node)).collect();
+    let mut harness = harness((1..=3).map(node));
+    let id = harness.create(service("web").replicas(3));
+    harness.settle();
+    let before: BTreeMap<_, _> = harness.live(id).iter().map(|task| (task.slot, task.node)).collect();
+    harness.update_image(id, "app:2");
+    harness.settle();
+    let after: BTreeMap<_, _> = harness.live(id).iter().map(|task| (task.slot, task.node)).collect();
     assert_eq!(after, before);
 }
 
 #[test]
 fn branches_of_a_preference_get_equal_shares_whatever_their_size() {
     let zones = [(1, "a"), (2, "a"), (3, "a"), (4, "b")].map(|(n, zone)| node(n).label("zone", zone));
-    let mut bench = bench(zones.into_iter().chain([node(5)]));
-    let counts = placed(&mut bench, service("web").replicas(9).spread("zone"));
+    let mut harness = harness(zones.into_iter().chain([node(5)]));
+    let counts = placed(&mut harness, service("web").replicas(9).spread("zone"));
     assert_eq!(counts, BTreeMap::from([(1, 1), (2, 1), (3, 1), (4, 3), (5, 3)]));
 }
 
 #[test]
 fn preferences_form_a_hierarchy() {
     let rack = |n, zone, rack| node(n).label("zone", zone).label("rack", rack);
-    let mut bench = bench([rack(1, "a", "1"), rack(2, "a", "2"), rack(3, "a", "2"), rack(4, "b", "3")]);
-    let counts = placed(&mut bench, service("web").replicas(8).spread("zone").spread("rack"));
+    let mut harness = harness([rack(1, "a", "1"), rack(2, "a", "2"), rack(3, "a", "2"), rack(4, "b", "3")]);
+    let counts = placed(&mut harness, service("web").replicas(8).spread("zone").spread("rack"));
     assert_eq!(counts, BTreeMap::from([(1, 2), (2, 1), (3, 1), (4, 4)]));
 }
 
 #[test]
 fn a_full_branch_leaves_the_rest_to_the_others() {
     let nodes = [node(1).label("zone", "a").resources(4, GIB), node(2).label("zone", "b")];
-    let mut bench = bench(nodes);
-    let counts = placed(&mut bench, service("web").replicas(5).spread("zone").memory(GIB));
+    let mut harness = harness(nodes);
+    let counts = placed(&mut harness, service("web").replicas(5).spread("zone").memory(GIB));
     assert_eq!(counts, BTreeMap::from([(1, 1), (2, 4)]));
 }
 
 #[test]
 fn a_task_without_a_node_says_why_with_the_commonest_reason_first() {
-    let mut bench = bench([
+    let mut harness = harness([
         node(1).label("disk", "ssd").resources(4, GIB),
         node(2).label("disk", "ssd").resources(4, GIB * 12 / 10),
     ]);
     for n in 3..=5 {
-        bench.add(node(n));
+        harness.add(node(n));
     }
-    placed(&mut bench, service("web").constraint("node.labels.disk==ssd").memory(2 * GIB));
+    placed(&mut harness, service("web").constraint("node.labels.disk==ssd").memory(2 * GIB));
     assert_eq!(
-        said(&bench, "web"),
+        said(&harness, "web"),
         "no suitable node (0 of 5 nodes: 3 lack node.labels.disk==ssd; 2 out of memory (needs 2 GiB, largest free 1.1 GiB))"
     );
 }
 
 #[test]
 fn each_reason_has_its_words() {
-    let mut bench = bench((1..=6).map(node));
+    let mut harness = harness((1..=6).map(node));
     let id = |n: u32| NodeId::from_bits(n.into());
-    bench.drain(id(1));
-    bench.edit_node(id(2), |node| node.spec.availability = Availability::Pause);
-    bench.edit_node(id(3), |node| node.status.state = NodeState::Down);
-    bench.offline.insert(id(3));
-    std::sync::Arc::make_mut(&mut bench.liveness.contacts).remove(&id(3));
-    bench.add(node(7).unregistered());
+    harness.drain(id(1));
+    harness.edit_node(id(2), |node| node.spec.availability = Availability::Pause);
+    harness.edit_node(id(3), |node| node.status.state = NodeState::Down);
+    harness.offline.insert(id(3));
+    std::sync::Arc::make_mut(&mut harness.liveness.contacts).remove(&id(3));
+    harness.add(node(7).unregistered());
     let at = |n: u32| format!("node.hostname==node-{n}");
-    placed(&mut bench, service("proxy").host_port(80).constraint(&at(4)));
+    placed(&mut harness, service("proxy").host_port(80).constraint(&at(4)));
     placed(
-        &mut bench,
+        &mut harness,
         service("web").constraint("node.hostname!=node-6").host_port(80).max_per_node(1).replicas(2),
     );
     assert_eq!(
-        said(&bench, "web"),
+        said(&harness, "web"),
         "no suitable node (0 of 7 nodes: 2 have port 80/tcp in use; 1 down; 1 not registered yet; 1 drained; 1 paused; 1 excluded by node.hostname!=node-6)"
     );
-    placed(&mut bench, service("one").constraint(&at(5)).max_per_node(1).replicas(2));
-    assert!(said(&bench, "one").ends_with("1 has the most replicas allowed per node, 1)"));
+    placed(&mut harness, service("one").constraint(&at(5)).max_per_node(1).replicas(2));
+    assert!(said(&harness, "one").ends_with("1 has the most replicas allowed per node, 1)"));
     let cpus = |spec: ServiceBuilder| spec.constraint(&at(5)).cpus(4500);
-    placed(&mut bench, cpus(service("busy")));
-    assert!(said(&bench, "busy").ends_with("1 out of cpus (needs 4.5, most free 4))"));
+    placed(&mut harness, cpus(service("busy")));
+    assert!(said(&harness, "busy").ends_with("1 out of cpus (needs 4.5, most free 4))"));
 }
 
 #[test]
 fn without_nodes_that_is_what_is_said() {
-    let mut bench = bench([]);
-    placed(&mut bench, service("web"));
-    assert_eq!(said(&bench, "web"), "no suitable node (there are no nodes)");
+    let mut harness = harness([]);
+    placed(&mut harness, service("web"));
+    assert_eq!(said(&harness, "web"), "no suitable node (there are no nodes)");
 }
 
 #[test]
 fn a_message_is_written_once_and_again_when_it_changes() {
-    let mut bench = bench([]);
-    placed(&mut bench, service("web"));
-    assert!(bench.pass().is_empty());
-    bench.add(node(1).label("x", "y"));
-    bench.edit_node(NodeId::from_bits(1), |node| node.spec.availability = Availability::Pause);
-    assert!(!bench.pass().is_empty());
-    assert_eq!(said(&bench, "web"), "no suitable node (0 of 1 node: 1 paused)");
+    let mut harness = harness([]);
+    placed(&mut harness, service("web"));
+    assert!(harness.pass().is_empty());
+    harness.add(node(1).label("x", "y"));
+    harness.edit_node(NodeId::from_bits(1), |node| node.spec.availability = Availability::Pause);
+    assert!(!harness.pass().is_empty());
+    assert_eq!(said(&harness, "web"), "no suitable node (0 of 1 node: 1 paused)");
 }
 
 #[test]
 fn a_global_task_waits_for_room_on_its_own_node() {
-    let mut bench = bench([node(1), node(2).resources(4, GIB)]);
-    placed(&mut bench, service("agent").global().memory(2 * GIB));
+    let mut harness = harness([node(1), node(2).resources(4, GIB)]);
+    placed(&mut harness, service("agent").global().memory(2 * GIB));
     assert_eq!(
-        said(&bench, "agent"),
+        said(&harness, "agent"),
         "no room on its node node-2: out of memory (needs 2 GiB, largest free 1 GiB)"
     );
 }
 
 #[test]
 fn what_a_task_holds_is_free_when_its_end_is_confirmed_and_not_before() {
-    let mut bench = bench([node(1)]);
-    let old = bench.create(service("old").host_port(80));
-    bench.settle();
-    bench.remove(old);
-    let new = bench.create(service("new").host_port(80));
-    bench.pass();
-    assert_eq!(said(&bench, "new"), "no suitable node (0 of 1 node: 1 has port 80/tcp in use)");
-    bench.settle();
-    assert_eq!(bench.states(new), [TaskState::Running]);
+    let mut harness = harness([node(1)]);
+    let old = harness.create(service("old").host_port(80));
+    harness.settle();
+    harness.remove(old);
+    let new = harness.create(service("new").host_port(80));
+    harness.pass();
+    assert_eq!(said(&harness, "new"), "no suitable node (0 of 1 node: 1 has port 80/tcp in use)");
+    harness.settle();
+    assert_eq!(harness.states(new), [TaskState::Running]);
 }
 
 #[test]
 fn devices_that_are_asked_for_by_name_are_one_tasks_at_a_time() {
-    let mut bench = bench([node(1), node(2).generic(&["a.example/card=x", "a.example/card=y"])]);
-    let own = |bench: &Bench, id| bench.live(id)[0].generic.get("a.example/card").map(ToString::to_string);
-    let one = bench.create(service("one").device("a.example/card=y"));
-    bench.settle();
-    assert_eq!(own(&bench, one).as_deref(), Some("y"));
-    let all = bench.create(service("all").device("a.example/card=all"));
-    bench.pass();
+    let mut harness = harness([node(1), node(2).generic(&["a.example/card=x", "a.example/card=y"])]);
+    let own = |harness: &TestHarness, id| {
+        harness.live(id)[0].generic.get("a.example/card").map(ToString::to_string)
+    };
+    let one = harness.create(service("one").device("a.example/card=y"));
+    harness.settle();
+    assert_eq!(own(&harness, one).as_deref(), Some("y"));
+    let all = harness.create(service("all").device("a.example/card=all"));
+    harness.pass();
     assert_eq!(
-        said(&bench, "all"),
+        said(&harness, "all"),
         "no suitable node (0 of 2 nodes: 1 lacks a.example/card=all; 1 has a.example/card=all in use)"
     );
-    bench.remove(one);
-    bench.settle();
-    assert_eq!(own(&bench, all).as_deref(), Some("x,y"));
-    placed(&mut bench, service("any").generic("a.example/card", 1));
-    assert!(said(&bench, "any").ends_with("2 short of a.example/card (needs 1, most free 0))"));
+    harness.remove(one);
+    harness.settle();
+    assert_eq!(own(&harness, all).as_deref(), Some("x,y"));
+    placed(&mut harness, service("any").generic("a.example/card", 1));
+    assert!(said(&harness, "any").ends_with("2 short of a.example/card (needs 1, most free 0))"));
 }
 
 #[test]
 fn a_task_of_a_service_that_is_removed_gets_no_node() {
-    let mut bench = bench([]);
-    let web = bench.create(service("web"));
-    bench.pass();
-    bench.add(node(1));
-    bench.remove(web);
-    assert!(crate::scheduler::decide(&bench.state, bench.now, &bench.liveness).is_empty());
+    let mut harness = harness([]);
+    let web = harness.create(service("web"));
+    harness.pass();
+    harness.add(node(1));
+    harness.remove(web);
+    assert!(crate::scheduler::decide(&harness.state, harness.now, &harness.liveness).is_empty());
 }
 
 #[test]
 fn a_task_keeps_its_node() {
-    let mut bench = bench((1..=2).map(node));
-    let id = bench.create(service("web"));
-    bench.pass();
-    let task = bench.live(id)[0].clone();
+    let mut harness = harness((1..=2).map(node));
+    let id = harness.create(service("web"));
+    harness.pass();
+    let task = harness.live(id)[0].clone();
     let other = NodeId::from_bits(3 - task.node.unwrap().bits());
-    bench.change(Change::AssignTask {
+    harness.change(Change::AssignTask {
         task: task.id,
         node: other,
-        at: bench.now,
+        at: harness.now,
         addresses: vec![],
         generic: Default::default(),
     });
-    assert_eq!(bench.live(id)[0].node, task.node);
+    assert_eq!(harness.live(id)[0].node, task.node);
 }
 
 #[test]
 fn a_new_leader_gives_the_nodes_a_heartbeat_period_to_call_and_then_uses_those_that_did() {
-    let mut bench = bench((1..=2).map(node));
-    bench.pass();
-    bench.liveness = Liveness { leader_since: bench.now, ..Liveness::default() };
-    bench.offline.insert(NodeId::from_bits(1));
-    assert_eq!(placed(&mut bench, service("web").replicas(2)), BTreeMap::new());
-    bench.now = bench.now + ClusterSpec::default().heartbeat_period;
-    bench.pass();
-    let web = bench.state.service_named(&"web".parse().unwrap()).unwrap().id;
-    assert_eq!(per_node(&bench, web), BTreeMap::from([(2, 2)]));
+    let mut harness = harness((1..=2).map(node));
+    harness.pass();
+    harness.liveness = Liveness { leader_since: harness.now, ..Liveness::default() };
+    harness.offline.insert(NodeId::from_bits(1));
+    assert_eq!(placed(&mut harness, service("web").replicas(2)), BTreeMap::new());
+    harness.now = harness.now + ClusterSpec::default().heartbeat_period;
+    harness.pass();
+    let web = harness.state.service_named(&"web".parse().unwrap()).unwrap().id;
+    assert_eq!(per_node(&harness, web), BTreeMap::from([(2, 2)]));
 }
 
 #[test]
 fn when_all_nodes_have_called_a_new_leader_waits_for_nothing() {
-    let mut bench = bench((1..=2).map(node));
-    bench.pass();
-    bench.liveness = Liveness { leader_since: bench.now, ..Liveness::default() };
-    assert_eq!(placed(&mut bench, service("web").replicas(2)), BTreeMap::from([(1, 1), (2, 1)]));
+    let mut harness = harness((1..=2).map(node));
+    harness.pass();
+    harness.liveness = Liveness { leader_since: harness.now, ..Liveness::default() };
+    assert_eq!(placed(&mut harness, service("web").replicas(2)), BTreeMap::from([(1, 1), (2, 1)]));
 }
 
 #[test]
 fn a_node_without_a_session_gets_no_new_tasks() {
-    let mut bench = bench([node(1)]);
-    bench.pass();
+    let mut harness = harness([node(1)]);
+    harness.pass();
     let node = NodeId::from_bits(1);
-    bench.contact(node).connected = false;
-    bench.offline.insert(node);
-    placed(&mut bench, service("web"));
-    assert_eq!(said(&bench, "web"), "no suitable node (0 of 1 node: 1 not connected just now)");
+    harness.contact(node).connected = false;
+    harness.offline.insert(node);
+    placed(&mut harness, service("web"));
+    assert_eq!(said(&harness, "web"), "no suitable node (0 of 1 node: 1 not connected just now)");
 }
 
 #[test]
 fn a_node_short_of_disk_space_keeps_its_tasks_and_gets_others_once_there_is_room() {
-    let mut bench = bench([node(1)]);
-    let web = bench.create(service("web"));
-    bench.settle();
-    let full = |bench: &mut Bench, pressure: &str| {
+    let mut harness = harness([node(1)]);
+    let web = harness.create(service("web"));
+    harness.settle();
+    let full = |harness: &mut TestHarness, pressure: &str| {
         let of_node = |node: &mut Node| node.description.as_mut().unwrap().disk.pressure = pressure.into();
-        bench.edit_node(NodeId::from_bits(1), of_node);
+        harness.edit_node(NodeId::from_bits(1), of_node);
     };
-    full(&mut bench, "/data is 96 % full");
-    placed(&mut bench, service("db"));
-    bench.settle();
-    assert_eq!(said(&bench, "db"), "no suitable node (0 of 1 node: 1 out of room (/data is 96 % full))");
-    assert_eq!(bench.states(web), [TaskState::Running]);
-    full(&mut bench, "");
-    bench.settle();
-    let db = bench.state.service_named(&"db".parse().unwrap()).unwrap().id;
-    assert_eq!(bench.states(db), [TaskState::Running]);
+    full(&mut harness, "/data is 96 % full");
+    placed(&mut harness, service("db"));
+    harness.settle();
+    assert_eq!(said(&harness, "db"), "no suitable node (0 of 1 node: 1 out of room (/data is 96 % full))");
+    assert_eq!(harness.states(web), [TaskState::Running]);
+    full(&mut harness, "");
+    harness.settle();
+    let db = harness.state.service_named(&"db".parse().unwrap()).unwrap().id;
+    assert_eq!(harness.states(db), [TaskState::Running]);
 }
 
 #[test]
 fn a_node_that_rejected_a_task_gets_another_only_if_no_other_node_fits() {
-    let mut bench = bench([node(1), node(2)]);
-    let web = bench.create(service("web").replicas(3).image(MISSING_ON_FIRST_IMAGE));
-    bench.run_for(Duration::from_secs(60));
-    assert_eq!(per_node(&bench, web), [(2, 3)].into());
-    assert!(bench.live(web).iter().all(|task| task.status.state == TaskState::Running));
-    let rejected = |bench: &Bench, id| {
-        bench.state.tasks_of(id).filter(|task| task.status.state == TaskState::Rejected).count()
+    let mut harness = harness([node(1), node(2)]);
+    let web = harness.create(service("web").replicas(3).image(MISSING_ON_FIRST_IMAGE));
+    harness.run_for(Duration::from_secs(60));
+    assert_eq!(per_node(&harness, web), [(2, 3)].into());
+    assert!(harness.live(web).iter().all(|task| task.status.state == TaskState::Running));
+    let rejected = |harness: &TestHarness, id| {
+        harness.state.tasks_of(id).filter(|task| task.status.state == TaskState::Rejected).count()
     };
-    assert!(rejected(&bench, web) <= 3, "each slot is tried there once at most");
-    let db = bench.create(service("db").image(MISSING_ON_FIRST_IMAGE).constraint("node.hostname==node-1"));
-    bench.run_for(Duration::from_secs(60));
-    assert!(rejected(&bench, db) > 1, "there is no other node");
+    assert!(rejected(&harness, web) <= 3, "each slot is tried there once at most");
+    let db = harness.create(service("db").image(MISSING_ON_FIRST_IMAGE).constraint("node.hostname==node-1"));
+    harness.run_for(Duration::from_secs(60));
+    assert!(rejected(&harness, db) > 1, "there is no other node");
 }
 
 #[test]
 fn a_node_on_which_a_service_keeps_failing_is_avoided_for_a_while() {
-    let mut bench = bench([node(1), node(2)]);
+    let mut harness = harness([node(1), node(2)]);
     // The second node is taken, so the first one has the fewest tasks each time.
-    let busy = bench.create(service("busy").replicas(3).constraint("node.hostname==node-2"));
-    bench.settle();
-    let web = bench.create(service("web").image(BROKEN_ON_FIRST_IMAGE));
-    bench.run_for(Duration::from_secs(200));
-    assert_eq!(per_node(&bench, web), [(2, 1)].into());
-    assert_eq!(bench.live(web)[0].status.state, TaskState::Running);
-    let failed = bench.tasks(web).iter().filter(|task| task.status.state == TaskState::Failed).count();
+    let busy = harness.create(service("busy").replicas(3).constraint("node.hostname==node-2"));
+    harness.settle();
+    let web = harness.create(service("web").image(BROKEN_ON_FIRST_IMAGE));
+    harness.run_for(Duration::from_secs(200));
+    assert_eq!(per_node(&harness, web), [(2, 1)].into());
+    assert_eq!(harness.live(web)[0].status.state, TaskState::Running);
+    let failed = harness.tasks(web).iter().filter(|task| task.status.state == TaskState::Failed).count();
     assert_eq!(failed, 3);
-    assert_eq!(bench.live(busy).len(), 3);
+    assert_eq!(harness.live(busy).len(), 3);
     // Another version may well run there.
-    bench.update_image(web, "app:2");
-    bench.settle();
-    assert_eq!(per_node(&bench, web), [(1, 1)].into());
+    harness.update_image(web, "app:2");
+    harness.settle();
+    assert_eq!(per_node(&harness, web), [(1, 1)].into());
 }
 
 #[test]
 fn a_task_goes_where_the_plugin_of_its_volume_is() {
-    let mut bench = bench((1..=3).map(node));
-    bench.edit_node(NodeId::from_bits(2), |node| {
+    let mut harness = harness((1..=3).map(node));
+    harness.edit_node(NodeId::from_bits(2), |node| {
         node.description.as_mut().unwrap().volume_plugins.insert("netapp".into());
     });
     let of = |plugin: &str| {
@@ -351,25 +354,25 @@ fn a_task_goes_where_the_plugin_of_its_volume_is() {
         MountKind::Volume { name: Some("data".into()), options }
     };
     let web = service("web").replicas(2).mount(of("netapp"));
-    assert_eq!(placed(&mut bench, web), BTreeMap::from([(2, 2)]));
-    assert_eq!(placed(&mut bench, service("db").mount(of("rexray"))), BTreeMap::new());
+    assert_eq!(placed(&mut harness, web), BTreeMap::from([(2, 2)]));
+    assert_eq!(placed(&mut harness, service("db").mount(of("rexray"))), BTreeMap::new());
     let expected =
         "no suitable node (0 of 3 nodes: 3 lack volume plugin rexray, which would have to run there)";
-    assert_eq!(said(&bench, "db"), expected);
+    assert_eq!(said(&harness, "db"), expected);
 }
 
 #[test]
 fn a_task_goes_where_its_runtime_is() {
-    let mut bench = bench((1..=3).map(node));
-    bench.edit_node(NodeId::from_bits(2), |node| {
+    let mut harness = harness((1..=3).map(node));
+    harness.edit_node(NodeId::from_bits(2), |node| {
         node.description.as_mut().unwrap().runtimes.insert("runsc".into());
     });
     let under = |name: &str| Confinement { runtime: Some(name.into()), ..Default::default() };
     assert_eq!(
-        placed(&mut bench, service("web").replicas(2).confined(under("runsc"))),
+        placed(&mut harness, service("web").replicas(2).confined(under("runsc"))),
         BTreeMap::from([(2, 2)])
     );
-    assert_eq!(placed(&mut bench, service("db").confined(under("kata"))), BTreeMap::new());
+    assert_eq!(placed(&mut harness, service("db").confined(under("kata"))), BTreeMap::new());
     let expected = "no suitable node (0 of 3 nodes: 3 lack runtime kata, see `shoal daemon --add-runtime`)";
-    assert_eq!(said(&bench, "db"), expected);
+    assert_eq!(said(&harness, "db"), expected);
 }

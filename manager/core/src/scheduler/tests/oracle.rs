@@ -4,13 +4,13 @@ use super::pools::{WISHES, any_node, cluster};
 use crate::{
     scheduler,
     state::Change,
-    testing::{Bench, oracle::best},
+    testing::{TestHarness, oracle::best},
 };
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use proto::model::{NodeId, Task};
 
-fn best_of_all(bench: &Bench, task: &Task) -> Option<NodeId> {
-    best(&bench.state, task, |_| true)
+fn best_of_all(harness: &TestHarness, task: &Task) -> Option<NodeId> {
+    best(&harness.state, task, |_| true)
 }
 
 proptest! {
@@ -23,30 +23,30 @@ proptest! {
         services in vec(vec(select(WISHES.to_vec()), 0..4), 2..7),
         rounds in vec(vec(option::of(0u32..7), 7), 1..5),
     ) {
-        let (mut bench, services) = cluster(nodes, services);
+        let (mut harness, services) = cluster(nodes, services);
         for round in rounds {
             for (&service, replicas) in services.iter().zip(round) {
-                replicas.into_iter().for_each(|replicas| bench.scale(service, replicas));
+                replicas.into_iter().for_each(|replicas| harness.scale(service, replicas));
             }
-            bench.fill_slots();
+            harness.fill_slots();
             // Some have to be near others that are placed after them.
             loop {
-                let decision = scheduler::decide(&bench.state, bench.now, &bench.liveness);
+                let decision = scheduler::decide(&harness.state, harness.now, &harness.liveness);
                 if decision.is_empty() {
                     break;
                 }
                 for change in decision.transactions.into_iter().flat_map(|transaction| transaction.changes) {
                     if let Change::AssignTask { task, node, .. } = &change {
-                        let task = bench.state.task(*task).unwrap();
-                        prop_assert_eq!(best_of_all(&bench, task), Some(*node), "{}", task.name());
+                        let task = harness.state.task(*task).unwrap();
+                        prop_assert_eq!(best_of_all(&harness, task), Some(*node), "{}", task.name());
                     }
-                    bench.change(change);
+                    harness.change(change);
                 }
             }
-            for task in bench.state.tasks_unplaced().filter(|task| task.is_runnable()) {
-                prop_assert_eq!(best_of_all(&bench, task), None, "{} waits", task.name());
+            for task in harness.state.tasks_unplaced().filter(|task| task.is_runnable()) {
+                prop_assert_eq!(best_of_all(&harness, task), None, "{} waits", task.name());
             }
-            bench.agents_obey();
+            harness.agents_obey();
         }
     }
 }

@@ -1,9 +1,9 @@
 //! Pools against looking at all nodes for each group of tasks: whatever services ask for, the same is decided.
 
-use super::{GIB, bench};
+use super::{GIB, harness};
 use crate::{
     scheduler::{self, Pools, Waiting},
-    testing::{Bench, MISSING_ON_FIRST_IMAGE, NodeBuilder, ServiceBuilder, node, service},
+    testing::{MISSING_ON_FIRST_IMAGE, NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };
 use proptest::{collection::vec, option, prelude::*, sample::select};
 use proto::model::{PlacementStrategy, ServiceId};
@@ -57,18 +57,18 @@ fn node_of(n: u32, zone: u8, has_ssd: bool, gib: u64) -> NodeBuilder {
 }
 
 /// A cluster of such nodes with services that have no tasks yet, `s0` and so on.
-pub(super) fn cluster(nodes: Vec<Kind>, services: Vec<Vec<Wish>>) -> (Bench, Vec<ServiceId>) {
-    let mut bench = bench([]);
+pub(super) fn cluster(nodes: Vec<Kind>, services: Vec<Vec<Wish>>) -> (TestHarness, Vec<ServiceId>) {
+    let mut harness = harness([]);
     for (n, (zone, has_ssd, gib, taints)) in (1..).zip(nodes) {
-        let id = bench.add(node_of(n, zone, has_ssd, gib));
-        bench.taint(id, taints);
+        let id = harness.add(node_of(n, zone, has_ssd, gib));
+        harness.taint(id, taints);
     }
     let create = |(n, wishes): (usize, Vec<Wish>)| {
         let service = service(&format!("s{n}")).replicas(0);
-        bench.create(wishes.into_iter().fold(service, |service, wish| wish(service)))
+        harness.create(wishes.into_iter().fold(service, |service, wish| wish(service)))
     };
     let services = services.into_iter().enumerate().map(create).collect();
-    (bench, services)
+    (harness, services)
 }
 
 proptest! {
@@ -80,21 +80,21 @@ proptest! {
         services in vec(vec(select([&WISHES[..], &MORE_WISHES].concat()), 0..3), 2..8),
         rounds in vec(vec(option::of(0u32..6), 8), 1..5),
     ) {
-        let (mut bench, services) = cluster(nodes, services);
+        let (mut harness, services) = cluster(nodes, services);
         for round in rounds {
             for (&service, replicas) in services.iter().zip(round) {
-                replicas.into_iter().for_each(|replicas| bench.scale(service, replicas));
+                replicas.into_iter().for_each(|replicas| harness.scale(service, replicas));
             }
-            bench.fill_slots();
-            bench.hear_all();
+            harness.fill_slots();
+            harness.hear_all();
             let decide = |pools| {
                 let waiting = &mut Waiting::default();
-                scheduler::decide_with(pools, &bench.state, bench.now, &bench.liveness, waiting)
+                scheduler::decide_with(pools, &harness.state, harness.now, &harness.liveness, waiting)
             };
             prop_assert_eq!(decide(Pools::default()), decide(Pools::none()));
             for _ in 0..3 {
-                bench.pass();
-                bench.agents_obey();
+                harness.pass();
+                harness.agents_obey();
             }
         }
     }

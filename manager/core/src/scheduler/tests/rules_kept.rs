@@ -1,10 +1,10 @@
 //! Rules of placement against all that may happen: hard ones are never broken by a placement, soft ones only if nothing else fits,
 //! and nobody waits who could be placed.
 
-use super::{GIB, bench, per_node};
+use super::{GIB, harness, per_node};
 use crate::{
     scheduler::fits,
-    testing::{Bench, NodeBuilder, ServiceBuilder, node, service},
+    testing::{NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };
 use proptest::{collection, option, prelude::*, sample::select};
 use proto::model::{Node, ServiceId, TaskState};
@@ -66,9 +66,9 @@ fn rack(node: &Node) -> Option<String> {
 }
 
 /// The nodes of a service's tasks, one for each.
-fn nodes_of(bench: &Bench, service: ServiceId) -> Vec<Arc<Node>> {
-    let nodes = bench.live(service);
-    nodes.iter().filter_map(|task| bench.state.node(task.node?).cloned()).collect()
+fn nodes_of(harness: &TestHarness, service: ServiceId) -> Vec<Arc<Node>> {
+    let nodes = harness.live(service);
+    nodes.iter().filter_map(|task| harness.state.node(task.node?).cloned()).collect()
 }
 
 fn are_together(one: &Node, other: &Node, by_rack: bool) -> bool {
@@ -76,9 +76,9 @@ fn are_together(one: &Node, other: &Node, by_rack: bool) -> bool {
 }
 
 /// Whether a rule of a service is kept, worked out by looking at every pair of tasks. Tasks only come, so it is so for ever.
-fn is_kept(bench: &Bench, services: &BTreeMap<&str, ServiceId>, own: &str, rule: Rule) -> bool {
-    let tasks = nodes_of(bench, services[own]);
-    let others = |name| nodes_of(bench, services[name]);
+fn is_kept(harness: &TestHarness, services: &BTreeMap<&str, ServiceId>, own: &str, rule: Rule) -> bool {
+    let tasks = nodes_of(harness, services[own]);
+    let others = |name| nodes_of(harness, services[name]);
     match rule {
         Rule::Near(name, by_rack) if name == own => {
             let racks: BTreeSet<_> = tasks.iter().map(|node| rack(node)).collect();
@@ -105,15 +105,15 @@ fn is_kept(bench: &Bench, services: &BTreeMap<&str, ServiceId>, own: &str, rule:
 }
 
 /// A cluster with one task of a service.
-fn with_db(nodes: Vec<NodeBuilder>) -> (Bench, ServiceId) {
-    let mut bench = bench(nodes);
-    let db = bench.create(service("db"));
-    bench.pass();
-    (bench, db)
+fn with_db(nodes: Vec<NodeBuilder>) -> (TestHarness, ServiceId) {
+    let mut harness = harness(nodes);
+    let db = harness.create(service("db"));
+    harness.pass();
+    (harness, db)
 }
 
-fn waits(bench: &Bench, service: ServiceId) -> bool {
-    bench.live(service).iter().any(|task| task.status.state == TaskState::Pending)
+fn waits(harness: &TestHarness, service: ServiceId) -> bool {
+    harness.live(service).iter().any(|task| task.status.state == TaskState::Pending)
 }
 
 proptest! {
@@ -123,23 +123,23 @@ proptest! {
         rules in collection::vec((0usize..3, rule()), 0..5),
         rounds in collection::vec((0usize..3, 1u32..5), 1..6),
     ) {
-        let mut bench = bench(nodes);
+        let mut harness = harness(nodes);
         let mut services = BTreeMap::new();
         for (nth, name) in NAMES.into_iter().enumerate() {
             let own = rules.iter().filter(|(of, _)| *of == nth);
             let spec = service(name).label("name", name).replicas(0).memory(GIB / 2);
-            services.insert(name, bench.create(own.fold(spec, |spec, (_, rule)| rule.add(spec))));
+            services.insert(name, harness.create(own.fold(spec, |spec, (_, rule)| rule.add(spec))));
         }
         for (which, more) in rounds {
             let id = services[NAMES[which]];
-            let before = bench.live(id).len() as u32;
-            bench.scale(id, before + more);
-            bench.pass();
+            let before = harness.live(id).len() as u32;
+            harness.scale(id, before + more);
+            harness.pass();
             for (of, rule) in &rules {
-                prop_assert!(is_kept(&bench, &services, NAMES[*of], *rule), "{} breaks {rule:?}", NAMES[*of]);
+                prop_assert!(is_kept(&harness, &services, NAMES[*of], *rule), "{} breaks {rule:?}", NAMES[*of]);
             }
-            for id in services.values().filter(|id| waits(&bench, **id)) {
-                let fits = fits(&bench.state, &bench.service(*id), &bench.liveness, bench.now).unwrap();
+            for id in services.values().filter(|id| waits(&harness, **id)) {
+                let fits = fits(&harness.state, &harness.service(*id), &harness.liveness, harness.now).unwrap();
                 prop_assert!(fits.iter().all(|fit| !fit.reasons.is_empty()), "{fits:?}");
             }
         }
@@ -153,7 +153,7 @@ proptest! {
         count in 1u32..12,
         spread: bool,
     ) {
-        let (mut bench, db) = with_db(nodes.clone());
+        let (mut harness, db) = with_db(nodes.clone());
         let (mut at_once, _) = with_db(nodes);
         let mut web = service("web").replicas(0).memory(GIB / 2);
         let [near_db, rack_0, apart, together] = weights;
@@ -172,10 +172,10 @@ proptest! {
         if spread {
             web = web.spread("rack");
         }
-        let db = nodes_of(&bench, db)[0].id;
-        let id = bench.create(web.clone());
+        let db = nodes_of(&harness, db)[0].id;
+        let id = harness.create(web.clone());
         for replicas in 1..=count {
-            let before = nodes_of(&bench, id);
+            let before = nodes_of(&harness, id);
             let cost = |node: &Node| {
                 let is_near = |by_rack| before.iter().any(|other| are_together(node, other, by_rack));
                 let is_alone = before.is_empty() && rack(node).is_some();
@@ -184,18 +184,18 @@ proptest! {
                     + apart * u32::from(is_near(false))
                     + together * u32::from(!is_near(true) && !is_alone)
             };
-            let fits = fits(&bench.state, &bench.service(id), &bench.liveness, bench.now).unwrap();
+            let fits = fits(&harness.state, &harness.service(id), &harness.liveness, harness.now).unwrap();
             let fitting = fits.iter().filter(|fit| fit.reasons.is_empty());
-            let least = fitting.map(|fit| cost(bench.state.node(fit.node).unwrap())).min();
+            let least = fitting.map(|fit| cost(harness.state.node(fit.node).unwrap())).min();
             let told = fits.iter().find(|fit| fit.is_next).map(|fit| fit.node);
-            bench.scale(id, replicas);
-            bench.pass();
-            let task = bench.live(id).into_iter().max_by_key(|task| task.slot).unwrap();
+            harness.scale(id, replicas);
+            harness.pass();
+            let task = harness.live(id).into_iter().max_by_key(|task| task.slot).unwrap();
             prop_assert_eq!(task.node, told);
-            prop_assert_eq!(task.node.map(|node| cost(bench.state.node(node).unwrap())), least);
+            prop_assert_eq!(task.node.map(|node| cost(harness.state.node(node).unwrap())), least);
         }
         let together = at_once.create(web.replicas(count));
         at_once.pass();
-        prop_assert_eq!(per_node(&at_once, together), per_node(&bench, id));
+        prop_assert_eq!(per_node(&at_once, together), per_node(&harness, id));
     }
 }

@@ -3,7 +3,7 @@
 use super::Refusal;
 use crate::{
     homes::kept_volumes,
-    state::{Event, Holder, ObjectId, State},
+    state::{Event, IpamOwner, ObjectId, State},
 };
 use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskStatus};
 use std::collections::BTreeSet;
@@ -21,7 +21,7 @@ impl State {
             return Err(Refusal::InUse(ObjectId::Network(network)));
         }
         let node = task.node.ok_or(Refusal::NotFound(ObjectId::Task(id)))?;
-        self.check_number(network, number, Holder::Task(id))?;
+        self.check_number(network, number, IpamOwner::Task(id))?;
         self.check_takes_part(network, node)?;
         let version = self.version();
         Ok(self.change_task(id, |task| {
@@ -95,7 +95,7 @@ impl State {
 
     fn give_all_up(&mut self, task: TaskId, left: Vec<NetworkAddress>) {
         for address in left {
-            self.give_up(address.network, address.number, Holder::Task(task));
+            self.give_up(address.network, address.number, IpamOwner::Task(task));
             self.touch(address.network);
         }
     }

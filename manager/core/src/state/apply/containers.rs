@@ -1,7 +1,7 @@
 //! Applying changes of which containers beside the services are in networks.
 
 use super::{Refusal, put};
-use crate::state::{Event, Holder, ObjectId, State};
+use crate::state::{Event, IpamOwner, ObjectId, State};
 use proto::model::{AttachedContainer, NetworkId, NodeId, TaskId};
 
 impl State {
@@ -14,10 +14,10 @@ impl State {
         if self.node(attached.node).is_none() {
             return Err(Refusal::NotFound(ObjectId::Node(attached.node)));
         }
-        self.check_number(id, attached.number, Holder::Container(container))?;
+        self.check_number(id, attached.number, IpamOwner::Container(container))?;
         self.check_takes_part(id, attached.node)?;
         self.detach_container(id, container);
-        self.hold(id, attached.number, Holder::Container(container));
+        self.hold(id, attached.number, IpamOwner::Container(container));
         let attached = AttachedContainer { edition: self.version(), ..attached.clone() };
         self.change_network(id, |network| drop(network.containers.insert(container, attached)));
         Ok(put(ObjectId::Network(id)))
@@ -31,7 +31,7 @@ impl State {
 
     fn detach_container(&mut self, id: NetworkId, container: TaskId) -> Option<Event> {
         let number = self.network(id)?.containers.get(&container)?.number;
-        self.give_up(id, number, Holder::Container(container));
+        self.give_up(id, number, IpamOwner::Container(container));
         self.change_network(id, |network| drop(network.containers.remove(&container)));
         Some(put(ObjectId::Network(id)))
     }
@@ -54,21 +54,21 @@ impl State {
 #[cfg(test)]
 mod tests {
     use crate::{
-        state::{Change, Holder, ObjectId, Refusal, State, Transaction},
-        testing::{Bench, network_spec, node, service},
+        state::{Change, IpamOwner, ObjectId, Refusal, State, Transaction},
+        testing::{TestHarness, network_spec, node, service},
     };
     use proto::model::{AttachedContainer, NetworkId, NodeId, NodeLease, TaskId};
 
     const CONTAINER: TaskId = TaskId::from_bits(70);
 
     /// A cluster with a network in which the first of two nodes runs a task.
-    fn bench() -> (Bench, NetworkId, [NodeId; 2]) {
-        let mut bench = Bench::new();
-        let nodes = [1, 2].map(|number| bench.add(node(number)));
-        let front = bench.add_network(network_spec("front"));
-        bench.create(service("web").constraint("node.hostname==node-1").network(front));
-        bench.settle();
-        (bench, front, nodes)
+    fn harness() -> (TestHarness, NetworkId, [NodeId; 2]) {
+        let mut harness = TestHarness::new();
+        let nodes = [1, 2].map(|number| harness.add(node(number)));
+        let front = harness.add_network(network_spec("front"));
+        harness.create(service("web").constraint("node.hostname==node-1").network(front));
+        harness.settle();
+        (harness, front, nodes)
     }
 
     fn attach(network: NetworkId, container: TaskId, node: NodeId, number: u32) -> Change {
@@ -84,56 +84,59 @@ mod tests {
         Change::DetachContainer { network, container, edition }
     }
 
-    fn refused(bench: &mut Bench, change: Change) -> Refusal {
-        bench.state.apply(&Transaction::of(vec![change])).unwrap_err()
+    fn refused(harness: &mut TestHarness, change: Change) -> Refusal {
+        harness.state.apply(&Transaction::of(vec![change])).unwrap_err()
     }
 
     #[test]
     fn a_containers_number_is_nobody_elses_until_it_is_given_back() {
-        let (mut bench, network, [node, other]) = bench();
-        let by_task = bench.state.held_in(network).find(|(_, holder)| matches!(holder, Holder::Task(_)));
+        let (mut harness, network, [node, other]) = harness();
+        let by_task = harness.state.held_in(network).find(|(_, holder)| matches!(holder, IpamOwner::Task(_)));
         let (taken, holder) = by_task.unwrap();
-        let refusal = refused(&mut bench, attach(network, CONTAINER, node, taken));
+        let refusal = refused(&mut harness, attach(network, CONTAINER, node, taken));
         assert_eq!(refusal, Refusal::NumberTaken { network, number: taken, holder });
         assert_eq!(
-            refused(&mut bench, attach(network, CONTAINER, other, 9)),
+            refused(&mut harness, attach(network, CONTAINER, other, 9)),
             Refusal::NoLease { network, node: other }
         );
 
-        bench.change(attach(network, CONTAINER, node, 9));
+        harness.change(attach(network, CONTAINER, node, 9));
         let second = TaskId::from_bits(71);
-        let holder = Holder::Container(CONTAINER);
-        let refusal = refused(&mut bench, attach(network, second, node, 9));
+        let holder = IpamOwner::Container(CONTAINER);
+        let refusal = refused(&mut harness, attach(network, second, node, 9));
         assert_eq!(refusal, Refusal::NumberTaken { network, number: 9, holder });
         let lease = Some(NodeLease { number: 9, blocks: Default::default() });
-        let refusal = refused(&mut bench, Change::SetNodeLease { network, node: other, lease });
+        let refusal = refused(&mut harness, Change::SetNodeLease { network, node: other, lease });
         assert_eq!(refusal, Refusal::NumberTaken { network, number: 9, holder });
 
-        let late = detach(&bench.state, network, CONTAINER);
-        bench.change(attach(network, CONTAINER, node, 10));
-        bench.change(late);
-        bench.change(attach(network, second, node, 9));
-        let detached = detach(&bench.state, network, second);
-        bench.change(detached.clone());
-        bench.change(detached);
-        assert_eq!((bench.state.holder(network, 9), bench.state.holder(network, 10)), (None, Some(holder)));
+        let late = detach(&harness.state, network, CONTAINER);
+        harness.change(attach(network, CONTAINER, node, 10));
+        harness.change(late);
+        harness.change(attach(network, second, node, 9));
+        let detached = detach(&harness.state, network, second);
+        harness.change(detached.clone());
+        harness.change(detached);
+        assert_eq!(
+            (harness.state.holder(network, 9), harness.state.holder(network, 10)),
+            (None, Some(holder))
+        );
     }
 
     #[test]
     fn a_container_keeps_its_node_in_the_network_and_the_network_in_the_cluster() {
-        let (mut bench, network, [node, _]) = bench();
-        bench.change(attach(network, CONTAINER, node, 9));
-        let web = bench.state.services().next().unwrap().id;
-        bench.remove(web);
-        bench.settle();
+        let (mut harness, network, [node, _]) = harness();
+        harness.change(attach(network, CONTAINER, node, 9));
+        let web = harness.state.services().next().unwrap().id;
+        harness.remove(web);
+        harness.settle();
         let in_use = Refusal::InUse(ObjectId::Network(network));
-        assert_eq!(refused(&mut bench, Change::SetNodeLease { network, node, lease: None }), in_use);
-        assert_eq!(refused(&mut bench, Change::DeleteNetwork(network)), in_use);
-        let restored = State::from_image(bench.state.to_image()).unwrap();
-        assert_eq!(restored, bench.state);
+        assert_eq!(refused(&mut harness, Change::SetNodeLease { network, node, lease: None }), in_use);
+        assert_eq!(refused(&mut harness, Change::DeleteNetwork(network)), in_use);
+        let restored = State::from_image(harness.state.to_image()).unwrap();
+        assert_eq!(restored, harness.state);
 
-        bench.remove_node(node);
-        assert_eq!(bench.state.held_in(network).count(), 0);
-        assert!(bench.state.network(network).unwrap().containers.is_empty());
+        harness.remove_node(node);
+        assert_eq!(harness.state.held_in(network).count(), 0);
+        assert!(harness.state.network(network).unwrap().containers.is_empty());
     }
 }

@@ -9,7 +9,7 @@ mod stacks;
 mod sure;
 mod tasks;
 
-use super::{Change, Event, EventKind, Holder, ObjectId, State, Transaction};
+use super::{Change, Event, EventKind, IpamOwner, ObjectId, State, Transaction};
 use crate::ports::PortNumber;
 use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
 use serde::{Deserialize, Serialize};
@@ -68,7 +68,7 @@ pub enum Refusal {
         /// The number.
         number: u32,
         /// Who holds it.
-        holder: Holder,
+        holder: IpamOwner,
     },
     /// A number that no one can hold.
     #[error("network {network} has no number {number} to give out")]

@@ -3,7 +3,7 @@
 use super::{Refusal, deleted, put};
 use crate::{
     ipam,
-    state::{Event, Holder, ObjectId, State},
+    state::{Event, IpamOwner, ObjectId, State},
 };
 use proto::model::{Network, NetworkId, NodeId, NodeLease};
 use std::sync::Arc;
@@ -33,7 +33,7 @@ impl State {
     }
 
     pub(super) fn delete_network(&mut self, id: NetworkId) -> Result<Event, Refusal> {
-        let is_held = self.held_in(id).any(|(_, holder)| !matches!(holder, Holder::Node(_)));
+        let is_held = self.held_in(id).any(|(_, holder)| !matches!(holder, IpamOwner::Node(_)));
         if is_held || self.services_in(id).next().is_some() {
             return Err(Refusal::InUse(ObjectId::Network(id)));
         }
@@ -83,7 +83,7 @@ impl State {
         if self.node(node).is_none() {
             return Err(Refusal::NotFound(ObjectId::Node(node)));
         }
-        self.check_number(network.id, lease.number, Holder::Node(node))?;
+        self.check_number(network.id, lease.number, IpamOwner::Node(node))?;
         let blocks = ipam::whole_blocks(&network.ipv4.numbers());
         let is_good = |block: u32| {
             blocks.contains(&block)
@@ -99,7 +99,7 @@ impl State {
     fn check_unused(&self, network: NetworkId, node: NodeId) -> Result<(), Refusal> {
         let holds = |task: &proto::model::Task| {
             let mut held = task.addresses.iter().filter(|address| address.network == network);
-            held.any(|address| self.holder(network, address.number) == Some(Holder::Task(task.id)))
+            held.any(|address| self.holder(network, address.number) == Some(IpamOwner::Task(task.id)))
         };
         match self.has_attached(network, node) || self.tasks_on(node).any(|task| holds(task)) {
             true => Err(Refusal::InUse(ObjectId::Network(network))),
@@ -128,7 +128,7 @@ impl State {
             self.index_lease(network.id, node, lease);
         }
         for (&container, attached) in &network.containers {
-            self.hold(network.id, attached.number, Holder::Container(container));
+            self.hold(network.id, attached.number, IpamOwner::Container(container));
         }
     }
 
@@ -149,26 +149,26 @@ mod tests {
     use super::*;
     use crate::{
         state::{Change, Transaction},
-        testing::{Bench, network_spec, node, service},
+        testing::{TestHarness, network_spec, node, service},
     };
     use proto::model::{NetworkAddress, Service, Task};
     use std::collections::BTreeMap;
 
     /// A cluster with a task in a network, and one that waits.
-    fn bench() -> (Bench, NetworkId, Arc<Task>, Arc<Task>) {
-        let mut bench = Bench::new();
-        bench.add(node(1));
-        bench.add(node(2));
-        let front = bench.add_network(network_spec("front"));
-        let web = bench.create(service("web").constraint("node.hostname==node-1").network(front));
-        let db = bench.create(service("db").constraint("node.hostname==nowhere"));
-        bench.settle();
-        let (held, waiting) = (bench.live(web)[0].clone(), bench.live(db)[0].clone());
-        (bench, front, held, waiting)
+    fn harness() -> (TestHarness, NetworkId, Arc<Task>, Arc<Task>) {
+        let mut harness = TestHarness::new();
+        harness.add(node(1));
+        harness.add(node(2));
+        let front = harness.add_network(network_spec("front"));
+        let web = harness.create(service("web").constraint("node.hostname==node-1").network(front));
+        let db = harness.create(service("db").constraint("node.hostname==nowhere"));
+        harness.settle();
+        let (held, waiting) = (harness.live(web)[0].clone(), harness.live(db)[0].clone());
+        (harness, front, held, waiting)
     }
 
-    fn refusal(bench: &mut Bench, change: Change) -> Refusal {
-        bench.state.apply(&Transaction::of(vec![change])).unwrap_err()
+    fn refusal(harness: &mut TestHarness, change: Change) -> Refusal {
+        harness.state.apply(&Transaction::of(vec![change])).unwrap_err()
     }
 
     fn assign(task: &Task, node: u128, network: NetworkId, number: u32) -> Change {
@@ -184,76 +184,79 @@ mod tests {
 
     #[test]
     fn a_number_that_someone_holds_is_given_to_nobody_else() {
-        let (mut bench, network, held, waiting) = bench();
+        let (mut harness, network, held, waiting) = harness();
         let number = held.addresses[0].number;
-        let holder = Holder::Task(held.id);
+        let holder = IpamOwner::Task(held.id);
         let taken = Refusal::NumberTaken { network, number, holder };
-        assert_eq!(refusal(&mut bench, assign(&waiting, 1, network, number)), taken);
+        assert_eq!(refusal(&mut harness, assign(&waiting, 1, network, number)), taken);
         let vips = BTreeMap::from([(network, number)]);
-        assert_eq!(refusal(&mut bench, Change::SetVips { service: waiting.service, vips }), taken);
+        assert_eq!(refusal(&mut harness, Change::SetVips { service: waiting.service, vips }), taken);
         let lease = Some(NodeLease { number, blocks: Default::default() });
         let change = Change::SetNodeLease { network, node: NodeId::from_bits(2), lease };
-        assert_eq!(refusal(&mut bench, change), taken);
+        assert_eq!(refusal(&mut harness, change), taken);
     }
 
     #[test]
     fn numbers_that_are_none_and_nodes_outside_of_the_network_are_refused() {
-        let (mut bench, network, _, waiting) = bench();
+        let (mut harness, network, _, waiting) = harness();
         assert_eq!(
-            refusal(&mut bench, assign(&waiting, 1, network, 1)),
+            refusal(&mut harness, assign(&waiting, 1, network, 1)),
             Refusal::NoSuchNumber { network, number: 1 }
         );
         let node = NodeId::from_bits(2);
-        assert_eq!(refusal(&mut bench, assign(&waiting, 2, network, 20)), Refusal::NoLease { network, node });
+        assert_eq!(
+            refusal(&mut harness, assign(&waiting, 2, network, 20)),
+            Refusal::NoLease { network, node }
+        );
     }
 
     #[test]
     fn a_block_is_one_nodes_and_lies_in_the_range() {
-        let (mut bench, network, ..) = bench();
+        let (mut harness, network, ..) = harness();
         for block in [0, 16] {
             let lease = Some(NodeLease { number: 40, blocks: [block].into() });
             let change = Change::SetNodeLease { network, node: NodeId::from_bits(2), lease };
-            assert_eq!(refusal(&mut bench, change), Refusal::BlockTaken { network, block });
+            assert_eq!(refusal(&mut harness, change), Refusal::BlockTaken { network, block });
         }
     }
 
     #[test]
     fn a_node_stays_in_a_network_as_long_as_a_task_of_its_own_is_there() {
-        let (mut bench, network, held, _) = bench();
+        let (mut harness, network, held, _) = harness();
         let leave = Change::SetNodeLease { network, node: held.node.unwrap(), lease: None };
-        assert_eq!(refusal(&mut bench, leave.clone()), Refusal::InUse(ObjectId::Network(network)));
-        bench.report(&held, proto::model::TaskState::Failed);
-        bench.change(leave);
-        assert!(bench.state.network(network).unwrap().nodes.is_empty());
+        assert_eq!(refusal(&mut harness, leave.clone()), Refusal::InUse(ObjectId::Network(network)));
+        harness.report(&held, proto::model::TaskState::Failed);
+        harness.change(leave);
+        assert!(harness.state.network(network).unwrap().nodes.is_empty());
     }
 
     #[test]
     fn a_service_is_not_written_with_a_network_that_is_gone_and_keeps_the_addresses_it_has() {
-        let (mut bench, network, held, _) = bench();
-        let known = bench.service(held.service);
+        let (mut harness, network, held, _) = harness();
+        let known = harness.service(held.service);
         assert!(!known.vips.is_empty());
         let unaware = Service { vips: BTreeMap::new(), ..Service::clone(&known) };
-        bench.change(Change::PutService(Box::new(unaware)));
-        assert_eq!(bench.service(held.service).vips, known.vips);
+        harness.change(Change::PutService(Box::new(unaware)));
+        assert_eq!(harness.service(held.service).vips, known.vips);
         assert_eq!(
-            refusal(&mut bench, Change::DeleteNetwork(network)),
+            refusal(&mut harness, Change::DeleteNetwork(network)),
             Refusal::InUse(ObjectId::Network(network))
         );
         let spec = service("web").network(NetworkId::from_bits(77)).build();
         let gone = Service { spec: Arc::new(spec), ..Service::clone(&known) };
         assert_eq!(
-            refusal(&mut bench, Change::PutService(Box::new(gone))),
+            refusal(&mut harness, Change::PutService(Box::new(gone))),
             Refusal::NotFound(ObjectId::Network(NetworkId::from_bits(77)))
         );
     }
 
     #[test]
     fn a_node_that_is_removed_gives_its_leases_back() {
-        let (mut bench, network, held, _) = bench();
-        bench.remove_node(held.node.unwrap());
-        assert!(bench.state.network(network).unwrap().nodes.is_empty());
-        let left: Vec<_> = bench.state.held_in(network).map(|(_, holder)| holder).collect();
-        assert_eq!(left, [Holder::Service(held.service)]);
-        assert_eq!(bench.state.blocks_in(network).count(), 0);
+        let (mut harness, network, held, _) = harness();
+        harness.remove_node(held.node.unwrap());
+        assert!(harness.state.network(network).unwrap().nodes.is_empty());
+        let left: Vec<_> = harness.state.held_in(network).map(|(_, holder)| holder).collect();
+        assert_eq!(left, [IpamOwner::Service(held.service)]);
+        assert_eq!(harness.state.blocks_in(network).count(), 0);
     }
 }

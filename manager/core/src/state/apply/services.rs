@@ -3,7 +3,7 @@
 use super::{Refusal, deleted, put};
 use crate::{
     ports,
-    state::{Event, Holder, NewRun, ObjectId, State},
+    state::{Event, IpamOwner, NewRun, ObjectId, State},
 };
 use proto::model::{
     Autoscaling, Cron, ImageWatch, JobRun, NetworkId, RestartHistory, Rollout, Service, ServiceId,
@@ -167,7 +167,7 @@ impl State {
         vips: &BTreeMap<NetworkId, u32>,
     ) -> Result<Option<Event>, Refusal> {
         for (&network, &number) in vips {
-            self.check_number(network, number, Holder::Service(id))?;
+            self.check_number(network, number, IpamOwner::Service(id))?;
         }
         self.touch_networks_of_service(id);
         self.release_vips(id);
@@ -186,13 +186,13 @@ impl State {
     fn release_vips(&mut self, id: ServiceId) {
         let held = self.service(id).map_or_else(BTreeMap::new, |service| service.vips.clone());
         for (network, number) in held {
-            self.give_up(network, number, Holder::Service(id));
+            self.give_up(network, number, IpamOwner::Service(id));
         }
     }
 
     pub(in crate::state) fn index_vips(&mut self, service: &Service) {
         for (&network, &number) in &service.vips {
-            self.hold(network, number, Holder::Service(service.id));
+            self.hold(network, number, IpamOwner::Service(service.id));
         }
     }
 

@@ -1,7 +1,7 @@
 //! Transactions of which it is clear beforehand that nothing in them is refused, or only the first change, which then has changed
 //! nothing.
 
-use crate::state::{Change, Holder, State, TaskKey};
+use crate::state::{Change, IpamOwner, State, TaskKey};
 use proto::model::NetworkAddress;
 
 impl State {
@@ -34,7 +34,7 @@ impl State {
             Change::AssignTask { task, node, addresses, .. } => {
                 numbers.extend(addresses.iter().map(|address| (address.network, address.number)));
                 let is_free = |&NetworkAddress { network, number }: &NetworkAddress| {
-                    self.check_number(network, number, Holder::Task(*task)).is_ok()
+                    self.check_number(network, number, IpamOwner::Task(*task)).is_ok()
                         && self.check_takes_part(network, *node).is_ok()
                 };
                 self.nodes.contains_key(node) && addresses.iter().all(is_free)

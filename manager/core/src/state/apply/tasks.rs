@@ -3,7 +3,7 @@
 use super::{Refusal, deleted, put};
 use crate::{
     state::{
-        Event, Holder, NewTask, ObjectId, Served, State, TaskKey,
+        Event, IpamOwner, NewTask, ObjectId, Served, State, TaskKey,
         failures::{Failure, failure},
         loads,
         ordered::{Map, Set},
@@ -72,7 +72,7 @@ impl State {
             return Err(Refusal::NotFound(ObjectId::Node(node)));
         }
         for &NetworkAddress { network, number } in addresses {
-            self.check_number(network, number, Holder::Task(id))?;
+            self.check_number(network, number, IpamOwner::Task(id))?;
             self.check_takes_part(network, node)?;
         }
         Ok(self.change_task(id, |task| {
@@ -128,7 +128,7 @@ impl State {
         self.forget_place(&task);
         failure(&task).into_iter().for_each(|failure| _ = self.failures.remove_mut(&failure));
         for address in &task.addresses {
-            self.give_up(address.network, address.number, Holder::Task(id));
+            self.give_up(address.network, address.number, IpamOwner::Task(id));
         }
         Some(Event { node: task.node, ..deleted(ObjectId::Task(id)) })
     }

@@ -1,21 +1,21 @@
 //! What an update costs the leader: how many slots it looks at.
 
-use super::bench;
+use super::harness;
 use crate::{reconcile::Reconciler, testing::service, updater::view::LOOKS};
 
 /// How many slots are looked at in some steps of an update.
 fn looks(tasks: u32) -> usize {
-    let (mut bench, web) = bench(service("web").replicas(tasks).parallelism(2));
+    let (mut harness, web) = harness(service("web").replicas(tasks).parallelism(2));
     let mut leader = Reconciler::default();
-    bench.come_to_rest(&mut leader);
-    bench.update_image(web, "app:2");
+    harness.come_to_rest(&mut leader);
+    harness.update_image(web, "app:2");
     let mut go_on = |steps: usize| {
         LOOKS.set(0);
         for _ in 0..steps {
-            bench.hear_all();
-            let liveness = bench.liveness.clone();
-            bench.decide(|state, now, ids| leader.pass(state, now, ids, &liveness));
-            bench.agents_obey();
+            harness.hear_all();
+            let liveness = harness.liveness.clone();
+            harness.decide(|state, now, ids| leader.pass(state, now, ids, &liveness));
+            harness.agents_obey();
         }
         LOOKS.get()
     };
