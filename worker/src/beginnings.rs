@@ -10,7 +10,7 @@ use worker_runtime::{OutputPipes, StartStreams, Stdin};
 
 /// What one begins with.
 #[derive(Debug, Default)]
-pub(crate) struct Beginning {
+pub(crate) struct PendingAttach {
     /// What it reads, and who hears what it writes.
     pub streams: StartStreams,
     /// How large its terminal is, if it has one and that is known.
@@ -19,7 +19,7 @@ pub(crate) struct Beginning {
 
 /// Those of containers that were not started yet. Clones share them.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Beginnings(Arc<Mutex<State>>);
+pub(crate) struct PendingAttaches(Arc<Mutex<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -30,12 +30,12 @@ struct State {
 
 /// Somebody's place among those who wait for a container's start. Dropping it gives the place up.
 #[derive(Debug)]
-pub(crate) struct Place {
-    beginnings: Beginnings,
+pub(crate) struct AttachGuard {
+    beginnings: PendingAttaches,
     key: (TaskId, u64),
 }
 
-impl Beginnings {
+impl PendingAttaches {
     /// Notes what a container reads that may be started.
     pub(crate) fn reads(&self, task: TaskId, stdin: Stdin) {
         if stdin != Stdin::None {
@@ -49,22 +49,27 @@ impl Beginnings {
     }
 
     /// Has somebody hear a container from its start on.
-    pub(crate) fn wait(&self, task: TaskId, pipes: OutputPipes, terminal: Option<TerminalSize>) -> Place {
+    pub(crate) fn wait(
+        &self,
+        task: TaskId,
+        pipes: OutputPipes,
+        terminal: Option<TerminalSize>,
+    ) -> AttachGuard {
         let mut state = self.state();
         state.last += 1;
         let key = (task, state.last);
         state.waiting.insert(key, (pipes, terminal));
-        Place { beginnings: self.clone(), key }
+        AttachGuard { beginnings: self.clone(), key }
     }
 
     /// Takes what a container is started with.
-    pub(crate) fn take(&self, task: TaskId) -> Beginning {
+    pub(crate) fn take(&self, task: TaskId) -> PendingAttach {
         let mut state = self.state();
         let stdin = state.stdin.remove(&task).unwrap_or_default();
         let waiting = state.waiting.extract_if((task, 0)..=(task, u64::MAX), |_, _| true);
         let (listeners, sizes): (Vec<_>, Vec<_>) = waiting.map(|(_, waiting)| waiting).unzip();
         let terminal = sizes.into_iter().flatten().last();
-        Beginning { streams: StartStreams { stdin, listeners }, terminal }
+        PendingAttach { streams: StartStreams { stdin, listeners }, terminal }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
@@ -72,14 +77,14 @@ impl Beginnings {
     }
 }
 
-impl Place {
+impl AttachGuard {
     /// The pipes, if the container was started without them.
     pub(crate) fn missed(self) -> Option<OutputPipes> {
         self.beginnings.state().waiting.remove(&self.key).map(|(pipes, _)| pipes)
     }
 }
 
-impl Drop for Place {
+impl Drop for AttachGuard {
     fn drop(&mut self) {
         self.beginnings.state().waiting.remove(&self.key);
     }
@@ -92,14 +97,15 @@ mod tests {
 
     #[tokio::test]
     async fn a_container_begins_with_those_who_still_wait_for_it() {
-        let (beginnings, one, other) = (Beginnings::default(), TaskId::from_bits(1), TaskId::from_bits(2));
+        let (beginnings, one, other) =
+            (PendingAttaches::default(), TaskId::from_bits(1), TaskId::from_bits(2));
         let pipes = || output_pipes().unwrap().1;
         let size = TerminalSize { columns: 80, rows: 24 };
         let stays = beginnings.wait(one, pipes(), Some(size));
         drop(beginnings.wait(one, pipes(), None));
         let elsewhere = beginnings.wait(other, pipes(), None);
         beginnings.reads(one, Stdin::Once);
-        let Beginning { streams, terminal } = beginnings.take(one);
+        let PendingAttach { streams, terminal } = beginnings.take(one);
         assert_eq!((streams.stdin, streams.listeners.len(), terminal), (Stdin::Once, 1, Some(size)));
         assert!(stays.missed().is_none() && elsewhere.missed().is_some());
         assert!(beginnings.take(other).streams.listeners.is_empty());

@@ -2,7 +2,7 @@
 //! locked, and the worker may have failed.
 
 use crate::{
-    blocking::blocking, payload_files::PayloadFiles, task_files::TaskFiles, volumes::Volumes,
+    blocking::blocking, payload_files::SecretFiles, task_files::TaskFiles, volumes::Volumes,
     worker::WorkerError,
 };
 use proto::error_chain::Chain;
@@ -52,7 +52,7 @@ pub async fn clear_machine(
         removed.await?;
         tell(images.release(&task.to_string()).await);
     }
-    let payloads = PayloadFiles::new(data_dir);
+    let payloads = SecretFiles::new(data_dir);
     let ended = blocking(move || {
         tell(payloads.keep(&BTreeSet::new()));
         tell(volumes.plugins().keep(&BTreeSet::new()));

@@ -15,7 +15,7 @@ use worker_core::network::{Opening, PortKey};
 use worker_network::Namespace;
 
 /// Which of the ports this node answers for, and which it leaves to programs of its own.
-pub(crate) struct EveryNodesPorts {
+pub(crate) struct IngressPorts {
     ledger: Ledger,
     /// As it is in the ledger; `None` until that was read.
     answered: Option<AnsweredPorts>,
@@ -23,7 +23,7 @@ pub(crate) struct EveryNodesPorts {
     left: BTreeSet<Opening>,
 }
 
-impl EveryNodesPorts {
+impl IngressPorts {
     /// Goes on with what a ledger has.
     pub(crate) fn kept_in(ledger: Ledger) -> Self {
         Self { ledger, answered: None, is_read: false, left: BTreeSet::new() }
@@ -160,8 +160,8 @@ mod tests {
     }
 
     /// Those of a daemon that starts with that disk.
-    fn started(disk: &MemDisk) -> EveryNodesPorts {
-        EveryNodesPorts::kept_in(Ledger::open(Arc::new(disk.clone())).unwrap())
+    fn started(disk: &MemDisk) -> IngressPorts {
+        IngressPorts::kept_in(Ledger::open(Arc::new(disk.clone())).unwrap())
     }
 
     fn published(table: &NetworkTable) -> Vec<u16> {

@@ -15,7 +15,7 @@ const PORT: u16 = 53;
 
 /// Reads the host's `resolv.conf` when it has changed.
 #[derive(Debug)]
-pub(crate) struct HostServers {
+pub(crate) struct HostDns {
     path: PathBuf,
     /// What was read last; `None` at first and after a fault.
     read: Option<Stamp>,
@@ -26,7 +26,7 @@ pub(crate) struct HostServers {
 /// and when it was written, in seconds and nanoseconds.
 type Stamp = (u64, u64, u64, i64, i64);
 
-impl HostServers {
+impl HostDns {
     /// Nothing was read of the file yet.
     pub(crate) fn of(path: PathBuf) -> Self {
         Self { path, read: None, has_failed: false }
@@ -104,7 +104,7 @@ mod tests {
     fn the_file_is_read_when_it_has_changed_however_it_was_written() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("resolv.conf");
-        let mut host = HostServers::of(path.clone());
+        let mut host = HostDns::of(path.clone());
         assert_eq!(texts(host.changed()), Some(vec![]), "there is no file yet");
         assert_eq!(host.changed(), None);
         fs::write(&path, "nameserver 192.0.2.1\n").unwrap();
@@ -123,7 +123,7 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("resolv.conf");
         fs::create_dir(&path).unwrap();
-        let mut host = HostServers::of(path.clone());
+        let mut host = HostDns::of(path.clone());
         assert_eq!((host.changed(), host.changed()), (None, None));
         fs::remove_dir(&path).unwrap();
         fs::write(&path, "nameserver 192.0.2.1\n").unwrap();

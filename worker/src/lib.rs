@@ -80,7 +80,7 @@ pub use connect::{ConnectError, Connector, ManagerPeer};
 pub use containers::Containers;
 pub use description::describe;
 pub use devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
-pub use own::{Join, OwnContainers, OwnError, OwnEvents, PlaceError, Removal};
+pub use own::{Join, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError};
 pub use own_network::own_network;
 pub use plugins::running::RunningPlugins;
 pub use plugins::{InstalledPlugin, InstalledPlugins, PluginsError};

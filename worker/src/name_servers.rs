@@ -2,7 +2,7 @@
 
 use crate::{
     blocking::blocking,
-    host_servers::{HostServers, at_port},
+    host_servers::{HostDns, at_port},
     networks::Networks,
 };
 use proto::{
@@ -39,13 +39,13 @@ const RETRY_MAX: Duration = Duration::from_secs(60);
 
 /// The name servers of a node's containers.
 #[derive(Debug)]
-pub(crate) struct NameServers {
+pub(crate) struct DnsServers {
     held: Mutex<Held>,
     /// Says that a server could not be opened and is to be tried again.
     failed: Notify,
     /// Says that one was opened.
     opened: Notify,
-    host: Arc<Mutex<HostServers>>,
+    host: Arc<Mutex<HostDns>>,
     upstream: Upstream,
     nft: PathBuf,
 }
@@ -53,7 +53,7 @@ pub(crate) struct NameServers {
 /// What changes while containers come and go.
 #[derive(Debug, Default)]
 struct Held {
-    open: BTreeMap<TaskId, NameServer>,
+    open: BTreeMap<TaskId, DnsServer>,
     /// Those that could not be opened yet.
     waiting: BTreeMap<TaskId, Client>,
 }
@@ -77,20 +77,20 @@ pub(crate) struct Client {
 
 /// That of one container.
 #[derive(Debug)]
-struct NameServer {
+struct DnsServer {
     networks: Vec<NetworkId>,
     names: watch::Sender<Arc<Names>>,
     resolver: Resolver,
 }
 
-impl NameServers {
+impl DnsServers {
     /// None yet. `nft` is the program, `resolv_conf` the host's file that names the servers outside.
     pub(crate) fn new(nft: &Path, resolv_conf: &Path) -> Self {
         Self {
             held: Mutex::default(),
             failed: Notify::new(),
             opened: Notify::new(),
-            host: Arc::new(Mutex::new(HostServers::of(resolv_conf.to_owned()))),
+            host: Arc::new(Mutex::new(HostDns::of(resolv_conf.to_owned()))),
             upstream: Upstream::to(Vec::new()),
             nft: nft.to_owned(),
         }
@@ -107,7 +107,7 @@ impl NameServers {
     }
 
     /// Gives a container that runs already its name server again, now or later: what fails is said once, and tried again
-    /// by [`NameServers::retry`].
+    /// by [`DnsServers::retry`].
     pub(crate) async fn reopen(&self, client: Client, known: &Networks) {
         let task = client.task;
         self.lock().waiting.insert(task, client.clone());
@@ -220,7 +220,7 @@ impl NameServers {
         Ok(())
     }
 
-    async fn make(&self, client: &Client, known: &Networks) -> Result<NameServer, ResolverError> {
+    async fn make(&self, client: &Client, known: &Networks) -> Result<DnsServer, ResolverError> {
         self.look_at_host().await;
         let namespace = Namespace::open(&client.netns)?;
         let (names, read) = watch::channel(Arc::new(known.known().borrow().names_of(&client.networks)));
@@ -240,7 +240,7 @@ impl NameServers {
             None => Vec::new(),
         };
         let resolver = Resolver::open(&namespace, held, read, upstream, &self.nft).await?;
-        Ok(NameServer { networks: client.networks.clone(), names, resolver })
+        Ok(DnsServer { networks: client.networks.clone(), names, resolver })
     }
 
     async fn look_at_host(&self) {
@@ -260,7 +260,7 @@ impl NameServers {
     }
 }
 
-impl NameServer {
+impl DnsServer {
     /// Takes over the names as they are known now, if they are others for this container.
     fn catch_up(&self, known: &Known) {
         self.names.send_if_modified(|names| {

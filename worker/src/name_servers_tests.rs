@@ -3,7 +3,7 @@
 use super::*;
 use proto::model::{Id, Ipv4Pool, NetworkInfo, NetworkService, NetworkUpdate};
 use std::{net::UdpSocket, os::fd::AsRawFd, process::Command};
-use worker_core::tables::Told;
+use worker_core::tables::TablesUpdate;
 
 /// A container that is in the network that [`front`] tells of.
 async fn container() -> (Namespace, Client) {
@@ -17,7 +17,7 @@ async fn container() -> (Namespace, Client) {
 }
 
 /// The network `front` with `web` at this number.
-fn front(number: u32) -> Told {
+fn front(number: u32) -> TablesUpdate {
     let subnet = "10.5.0.0/24".parse().unwrap();
     let info = NetworkInfo {
         id: Id::from_bits(1),
@@ -49,7 +49,7 @@ fn front(number: u32) -> Told {
         remove_services: Vec::new(),
         change_services: Vec::new(),
     };
-    Told { full: true, updates: vec![update], remove: Vec::new() }
+    TablesUpdate { full: true, updates: vec![update], remove: Vec::new() }
 }
 
 /// The last byte of the address that `web` has for a container, if it is told one soon.
@@ -78,7 +78,7 @@ async fn until_web_is(namespace: &Namespace, expected: u8) {
 async fn a_server_that_could_not_be_opened_is_opened_later_unless_its_container_has_ended() {
     let dir = tempfile::tempdir().unwrap();
     let nft = dir.path().join("nft");
-    let servers = NameServers::new(&nft, &dir.path().join("resolv.conf"));
+    let servers = DnsServers::new(&nft, &dir.path().join("resolv.conf"));
     let networks = Networks::default();
     networks.take(front(7)).unwrap();
     let (namespace, client) = container().await;
@@ -103,7 +103,7 @@ async fn a_server_that_could_not_be_opened_is_opened_later_unless_its_container_
 #[tokio::test]
 async fn names_that_change_are_handed_on() {
     let dir = tempfile::tempdir().unwrap();
-    let servers = NameServers::new(Path::new("nft"), &dir.path().join("resolv.conf"));
+    let servers = DnsServers::new(Path::new("nft"), &dir.path().join("resolv.conf"));
     let networks = Networks::default();
     let (namespace, client) = container().await;
     servers.open(client.clone(), &networks).await.unwrap();

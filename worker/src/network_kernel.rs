@@ -1,6 +1,6 @@
 //! What networks of the cluster are carried out in: this node's kernel, beside programs of its own.
 
-use crate::{every_nodes_ports::EveryNodesPorts, ledger::Ledger};
+use crate::{every_nodes_ports::IngressPorts, ledger::Ledger};
 use proto::model::{NetworkId, NetworkKind, NetworkTable};
 use tokio::sync::Mutex;
 use worker_network::{MacvlanError, Network, OverlayError};
@@ -35,12 +35,12 @@ pub(crate) enum Extent {
 /// The kernel of this node.
 pub(crate) struct NodeKernel<'a> {
     network: &'a Network,
-    ports: Mutex<EveryNodesPorts>,
+    ports: Mutex<IngressPorts>,
 }
 
 impl<'a> NodeKernel<'a> {
     pub(crate) fn new(network: &'a Network, ledger: Ledger) -> Self {
-        Self { network, ports: Mutex::new(EveryNodesPorts::kept_in(ledger)) }
+        Self { network, ports: Mutex::new(IngressPorts::kept_in(ledger)) }
     }
 }
 

@@ -28,7 +28,7 @@ use tracing::{debug, warn};
 use worker_core::{
     acknowledgement,
     known::Known,
-    tables::{Row, Tables, Told, UnknownNetwork},
+    tables::{Row, Tables, TablesUpdate, UnknownNetwork},
 };
 
 /// How long after a fault it is tried again.
@@ -85,7 +85,7 @@ impl Networks {
     }
 
     /// Takes in what the managers told, at the cost of what is new, and returns which edition it leads to.
-    pub(crate) fn take(&self, told: Told) -> Result<u64, UnknownNetwork> {
+    pub(crate) fn take(&self, told: TablesUpdate) -> Result<u64, UnknownNetwork> {
         let mut taken = Ok(0);
         self.known.send_if_modified(|known| match known.take(told) {
             Ok(rows) => {

@@ -63,7 +63,7 @@ fn id(number: u128) -> NetworkId {
 }
 
 /// These networks, all with the same name and number on the wire, and no others.
-fn all(networks: &[u128]) -> Told {
+fn all(networks: &[u128]) -> TablesUpdate {
     let subnet = "10.5.0.0/24".parse().unwrap();
     let info = |&number: &u128| NetworkInfo {
         id: id(number),
@@ -85,7 +85,7 @@ fn all(networks: &[u128]) -> Told {
         remove_services: Vec::new(),
         change_services: Vec::new(),
     };
-    Told { full: true, updates: networks.iter().map(update).collect(), remove: Vec::new() }
+    TablesUpdate { full: true, updates: networks.iter().map(update).collect(), remove: Vec::new() }
 }
 
 /// Tries again at once, and has tasks wait as long as a test can take.
@@ -130,7 +130,7 @@ async fn what_an_earlier_daemon_left_is_removed_only_when_the_managers_do_not_na
 }
 
 /// What a daemon that starts knows, after another one was told this and ended.
-async fn restarted(told: Told) -> Networks {
+async fn restarted(told: TablesUpdate) -> Networks {
     let (ledger, networks) = (Ledger::open(Arc::new(MemDisk::new())).unwrap(), impatient());
     networks.take(told).unwrap();
     let stop = CancellationToken::new();

@@ -29,7 +29,7 @@ use zeroize::Zeroizing;
 /// Something can't be done with the files of secrets and configs.
 #[derive(Debug, thiserror::Error)]
 #[error("cannot {verb} `{path}`, which secrets and configs are kept in")]
-pub(crate) struct PayloadFilesError {
+pub(crate) struct SecretFilesError {
     verb: &'static str,
     path: PathBuf,
     #[source]
@@ -38,13 +38,13 @@ pub(crate) struct PayloadFilesError {
 
 /// The files of all tasks.
 #[derive(Debug)]
-pub(crate) struct PayloadFiles {
+pub(crate) struct SecretFiles {
     root: PathBuf,
     /// Held while it is mounted, unmounted, or written to.
     turn: Mutex<()>,
 }
 
-impl PayloadFiles {
+impl SecretFiles {
     /// Names the files in a daemon's data folder.
     pub(crate) fn new(data_dir: &Path) -> Self {
         Self { root: data_dir.join("payloads"), turn: Mutex::default() }
@@ -55,14 +55,14 @@ impl PayloadFiles {
         &self,
         task: TaskId,
         files: &[PayloadFile],
-    ) -> Result<Vec<PathBuf>, PayloadFilesError> {
+    ) -> Result<Vec<PathBuf>, SecretFilesError> {
         let _turn = self.turn();
         self.mount()?;
         self.remove_folder(task)?;
         let folder = self.folder(task);
         let failed = |verb, path: &Path| {
             let path = path.to_owned();
-            move |source| PayloadFilesError { verb, path, source }
+            move |source| SecretFilesError { verb, path, source }
         };
         DirBuilder::new().mode(0o700).create(&folder).map_err(failed("make", &folder))?;
         let make = |(number, file): (usize, &PayloadFile)| {
@@ -78,13 +78,13 @@ impl PayloadFiles {
         &self,
         task: TaskId,
         files: &'a [PayloadFile],
-    ) -> Result<Vec<&'a PayloadFile>, PayloadFilesError> {
+    ) -> Result<Vec<&'a PayloadFile>, SecretFilesError> {
         let _turn = self.turn();
         let mut changed = Vec::new();
         for (number, file) in files.iter().enumerate() {
             let path = self.folder(task).join(number.to_string());
             let renewed = renew(&path, file.content.bytes());
-            if renewed.map_err(|source| PayloadFilesError { verb: "write", path, source })? {
+            if renewed.map_err(|source| SecretFilesError { verb: "write", path, source })? {
                 changed.push(file);
             }
         }
@@ -92,14 +92,14 @@ impl PayloadFiles {
     }
 
     /// Removes a task's files, and with the last of them what they were in.
-    pub(crate) fn remove(&self, task: TaskId) -> Result<(), PayloadFilesError> {
+    pub(crate) fn remove(&self, task: TaskId) -> Result<(), SecretFilesError> {
         let _turn = self.turn();
         self.remove_folder(task)?;
         self.unmount_if_empty()
     }
 
     /// Removes the files of all but some tasks.
-    pub(crate) fn keep(&self, tasks: &BTreeSet<TaskId>) -> Result<(), PayloadFilesError> {
+    pub(crate) fn keep(&self, tasks: &BTreeSet<TaskId>) -> Result<(), SecretFilesError> {
         let _turn = self.turn();
         for entry in self.entries()? {
             let task = entry.to_str().and_then(|name| name.parse().ok());
@@ -110,10 +110,10 @@ impl PayloadFiles {
         self.unmount_if_empty()
     }
 
-    fn mount(&self) -> Result<(), PayloadFilesError> {
+    fn mount(&self) -> Result<(), SecretFilesError> {
         let failed = |verb| {
             let path = self.root.clone();
-            move |source| PayloadFilesError { verb, path, source }
+            move |source| SecretFilesError { verb, path, source }
         };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&self.root);
         made.map_err(failed("make"))?;
@@ -131,7 +131,7 @@ impl PayloadFiles {
         mounted.map_err(|errno| failed("mount memory at")(errno.into()))
     }
 
-    fn unmount_if_empty(&self) -> Result<(), PayloadFilesError> {
+    fn unmount_if_empty(&self) -> Result<(), SecretFilesError> {
         if !self.entries()?.is_empty() {
             return Ok(());
         }
@@ -139,27 +139,27 @@ impl PayloadFiles {
             // Nothing is mounted there.
             Ok(()) | Err(Errno::EINVAL | Errno::ENOENT) => Ok(()),
             Err(errno) => {
-                Err(PayloadFilesError { verb: "unmount", path: self.root.clone(), source: errno.into() })
+                Err(SecretFilesError { verb: "unmount", path: self.root.clone(), source: errno.into() })
             }
         }
     }
 
-    fn entries(&self) -> Result<Vec<OsString>, PayloadFilesError> {
+    fn entries(&self) -> Result<Vec<OsString>, SecretFilesError> {
         let name = |entry: io::Result<fs::DirEntry>| Ok(entry?.file_name());
         let listed: io::Result<_> = fs::read_dir(&self.root).and_then(|entries| entries.map(name).collect());
         match listed {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Vec::new()),
             listed => {
-                listed.map_err(|source| PayloadFilesError { verb: "list", path: self.root.clone(), source })
+                listed.map_err(|source| SecretFilesError { verb: "list", path: self.root.clone(), source })
             }
         }
     }
 
-    fn remove_folder(&self, task: TaskId) -> Result<(), PayloadFilesError> {
+    fn remove_folder(&self, task: TaskId) -> Result<(), SecretFilesError> {
         let path = self.folder(task);
         match fs::remove_dir_all(&path) {
             Err(source) if source.kind() != io::ErrorKind::NotFound => {
-                Err(PayloadFilesError { verb: "remove", path, source })
+                Err(SecretFilesError { verb: "remove", path, source })
             }
             Ok(()) | Err(_) => Ok(()),
         }
@@ -218,7 +218,7 @@ mod tests {
     #[test]
     fn a_tasks_files_are_in_memory_until_they_are_removed() {
         let dir = tempfile::tempdir_in("/var/tmp").unwrap();
-        let files = PayloadFiles::new(dir.path());
+        let files = SecretFiles::new(dir.path());
         let [first, second] = [1, 2].map(TaskId::from_bits);
         let paths = files.write(first, &[file("one"), file("two")]).unwrap();
         files.write(second, &[file("three")]).unwrap();
@@ -230,7 +230,7 @@ mod tests {
         files.remove(second).unwrap();
         assert!(paths[0].exists(), "another task's are left alone");
         // As a daemon that starts again does.
-        let files = PayloadFiles::new(dir.path());
+        let files = SecretFiles::new(dir.path());
         files.keep(&[first].into()).unwrap();
         assert!(paths[0].exists());
         files.keep(&BTreeSet::new()).unwrap();
@@ -242,7 +242,7 @@ mod tests {
     #[test]
     fn a_new_content_is_written_into_the_file_that_is_there() {
         let dir = tempfile::tempdir_in("/var/tmp").unwrap();
-        let files = PayloadFiles::new(dir.path());
+        let files = SecretFiles::new(dir.path());
         let task = TaskId::from_bits(1);
         let paths = files.write(task, &[file("a long one"), file("stays")]).unwrap();
         let inode = || fs::metadata(&paths[0]).unwrap().ino();

@@ -3,7 +3,7 @@
 use proto::model::{NodeDescription, Task};
 use std::time::Duration;
 use tokio::{sync::watch, time::timeout};
-use worker_core::payloads::{Known, PayloadError, PayloadFile, Told};
+use worker_core::payloads::{Known, PayloadError, PayloadFile, SecretsUpdate};
 
 /// How long a task waits for what the managers do not tell, though they tell other things. What is told may be as much as
 /// the slowest of links takes some time for.
@@ -11,11 +11,11 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 /// What the managers told.
 #[derive(Debug, Default)]
-pub(crate) struct Payloads(watch::Sender<Known>);
+pub(crate) struct SecretStore(watch::Sender<Known>);
 
-impl Payloads {
+impl SecretStore {
     /// Takes in what the managers told.
-    pub(crate) fn take(&self, told: Told) {
+    pub(crate) fn take(&self, told: SecretsUpdate) {
         self.0.send_modify(|known| known.take(told));
     }
 
@@ -86,11 +86,11 @@ mod tests {
     #[test]
     fn a_task_that_runs_waits_for_no_secret_that_was_taken_away() {
         let ((task, delivery), node) = (task_with_secret(), NodeDescription::default());
-        let (payloads, key, content) = (Payloads::default(), delivery.key, delivery.content.clone());
-        payloads.take(Told { full: true, put: vec![delivery], remove: Vec::new() });
+        let (payloads, key, content) = (SecretStore::default(), delivery.key, delivery.content.clone());
+        payloads.take(SecretsUpdate { full: true, put: vec![delivery], remove: Vec::new() });
         let files = payloads.files_now(&task, &node).unwrap().unwrap();
         assert_eq!(files.into_iter().map(|file| file.content).collect::<Vec<_>>(), [content]);
-        payloads.take(Told { full: false, put: Vec::new(), remove: vec![key] });
+        payloads.take(SecretsUpdate { full: false, put: Vec::new(), remove: vec![key] });
         assert_eq!(payloads.files_now(&task, &node), Ok(None));
     }
 }

@@ -11,7 +11,7 @@ use proto::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::{error, info, warn};
-use worker_core::{agent::Found, tables::Tables};
+use worker_core::{agent::RecoveredContainer, tables::Tables};
 use worker_network::Adopted;
 use worker_runtime::{ExitRecord, Outcome, Running, Runtime, RuntimeError};
 
@@ -23,7 +23,7 @@ pub(crate) struct Recovered {
     /// Those of them that are the node's own.
     pub own: BTreeMap<TaskId, OwnTask>,
     /// What there is of each.
-    pub found: BTreeMap<TaskId, Found>,
+    pub found: BTreeMap<TaskId, RecoveredContainer>,
     /// The containers that run.
     pub running: Vec<(TaskId, Running)>,
     /// What they hold of the network.
@@ -95,9 +95,9 @@ pub(crate) fn recover(
 }
 
 /// The tasks that have volumes of plugins, or are still to start: these ask for theirs again, for the same task.
-pub(crate) fn with_mounts(tasks: &[Task], found: &BTreeMap<TaskId, Found>) -> BTreeSet<TaskId> {
+pub(crate) fn with_mounts(tasks: &[Task], found: &BTreeMap<TaskId, RecoveredContainer>) -> BTreeSet<TaskId> {
     let has = |task: &&Task| match found.get(&task.id) {
-        Some(found) => matches!(found, Found::Running { .. }),
+        Some(found) => matches!(found, RecoveredContainer::Running { .. }),
         None => task.status.state < TaskState::Starting,
     };
     tasks.iter().filter(has).map(|task| task.id).collect()
@@ -120,31 +120,32 @@ fn look(
     files: &TaskFiles,
     id: TaskId,
     running: &mut Vec<(TaskId, Running)>,
-) -> Option<Found> {
+) -> Option<RecoveredContainer> {
     match runtime.find(id) {
         Ok(None) => None,
-        Ok(Some(worker_runtime::Found::Running(container))) => {
+        Ok(Some(worker_runtime::ContainerPresence::Running(container))) => {
             let pid = container.pid();
             running.push((id, container));
-            Some(Found::Running { pid, has_probes: files.has_probes(id) })
+            Some(RecoveredContainer::Running { pid, has_probes: files.has_probes(id) })
         }
-        Ok(Some(worker_runtime::Found::Exited(record) | worker_runtime::Found::Lost(record))) => {
-            Some(ended(&record))
-        }
+        Ok(Some(
+            worker_runtime::ContainerPresence::Exited(record)
+            | worker_runtime::ContainerPresence::Lost(record),
+        )) => Some(ended(&record)),
         Err(error) => {
             // One container that can't be understood must not keep the others from being looked after.
             error!(task = %id, error = %Chain(&error), "cannot find out what became of a container");
             let reason = format!("cannot find out what became of the container: {}", Chain(&error));
-            Some(Found::Lost { reason })
+            Some(RecoveredContainer::Lost { reason })
         }
     }
 }
 
-fn ended(record: &ExitRecord) -> Found {
+fn ended(record: &ExitRecord) -> RecoveredContainer {
     match record.outcome {
-        Outcome::Exited { code, oom_killed } => Found::Exited(ExitStatus { code, oom_killed }),
+        Outcome::Exited { code, oom_killed } => RecoveredContainer::Exited(ExitStatus { code, oom_killed }),
         Outcome::NotStarted { .. } | Outcome::SupervisorDied { .. } => {
-            Found::Lost { reason: record.error().unwrap_or_default() }
+            RecoveredContainer::Lost { reason: record.error().unwrap_or_default() }
         }
     }
 }
@@ -157,16 +158,16 @@ mod tests {
     proptest! {
         #[test]
         fn volumes_stay_with_tasks_that_run_or_are_still_to_start(task in proto::testing::task()) {
-            let stay = |state: TaskState, found: Option<Found>| {
+            let stay = |state: TaskState, found: Option<RecoveredContainer>| {
                 let mut task = task.clone();
                 task.status.state = state;
                 let found = found.map(|found| (task.id, found)).into_iter().collect();
                 !with_mounts(&[task], &found).is_empty()
             };
-            assert!(stay(TaskState::Running, Some(Found::Running { pid: 1, has_probes: false })));
+            assert!(stay(TaskState::Running, Some(RecoveredContainer::Running { pid: 1, has_probes: false })));
             assert!(stay(TaskState::Ready, None));
             assert!(!stay(TaskState::Running, None));
-            assert!(!stay(TaskState::Running, Some(Found::Lost { reason: String::new() })));
+            assert!(!stay(TaskState::Running, Some(RecoveredContainer::Lost { reason: String::new() })));
             assert!(!stay(TaskState::Complete, None));
         }
     }

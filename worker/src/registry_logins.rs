@@ -12,9 +12,9 @@ use worker_images::{BasicAuth, Reference};
 
 /// The logins that came with tasks.
 #[derive(Debug, Default)]
-pub(crate) struct RegistryLogins(Mutex<BTreeMap<TaskId, RegistryLogin>>);
+pub(crate) struct CredentialStore(Mutex<BTreeMap<TaskId, RegistryLogin>>);
 
-impl RegistryLogins {
+impl CredentialStore {
     /// Takes the logins out of assignments, and forgets those of tasks that are not this node's any more.
     pub(crate) fn take(&self, told: &mut wire::Assignments) {
         let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -51,7 +51,7 @@ mod tests {
         };
         let put = wire::Task { id: task.to_string(), registry_login: Some(login), ..Default::default() };
         let mut told = wire::Assignments { full: true, put: vec![put], ..Default::default() };
-        let logins = RegistryLogins::default();
+        let logins = CredentialStore::default();
         logins.take(&mut told);
         assert_eq!(told.put[0].registry_login, None);
         let of = |image: &str| logins.of(task, &image.parse().unwrap()).map(|auth| auth.username);

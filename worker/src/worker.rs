@@ -13,7 +13,7 @@ use crate::{
     network_checks::NetworkChecks,
     network_kernel::NodeKernel,
     networks::Networks,
-    own::{OwnContainers, OwnEvents, Wished},
+    own::{OwnEvents, StandaloneContainers, Wished},
     plugins::running::RunningPlugins,
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::Sessions,
@@ -101,7 +101,7 @@ pub struct Worker {
 pub struct Handle {
     board: Board,
     containers: Containers,
-    own: OwnContainers,
+    own: StandaloneContainers,
     plugins: RunningPlugins,
     ledger: Ledger,
     clear: mpsc::Sender<()>,
@@ -120,7 +120,7 @@ impl Handle {
     }
 
     /// The node's own containers, beside those of services.
-    pub fn own(&self) -> &OwnContainers {
+    pub fn own(&self) -> &StandaloneContainers {
         &self.own
     }
 
@@ -226,8 +226,15 @@ impl Worker {
         let containers = Containers::new(node.clone(), board.clone());
         let (sender, wishes) = mpsc::channel(MESSAGES_MAX);
         let uplink = Uplink::default();
-        let own =
-            OwnContainers::new(node_id, node.clone(), board.clone(), sender, uplink.clone(), events, &own);
+        let own = StandaloneContainers::new(
+            node_id,
+            node.clone(),
+            board.clone(),
+            sender,
+            uplink.clone(),
+            events,
+            &own,
+        );
         let volumes = node.volumes.plugins().clone();
         let plugins = RunningPlugins::new(&config.data_dir, own.clone(), volumes);
         let ledger = node.ledger.clone();

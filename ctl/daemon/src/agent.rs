@@ -15,8 +15,8 @@ use tokio::{sync::Mutex, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
-    Containers, DataKey, Facilities, Handle, OwnContainers, RemapError, RunningPlugins, Worker, WorkerConfig,
-    WorkerError, describe, ledger::LedgerError, own_network, users_in,
+    Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins, StandaloneContainers, Worker,
+    WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network, users_in,
 };
 use worker_images::{Hold, ImageId, ImageStore, StoreError};
 
@@ -108,7 +108,7 @@ impl Agent {
     }
 
     /// The node's own containers, beside those of services.
-    pub fn own(&self) -> &OwnContainers {
+    pub fn own(&self) -> &StandaloneContainers {
         self.handle.own()
     }
 

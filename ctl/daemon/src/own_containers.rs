@@ -22,7 +22,7 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use tonic::Status;
-use worker::{Join, OwnContainers, OwnError, PlaceError, Removal, Stdin, ledger::OwnTask};
+use worker::{Join, PlaceError, Removal, StandaloneContainers, StandaloneError, Stdin, ledger::OwnTask};
 
 /// What happens to containers.
 pub type Events = Pin<Box<dyn Stream<Item = Result<ClusterEvents, Status>> + Send>>;
@@ -136,7 +136,7 @@ pub async fn watch(node: &Node, request: WatchEventsRequest) -> Result<Events, S
     Ok(Box::pin(of(node).await?.events().follow(request).map(Ok)))
 }
 
-async fn of(node: &Node) -> Result<OwnContainers, Status> {
+async fn of(node: &Node) -> Result<StandaloneContainers, Status> {
     Ok(place(node).await?.agent.own().clone())
 }
 
@@ -158,23 +158,23 @@ pub async fn place(node: &Node) -> Result<Box<Snapshot>, Status> {
     }
 }
 
-fn refused(error: OwnError) -> Status {
+fn refused(error: StandaloneError) -> Status {
     let text = full_chain(&error);
     match error {
-        OwnError::Options(_) => Status::invalid_argument(text),
-        OwnError::Find(_) => Status::not_found(text),
-        OwnError::NameTaken { .. } => Status::already_exists(text),
-        OwnError::Place(
+        StandaloneError::Options(_) => Status::invalid_argument(text),
+        StandaloneError::Find(_) => Status::not_found(text),
+        StandaloneError::NameTaken { .. } => Status::already_exists(text),
+        StandaloneError::Place(
             PlaceError::CutOff | PlaceError::Unanswered(_) | PlaceError::Untold | PlaceError::Slow,
         ) => Status::unavailable(text),
-        OwnError::Place(_)
-        | OwnError::Publishing(_)
-        | OwnError::Volumes(_)
-        | OwnError::Device(_)
-        | OwnError::Started { .. }
-        | OwnError::Running { .. } => Status::failed_precondition(text),
-        OwnError::Ended => Status::unavailable(text),
-        OwnError::Ledger(_) => Status::internal(text),
+        StandaloneError::Place(_)
+        | StandaloneError::Publishing(_)
+        | StandaloneError::Volumes(_)
+        | StandaloneError::Device(_)
+        | StandaloneError::Started { .. }
+        | StandaloneError::Running { .. } => Status::failed_precondition(text),
+        StandaloneError::Ended => Status::unavailable(text),
+        StandaloneError::Ledger(_) => Status::internal(text),
     }
 }
 

@@ -9,7 +9,7 @@ use proto::{
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use tonic::Status;
-use worker_images::{BasicAuth, Found, ImageStore, PullError, Reference, log_in, look_up};
+use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in, look_up};
 
 /// How long a registry may take. Whoever creates a service does not wait for one that can't be reached.
 const PATIENCE: Duration = Duration::from_secs(3);
@@ -74,7 +74,7 @@ async fn is_only_here(store: &ImageStore, reference: &Reference) -> Result<bool,
     Ok(found.is_some_and(|found| found.summary.digests.iter().all(|digest| digest.name() != name)))
 }
 
-fn answer(found: &Found) -> ResolveImageResponse {
+fn answer(found: &RemoteImage) -> ResolveImageResponse {
     // Nodes do not tell the variant of their architecture.
     let platforms: BTreeSet<String> =
         found.platforms.iter().map(|platform| format!("{}/{}", platform.os, platform.architecture)).collect();

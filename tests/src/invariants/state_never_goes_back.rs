@@ -1,7 +1,7 @@
 //! Versions grow, a task's state and what is wanted of it only go forward, and what a task was made
 //! for stays.
 //!
-//! Seen red: with an agent that begins a task anew whose start was cut short (`Held::recover`).
+//! Seen red: with an agent that begins a task anew whose start was cut short (`TaskMachine::recover`).
 
 use super::{Broken, Kept, Step, named};
 use proto::model::{Task, TaskState};

@@ -11,7 +11,7 @@ use crate::invariants::agents_clean_up;
 use proto::model::{ExitStatus, Task, TaskId, container::STOP_GRACE_PERIOD};
 use std::time::Duration;
 use worker_core::{
-    agent::{Action, Event, Found, Outcome},
+    agent::{Action, Event, Outcome, RecoveredContainer},
     health::Finding,
 };
 
@@ -52,11 +52,11 @@ impl Order {
 
 impl Container {
     /// What a daemon that starts finds of it.
-    pub fn found(&self, has_probes: bool) -> Found {
+    pub fn found(&self, has_probes: bool) -> RecoveredContainer {
         match self {
-            Container::Running => Found::Running { pid: 1, has_probes },
-            Container::Ended(exit) => Found::Exited(*exit),
-            Container::Lost => Found::Lost { reason: "the machine was switched off".into() },
+            Container::Running => RecoveredContainer::Running { pid: 1, has_probes },
+            Container::Ended(exit) => RecoveredContainer::Exited(*exit),
+            Container::Lost => RecoveredContainer::Lost { reason: "the machine was switched off".into() },
         }
     }
 }

@@ -19,7 +19,7 @@ use std::{
     time::Duration,
 };
 use worker_core::{
-    agent::{Action, Agent, Event, Found, LedgerChange, Now},
+    agent::{Action, Agent, Event, LedgerChange, Now, RecoveredContainer},
     backoff::Backoff,
 };
 
@@ -149,7 +149,7 @@ impl World {
         it.incarnation += 1;
         let incarnation = it.incarnation;
         let probed = |id| it.ledger.get(id).is_some_and(has_probes);
-        let found: BTreeMap<TaskId, Found> =
+        let found: BTreeMap<TaskId, RecoveredContainer> =
             it.containers.iter().map(|(id, container)| (*id, container.found(probed(id)))).collect();
         let strays: Vec<TaskId> =
             it.containers.keys().filter(|id| !it.ledger.contains_key(id)).copied().collect();

@@ -19,7 +19,7 @@ use std::{
 use worker_core::{
     acknowledgement::{Acknowledgement, Progress},
     known::Known,
-    tables::{Tables, Told},
+    tables::{Tables, TablesUpdate},
 };
 
 /// How long after a fault it is tried again.
@@ -96,7 +96,13 @@ impl World {
     }
 
     /// Takes in what assignments tell of networks; `false` if something was missed.
-    pub(super) fn take_networks(&mut self, host: HostNo, full: bool, sequence: u64, told: Told) -> bool {
+    pub(super) fn take_networks(
+        &mut self,
+        host: HostNo,
+        full: bool,
+        sequence: u64,
+        told: TablesUpdate,
+    ) -> bool {
         let Some(networking) = self.networking(host) else { return true };
         if !networking.acknowledgement.is_next(full, sequence) {
             return true;

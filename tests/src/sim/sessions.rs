@@ -10,7 +10,7 @@ use proto::{model::Task, wire};
 use std::time::Duration;
 use worker_core::{
     agent::{Assignments, Event, Report},
-    tables::Told,
+    tables::TablesUpdate,
 };
 
 /// How long a manager may take to answer.
@@ -169,10 +169,10 @@ fn tasks(told: wire::Assignments) -> Assignments {
 }
 
 /// What they tell of networks.
-fn networks(told: &mut wire::Assignments) -> Told {
+fn networks(told: &mut wire::Assignments) -> TablesUpdate {
     let update = |wire: wire::NetworkUpdate| wire.try_into().expect("managers send good networks");
     let gone = |id: &String| id.parse().expect("managers send good ids");
-    Told {
+    TablesUpdate {
         full: told.full,
         updates: std::mem::take(&mut told.networks).into_iter().map(update).collect(),
         remove: told.remove_networks.iter().map(gone).collect(),

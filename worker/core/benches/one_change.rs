@@ -12,7 +12,7 @@ use proto::model::{
 use std::hint::black_box;
 use std::time::{Duration, Instant};
 use worker_core::dns::{Names, Zones};
-use worker_core::tables::{Tables, Told};
+use worker_core::tables::{Tables, TablesUpdate};
 
 const CHANGES: u32 = 2000;
 const TASKS: u32 = 5;
@@ -55,7 +55,7 @@ fn service(index: u32, serving: bool) -> NetworkService {
     }
 }
 
-fn told(full: bool, services: Vec<NetworkService>) -> Told {
+fn told(full: bool, services: Vec<NetworkService>) -> TablesUpdate {
     let update = NetworkUpdate {
         full,
         info: info(),
@@ -65,7 +65,7 @@ fn told(full: bool, services: Vec<NetworkService>) -> Told {
         remove_services: Vec::new(),
         change_services: Vec::new(),
     };
-    Told { full, updates: vec![update], remove: Vec::new() }
+    TablesUpdate { full, updates: vec![update], remove: Vec::new() }
 }
 
 /// Tells a node one change after another, and hands each on to its containers.
@@ -75,7 +75,7 @@ fn one_change(services: u32) -> Duration {
     tables.take(told(true, all)).expect("told whole");
     let mut zones = Zones::of(&tables);
     let mut containers: Vec<Names> = vec![zones.of_container(&[NETWORK], true); CONTAINERS];
-    let changes: Vec<Told> = (0..CHANGES)
+    let changes: Vec<TablesUpdate> = (0..CHANGES)
         .map(|change| told(false, vec![service(change % services, change / services % 2 == 1)]))
         .collect();
     let begin = Instant::now();

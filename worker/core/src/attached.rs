@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 
 /// A container in a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct NetworkMembership {
     /// The container.
     pub container: TaskId,
     /// The network.
@@ -20,20 +20,20 @@ pub struct Place {
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Unsettled {
     /// Places that nobody has any more: they are given back.
-    pub over: BTreeSet<Place>,
+    pub over: BTreeSet<NetworkMembership>,
     /// Containers that have a place of which the managers do not know: they are asked whether it is still theirs.
     pub unknown: BTreeSet<TaskId>,
 }
 
 /// The places that the managers have told of for containers on a node that are of no service.
-pub fn told(tables: &Tables, node: NodeId) -> BTreeSet<Place> {
+pub fn told(tables: &Tables, node: NodeId) -> BTreeSet<NetworkMembership> {
     let mut places = BTreeSet::new();
     for (network, table) in tables.iter() {
         // Each is told of as a service with its own id.
         for service in table.services.values() {
             let container = TaskId::from_bits(service.id.bits());
             if service.endpoints.get(&container).is_some_and(|endpoint| endpoint.node == node) {
-                places.insert(Place { container, network });
+                places.insert(NetworkMembership { container, network });
             }
         }
     }
@@ -41,11 +41,11 @@ pub fn told(tables: &Tables, node: NodeId) -> BTreeSet<Place> {
 }
 
 /// Compares what was told with the node's own containers.
-pub fn unsettled<'a>(told: &BTreeSet<Place>, own: impl Iterator<Item = &'a Task>) -> Unsettled {
+pub fn unsettled<'a>(told: &BTreeSet<NetworkMembership>, own: impl Iterator<Item = &'a Task>) -> Unsettled {
     let mut unsettled = Unsettled { over: told.clone(), ..Unsettled::default() };
     for task in own.filter(|task| !task.status.state.is_terminal()) {
         for address in &task.addresses {
-            let place = Place { container: task.id, network: address.network };
+            let place = NetworkMembership { container: task.id, network: address.network };
             if !unsettled.over.remove(&place) {
                 unsettled.unknown.insert(task.id);
             }
@@ -63,8 +63,8 @@ mod tests {
         testing,
     };
 
-    fn place(container: u128, network: u128) -> Place {
-        Place { container: TaskId::from_bits(container), network: NetworkId::from_bits(network) }
+    fn place(container: u128, network: u128) -> NetworkMembership {
+        NetworkMembership { container: TaskId::from_bits(container), network: NetworkId::from_bits(network) }
     }
 
     fn container(id: u128, networks: &[u128], state: TaskState) -> Task {

@@ -2,7 +2,7 @@
 
 use crate::{
     dns::{Names, Zones},
-    tables::{Row, Tables, Told, UnknownNetwork},
+    tables::{Row, Tables, TablesUpdate, UnknownNetwork},
 };
 use proto::model::{NetworkId, NetworkTable};
 use std::sync::Arc;
@@ -41,7 +41,7 @@ impl Known {
     }
 
     /// Takes in what the managers told, at the cost of what is new, which is returned; `None` if nothing is.
-    pub fn take(&mut self, told: Told) -> Result<Option<Vec<Row>>, UnknownNetwork> {
+    pub fn take(&mut self, told: TablesUpdate) -> Result<Option<Vec<Row>>, UnknownNetwork> {
         let source = if told.full { Source::Managers } else { self.source };
         let rows = self.tables.take(told)?;
         let is_new = !rows.is_empty() || self.source != source;

@@ -9,7 +9,7 @@ use std::{cell::Cell, collections::BTreeMap};
 
 /// What the managers say of secrets and configs.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
-pub struct Told {
+pub struct SecretsUpdate {
     /// Whether what is not named is not this node's any more, unless it follows.
     pub full: bool,
     /// What is new.
@@ -87,7 +87,7 @@ pub enum PayloadError {
 
 impl Known {
     /// Takes in what the managers told.
-    pub fn take(&mut self, told: Told) {
+    pub fn take(&mut self, told: SecretsUpdate) {
         if told.full {
             self.deliveries.clear();
         }
@@ -229,7 +229,7 @@ mod tests {
 
     fn known(deliveries: Vec<PayloadDelivery>) -> Known {
         let mut known = Known::default();
-        known.take(Told { full: true, put: deliveries, remove: Vec::new() });
+        known.take(SecretsUpdate { full: true, put: deliveries, remove: Vec::new() });
         known
     }
 
@@ -282,9 +282,13 @@ mod tests {
         let task = task();
         let mut known = known(vec![delivery(1, "a", false), delivery(2, "b", false)]);
         assert_eq!(known.lacks(&task), None);
-        known.take(Told { full: false, put: Vec::new(), remove: vec![(PayloadId::from_bits(1), 1)] });
+        known.take(SecretsUpdate {
+            full: false,
+            put: Vec::new(),
+            remove: vec![(PayloadId::from_bits(1), 1)],
+        });
         assert_eq!(known.lacks(&task).map(|(_, used)| used.name.as_str()), Some("key"));
-        known.take(Told { full: true, put: vec![delivery(1, "a", false)], remove: Vec::new() });
+        known.take(SecretsUpdate { full: true, put: vec![delivery(1, "a", false)], remove: Vec::new() });
         assert_eq!(known.lacks(&task).map(|(_, used)| used.name.as_str()), Some("site"));
         assert!(known.is_told() && !Known::default().is_told());
     }

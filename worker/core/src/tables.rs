@@ -8,7 +8,7 @@ use std::{
 
 /// One message's part about networks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Told {
+pub struct TablesUpdate {
     /// Whether these are all of them: what is not named is not the node's any more.
     pub full: bool,
     /// Networks that are new to the node, or of which something changed.
@@ -17,7 +17,7 @@ pub struct Told {
     pub remove: Vec<NetworkId>,
 }
 
-impl Told {
+impl TablesUpdate {
     /// Whether it tells nothing, so that managers wait for no word of it.
     pub fn is_empty(&self) -> bool {
         !self.full && self.updates.is_empty() && self.remove.is_empty()
@@ -71,7 +71,7 @@ impl Row {
 impl Tables {
     /// Takes a message in, all of it or nothing. Returns the rows that are different now, a network's own before those in
     /// it; a table none of whose rows is different stays the same one.
-    pub fn take(&mut self, told: Told) -> Result<Vec<Row>, UnknownNetwork> {
+    pub fn take(&mut self, told: TablesUpdate) -> Result<Vec<Row>, UnknownNetwork> {
         let is_known = |update: &NetworkUpdate| update.full || self.0.contains_key(&update.info.id);
         if let Some(unknown) =
             told.updates.iter().find(|update| told.full && !update.full || !is_known(update))

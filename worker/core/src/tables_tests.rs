@@ -46,20 +46,20 @@ fn peers(tables: &Tables, network: u128) -> Option<Vec<u128>> {
 #[test]
 fn a_network_is_told_whole_first_and_then_what_is_different() {
     let mut tables = Tables::default();
-    let told = |updates| Told { updates, ..Told::default() };
+    let told = |updates| TablesUpdate { updates, ..TablesUpdate::default() };
     tables.take(told(vec![update(1, true, &[7])])).unwrap();
     tables.take(told(vec![update(1, false, &[8])])).unwrap();
     assert_eq!(peers(&tables, 1), Some(vec![7, 8]));
     tables.take(told(vec![update(1, true, &[9])])).unwrap();
     assert_eq!(peers(&tables, 1), Some(vec![9]));
-    tables.take(Told { remove: vec![Id::from_bits(1)], ..Told::default() }).unwrap();
+    tables.take(TablesUpdate { remove: vec![Id::from_bits(1)], ..TablesUpdate::default() }).unwrap();
     assert_eq!(peers(&tables, 1), None);
 }
 
 #[test]
 fn what_a_full_message_does_not_name_is_gone() {
     let mut tables = Tables::default();
-    let all = |networks: &[u128]| Told {
+    let all = |networks: &[u128]| TablesUpdate {
         full: true,
         updates: networks.iter().map(|&network| update(network, true, &[])).collect(),
         remove: Vec::new(),
@@ -72,7 +72,10 @@ fn what_a_full_message_does_not_name_is_gone() {
 #[test]
 fn a_change_of_something_unknown_changes_nothing() {
     let mut tables = Tables::default();
-    let told = Told { updates: vec![update(1, true, &[]), update(2, false, &[])], ..Told::default() };
+    let told = TablesUpdate {
+        updates: vec![update(1, true, &[]), update(2, false, &[])],
+        ..TablesUpdate::default()
+    };
     assert_eq!(tables.take(told), Err(UnknownNetwork(Id::from_bits(2))));
     assert_eq!(tables, Tables::default());
 }
@@ -80,9 +83,9 @@ fn a_change_of_something_unknown_changes_nothing() {
 #[test]
 fn a_full_message_tells_every_network_whole() {
     let mut tables = Tables::default();
-    tables.take(Told { updates: vec![update(1, true, &[7])], ..Told::default() }).unwrap();
+    tables.take(TablesUpdate { updates: vec![update(1, true, &[7])], ..TablesUpdate::default() }).unwrap();
     let known = tables.clone();
-    let told = Told { full: true, updates: vec![update(1, false, &[8])], remove: Vec::new() };
+    let told = TablesUpdate { full: true, updates: vec![update(1, false, &[8])], remove: Vec::new() };
     assert_eq!(tables.take(told), Err(UnknownNetwork(Id::from_bits(1))));
     assert_eq!(tables, known);
 }
@@ -108,7 +111,7 @@ fn what_is_told_again_changes_nothing_and_what_is_different_is_named() {
     let whole = |services: &[(u128, bool)], peers: &[u128]| {
         let mut front = update(1, true, peers);
         front.put_services = services.iter().map(|&(number, serving)| service(number, serving)).collect();
-        Told { full: true, updates: vec![front, update(2, true, &[7])], remove: Vec::new() }
+        TablesUpdate { full: true, updates: vec![front, update(2, true, &[7])], remove: Vec::new() }
     };
     let mut tables = Tables::default();
     let (front, back) = (Id::from_bits(1), Id::from_bits(2));
@@ -127,7 +130,7 @@ fn what_is_told_again_changes_nothing_and_what_is_different_is_named() {
         [peer(7), row(2), row(3), row(1)]
     );
     assert!(Arc::ptr_eq(tables.get(back).unwrap(), before.get(back).unwrap()), "the other is untouched");
-    let gone = tables.take(Told { full: true, ..Told::default() }).unwrap();
+    let gone = tables.take(TablesUpdate { full: true, ..TablesUpdate::default() }).unwrap();
     assert_eq!(gone, [&[Row::Network(front), peer(8), row(2), row(3)], &others[..]].concat());
 }
 
@@ -136,7 +139,7 @@ fn a_task_that_ends_is_told_without_the_others_of_its_service() {
     let mut front = update(1, true, &[7]);
     front.put_services = vec![service(1, true), service(2, true)];
     let mut tables = Tables::default();
-    tables.take(Told { updates: vec![front], ..Told::default() }).unwrap();
+    tables.take(TablesUpdate { updates: vec![front], ..TablesUpdate::default() }).unwrap();
     let ended = EndpointsUpdate {
         service: Id::from_bits(1),
         put: Default::default(),
@@ -144,7 +147,7 @@ fn a_task_that_ends_is_told_without_the_others_of_its_service() {
     };
     let told = || {
         let update = NetworkUpdate { change_services: vec![ended.clone()], ..update(1, false, &[]) };
-        Told { updates: vec![update], ..Told::default() }
+        TablesUpdate { updates: vec![update], ..TablesUpdate::default() }
     };
     let network = Id::from_bits(1);
     assert_eq!(tables.take(told()).unwrap(), [Row::Service(network, Id::from_bits(1))]);

@@ -25,13 +25,13 @@ const ID: usize = 2;
 pub(crate) struct Prepared {
     names: watch::Receiver<Arc<Names>>,
     /// By the query without its id: whatever else differs may matter.
-    answers: HashMap<Box<[u8]>, Answer>,
+    answers: HashMap<Box<[u8]>, PreparedResponse>,
     kept: usize,
 }
 
 /// One answer, and what of it changes from one query to the next beside the id.
 #[derive(Debug)]
-struct Answer {
+struct PreparedResponse {
     bytes: Box<[u8]>,
     /// Where its records are and how long each of them is, if they take turns.
     records: Option<Records>,
@@ -58,7 +58,7 @@ impl Prepared {
             self.forget();
         }
         let Some((id, rest)) = query.split_at_checked(ID) else { return false };
-        let Some(Answer { bytes, records }) = self.answers.get(rest) else { return false };
+        let Some(PreparedResponse { bytes, records }) = self.answers.get(rest) else { return false };
         out.extend_from_slice(id);
         match *records {
             None => out.extend_from_slice(&bytes[ID..]),
@@ -91,7 +91,7 @@ impl Prepared {
             self.forget();
         }
         self.kept += size;
-        self.answers.insert(query[ID..].into(), Answer { bytes: answer.into(), records });
+        self.answers.insert(query[ID..].into(), PreparedResponse { bytes: answer.into(), records });
     }
 
     /// How many are kept.

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use hickory_proto::op::ResponseCode;
 use tokio::sync::watch;
-use worker_core::dns::{Answer, Names, Record};
+use worker_core::dns::{DnsResponse, Names, Record};
 
 use crate::prepared::Prepared;
 use crate::reply;
@@ -89,16 +89,18 @@ impl Responder {
     pub(crate) fn take(&self, packet: &[u8], transport: Transport, out: &mut Vec<u8>) -> Next {
         let (written, reuse) = match Request::read(packet) {
             Ok(request) => match self.answer(&request) {
-                Answer::Records(records) => {
+                DnsResponse::Records(records) => {
                     let limit = limit(&request, transport);
                     (reply::records(&request, &records, limit, out), reuse(&request, &records))
                 }
-                Answer::NoData => (without_records(&request, ResponseCode::NoError, out), plain(&request)),
-                Answer::NoSuchName => {
+                DnsResponse::NoData => {
+                    (without_records(&request, ResponseCode::NoError, out), plain(&request))
+                }
+                DnsResponse::NoSuchName => {
                     (without_records(&request, ResponseCode::NXDomain, out), plain(&request))
                 }
-                Answer::NotYet => (without_records(&request, ResponseCode::ServFail, out), Reuse::Never),
-                Answer::Forward => return Next::Relay(request),
+                DnsResponse::NotYet => (without_records(&request, ResponseCode::ServFail, out), Reuse::Never),
+                DnsResponse::Forward => return Next::Relay(request),
             },
             Err(Unfit::Noise) => (false, Reuse::Never),
             Err(Unfit::Refused { metadata, query, code }) => {
@@ -108,8 +110,8 @@ impl Responder {
         if written { Next::Reply(reuse) } else { Next::Ignore }
     }
 
-    fn answer(&self, request: &Request) -> Answer {
-        let Some(question) = request.question() else { return Answer::Forward };
+    fn answer(&self, request: &Request) -> DnsResponse {
+        let Some(question) = request.question() else { return DnsResponse::Forward };
         let names = Arc::clone(&self.names.borrow());
         names.answer(&question, self.turn())
     }

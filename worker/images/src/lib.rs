@@ -40,7 +40,7 @@ pub use disk::blobs::BlobError;
 pub use disk::fs::FsError;
 pub use disk::layers::LayerError;
 pub use load::{LoadError, Loaded};
-pub use pull::lookup::{Found, log_in, look_up, look_up_news, plugin_config};
+pub use pull::lookup::{RemoteImage, log_in, look_up, look_up_news, plugin_config};
 pub use pull::progress::{LayerProgress, LayerState, PullProgress};
 pub use pull::push::{PushState, PushStep, Pushed};
 pub use pull::tags::list_tags;

@@ -50,7 +50,7 @@ const STATE_PERMANENT: u16 = 0x80;
 
 /// Where something changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Place {
+pub(crate) enum ChangeScope {
     /// In the host's namespace.
     Host,
     /// In the sandbox of the node's own network.
@@ -61,13 +61,13 @@ pub(crate) enum Place {
 
 /// Where changes are reported. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Alarms {
-    raised: Arc<Mutex<BTreeSet<Place>>>,
+pub(crate) struct NetlinkChanges {
+    raised: Arc<Mutex<BTreeSet<ChangeScope>>>,
     wake: Arc<Notify>,
 }
 
-impl Alarms {
-    pub(crate) fn raise(&self, place: Place) {
+impl NetlinkChanges {
+    pub(crate) fn raise(&self, place: ChangeScope) {
         self.raised.lock().unwrap_or_else(PoisonError::into_inner).insert(place);
         self.wake.notify_one();
     }
@@ -78,7 +78,7 @@ impl Alarms {
     }
 
     /// Takes the places where something changed.
-    pub(crate) fn take(&self) -> BTreeSet<Place> {
+    pub(crate) fn take(&self) -> BTreeSet<ChangeScope> {
         std::mem::take(&mut *self.raised.lock().unwrap_or_else(PoisonError::into_inner))
     }
 }
@@ -87,8 +87,8 @@ impl Alarms {
 #[derive(Debug)]
 pub(crate) struct Watch {
     namespace: Namespace,
-    place: Place,
-    alarms: Alarms,
+    place: ChangeScope,
+    alarms: NetlinkChanges,
     listeners: JoinSet<()>,
     /// Whether it was said that the kernel does not let it listen.
     is_said: bool,
@@ -96,7 +96,7 @@ pub(crate) struct Watch {
 
 impl Watch {
     /// Begins to listen. Where the kernel does not let it, changes are found by the audit only.
-    pub(crate) async fn begin(namespace: &Namespace, place: Place, alarms: &Alarms) -> Self {
+    pub(crate) async fn begin(namespace: &Namespace, place: ChangeScope, alarms: &NetlinkChanges) -> Self {
         let (namespace, alarms) = (namespace.clone(), alarms.clone());
         let mut watch = Self { namespace, place, alarms, listeners: JoinSet::new(), is_said: false };
         watch.listen().await;
@@ -153,7 +153,7 @@ fn open(protocol: isize, groups: &[u32]) -> io::Result<TokioSocket> {
     Ok(socket)
 }
 
-async fn listen(socket: TokioSocket, tells: Tells, place: Place, alarms: Alarms) {
+async fn listen(socket: TokioSocket, tells: Tells, place: ChangeScope, alarms: NetlinkChanges) {
     let mut buffer = Vec::with_capacity(BUFFER);
     loop {
         buffer.clear();
@@ -184,7 +184,7 @@ mod tests {
     use rtnetlink::LinkBridge;
 
     /// Makes links until an alarm is raised.
-    async fn is_noticed(namespace: &Namespace, alarms: &Alarms) {
+    async fn is_noticed(namespace: &Namespace, alarms: &NetlinkChanges) {
         let links = Links::of(namespace).await.unwrap();
         let bridge = LinkBridge::new("bridge0").build();
         links.handle.link().add(bridge).execute().await.unwrap();
@@ -197,8 +197,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_watch_that_ended_is_begun_again() {
-        let (namespace, alarms) = (Namespace::temporary().await.unwrap(), Alarms::default());
-        let mut watch = Watch::begin(&namespace, Place::Host, &alarms).await;
+        let (namespace, alarms) = (Namespace::temporary().await.unwrap(), NetlinkChanges::default());
+        let mut watch = Watch::begin(&namespace, ChangeScope::Host, &alarms).await;
         is_noticed(&namespace, &alarms).await;
         watch.listeners.shutdown().await;
         alarms.take();

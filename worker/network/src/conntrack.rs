@@ -14,7 +14,7 @@ use netlink_packet_netfilter::{
 };
 use nix::errno::Errno;
 use thiserror::Error;
-use worker_core::network::{Flow, Sought};
+use worker_core::network::{ConntrackQuery, Flow};
 
 use crate::conntrack_filter::{Listing, listings};
 use crate::links::is;
@@ -71,7 +71,7 @@ pub enum ConntrackError {
 /// that none comes back.
 pub(crate) async fn forget(
     namespace: &Namespace,
-    sought: BTreeSet<Sought>,
+    sought: BTreeSet<ConntrackQuery>,
     is_stale: impl Fn(&Flow) -> bool + Send + 'static,
 ) -> Result<Vec<Tracked>, ConntrackError> {
     let path = namespace.path().to_owned();
@@ -96,7 +96,7 @@ pub(crate) async fn forget(
 /// Finds connections among those that are sought.
 pub(crate) async fn find_all(
     namespace: &Namespace,
-    sought: BTreeSet<Sought>,
+    sought: BTreeSet<ConntrackQuery>,
     is_wanted: impl Fn(&Tracked) -> bool + Send + 'static,
 ) -> Result<Vec<Tracked>, ConntrackError> {
     let path = namespace.path().to_owned();
@@ -120,7 +120,7 @@ fn is_none_tracked() -> bool {
 /// Finds out whether the kernel lists connections at all.
 pub(crate) async fn try_listing(namespace: &Namespace) -> Result<(), ConntrackError> {
     let path = namespace.path().to_owned();
-    namespace.run(move || Tracking::open(&path)?.list(&[Sought::Any].into()).map(drop)).await?
+    namespace.run(move || Tracking::open(&path)?.list(&[ConntrackQuery::Any].into()).map(drop)).await?
 }
 
 /// A socket to connection tracking, blocking.
@@ -136,7 +136,7 @@ impl<'a> Tracking<'a> {
     }
 
     /// Lists connections, at least those that are sought.
-    fn list(&self, sought: &BTreeSet<Sought>) -> Result<Vec<Connection>, ConntrackError> {
+    fn list(&self, sought: &BTreeSet<ConntrackQuery>) -> Result<Vec<Connection>, ConntrackError> {
         let mut listed = Vec::new();
         for Listing { family, like, same } in listings(sought) {
             let messages = self.ask("list", family, (ConntrackMessage::Get(like), &same), NLM_F_DUMP)?;

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use netlink_packet_netfilter::NetfilterProtoFamily;
 use netlink_packet_netfilter::conntrack::{self, ConntrackAttribute, IPTuple, ProtoTuple, Tuple};
-use worker_core::network::{Protocol, Sought};
+use worker_core::network::{ConntrackQuery, Protocol};
 
 /// `CTA_FILTER` of the kernel's `nfnetlink_conntrack.h`, since Linux 5.8: which parts of the addresses given besides have to
 /// be the same. An older kernel lists all of the family.
@@ -39,7 +39,7 @@ pub(crate) struct Listing {
 }
 
 /// Decides which lists have all that is sought. A connection may be in two of them.
-pub(crate) fn listings(sought: &BTreeSet<Sought>) -> Vec<Listing> {
+pub(crate) fn listings(sought: &BTreeSet<ConntrackQuery>) -> Vec<Listing> {
     let mut narrow: Vec<Listing> = Vec::new();
     for sought in sought {
         let Some(more) = of(*sought) else { return vec![Listing::all(NetfilterProtoFamily::Unspec)] };
@@ -58,21 +58,21 @@ impl Listing {
 }
 
 /// The lists for one; `None` if it takes all there are.
-fn of(sought: Sought) -> Option<Vec<Listing>> {
+fn of(sought: ConntrackQuery) -> Option<Vec<Listing>> {
     Some(match sought {
-        Sought::Any => return None,
-        Sought::AnsweredBy(address @ IpAddr::V4(_)) => {
+        ConntrackQuery::Any => return None,
+        ConntrackQuery::AnsweredBy(address @ IpAddr::V4(_)) => {
             let answerer = Tuple::Ip(vec![IPTuple::SourceAddress(address)]);
             let like = vec![ConntrackAttribute::CtaTupleReply(vec![answerer])];
             vec![Listing { family: NetfilterProtoFamily::IPv4, like, same: same(REPLY, SOURCE) }]
         }
         // Of IPv6 addresses the kernel takes those that differ for the same (Linux 5.8 to 6.18 at least).
-        Sought::AnsweredBy(IpAddr::V6(_)) => vec![Listing::all(NetfilterProtoFamily::IPv6)],
-        Sought::To(port) => {
+        ConntrackQuery::AnsweredBy(IpAddr::V6(_)) => vec![Listing::all(NetfilterProtoFamily::IPv6)],
+        ConntrackQuery::To(port) => {
             let parts = [kind(port.protocol), ProtoTuple::DestinationPort(port.port.get())];
             in_both_families(&parts, PROTOCOL | DESTINATION_PORT)
         }
-        Sought::Of(protocol) => in_both_families(&[kind(protocol)], PROTOCOL),
+        ConntrackQuery::Of(protocol) => in_both_families(&[kind(protocol)], PROTOCOL),
     })
 }
 

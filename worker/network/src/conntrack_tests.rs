@@ -30,7 +30,7 @@ async fn a_connection_that_took_the_place_of_a_stale_one_is_kept() {
     let server = namespace.run(|| UdpSocket::bind("0.0.0.0:0").unwrap()).await.unwrap();
     let speak = || client.send_to(b"?", ("127.0.0.9", server.local_addr().unwrap().port())).unwrap();
     let list = || async {
-        let list = || Tracking::open(Path::new("test")).unwrap().list(&[Sought::Any].into()).unwrap();
+        let list = || Tracking::open(Path::new("test")).unwrap().list(&[ConntrackQuery::Any].into()).unwrap();
         namespace.run(list).await.unwrap()
     };
     let forget = |connections: Vec<Connection>| async {
@@ -59,7 +59,7 @@ async fn the_kernel_lists_what_is_sought_and_nothing_else() {
     let table =
         format!("table {TABLE} {{ chain look {{ type filter hook output priority 0; ct state new; }}; }}");
     nft.load(&namespace, TABLE, format!("table {TABLE} {{}}\ndelete table {TABLE}\n{table}")).await.unwrap();
-    let listed = |sought: Sought| {
+    let listed = |sought: ConntrackQuery| {
         let list = move || Tracking::open(Path::new("test")).unwrap().list(&[sought].into()).unwrap();
         let to = |connection: &Connection| connection.tracked().unwrap().flow.destination.to_string();
         let listing = namespace.run(list);
@@ -79,16 +79,22 @@ async fn the_kernel_lists_what_is_sought_and_nothing_else() {
     };
     let _open = namespace.run(speak).await.unwrap();
     let at = |protocol, port: u16| PortKey { protocol, port: port.try_into().unwrap() };
-    let answered = |address: &str| Sought::AnsweredBy(address.parse().unwrap());
+    let answered = |address: &str| ConntrackQuery::AnsweredBy(address.parse().unwrap());
     for (sought, expected) in [
-        (Sought::To(at(Protocol::Udp, 1001)), &["127.0.0.5:1001"][..]),
-        (Sought::To(at(Protocol::Udp, 1002)), &["127.0.0.6:1002", "[::1]:1002"]),
-        (Sought::To(at(Protocol::Tcp, 1002)), &["127.0.0.7:1002"]),
-        (Sought::Of(Protocol::Udp), &["127.0.0.5:1001", "127.0.0.6:1002", "[::1]:1002", "[::1]:1003"]),
+        (ConntrackQuery::To(at(Protocol::Udp, 1001)), &["127.0.0.5:1001"][..]),
+        (ConntrackQuery::To(at(Protocol::Udp, 1002)), &["127.0.0.6:1002", "[::1]:1002"]),
+        (ConntrackQuery::To(at(Protocol::Tcp, 1002)), &["127.0.0.7:1002"]),
+        (
+            ConntrackQuery::Of(Protocol::Udp),
+            &["127.0.0.5:1001", "127.0.0.6:1002", "[::1]:1002", "[::1]:1003"],
+        ),
         (answered("127.0.0.6"), &["127.0.0.6:1002"]),
         (answered("::1"), &["[::1]:1002", "[::1]:1003"]),
         (answered("127.0.0.9"), &[]),
-        (Sought::Any, &["127.0.0.5:1001", "127.0.0.6:1002", "[::1]:1002", "[::1]:1003", "127.0.0.7:1002"]),
+        (
+            ConntrackQuery::Any,
+            &["127.0.0.5:1001", "127.0.0.6:1002", "[::1]:1002", "[::1]:1003", "127.0.0.7:1002"],
+        ),
     ] {
         let expected = expected.iter().map(|to| (*to).to_owned()).collect();
         assert_eq!(listed(sought).await, expected, "{sought:?}");
@@ -100,8 +106,8 @@ fn what_would_take_many_lists_is_sought_in_one_of_everything() {
     let ports = |count: u16| {
         (1..=count).map(|port| PortKey { protocol: Protocol::Tcp, port: port.try_into().unwrap() })
     };
-    let lists = |count| listings(&ports(count).map(Sought::To).collect()).len();
+    let lists = |count| listings(&ports(count).map(ConntrackQuery::To).collect()).len();
     assert_eq!([lists(0), lists(4), lists(5)], [0, 8, 1]);
-    let v6 = ["::1", "::2"].map(|address| Sought::AnsweredBy(address.parse().unwrap()));
+    let v6 = ["::1", "::2"].map(|address| ConntrackQuery::AnsweredBy(address.parse().unwrap()));
     assert_eq!(listings(&v6.into()).len(), 1, "the same list for both");
 }

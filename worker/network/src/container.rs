@@ -11,7 +11,7 @@ use crate::error::NetworkError;
 use crate::link_error::LinkError;
 use crate::links::{Link, Links, VethPair, is};
 use crate::namespace::Namespace;
-use crate::routes::{Route, Way};
+use crate::routes::{NextHop, Route};
 use crate::sandbox;
 use crate::spare::Spare;
 use crate::sysctl::{self, Setting};
@@ -120,7 +120,7 @@ impl Reach {
             Self::Subnets => {
                 let single = IpNet::from(held.address);
                 let subnet = IpNet::new(held.address, held.prefix).map_or(single, |net| net.trunc());
-                let way = Way::Gateway(held.gateway, link.index);
+                let way = NextHop::Gateway(held.gateway, link.index);
                 Some(Route { destination: subnet.addr(), prefix: subnet.prefix_len(), way })
             }
         }

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 
 use proto::model::TaskId;
 use worker_core::idleness::Inbound;
-use worker_core::network::{Protocol, Sought};
+use worker_core::network::{ConntrackQuery, Protocol};
 
 use crate::conntrack::{self, ConntrackError};
 use crate::network::Network;
@@ -26,7 +26,7 @@ impl Network {
         let mut found: BTreeMap<TaskId, BTreeSet<Inbound>> =
             tasks.iter().map(|task| (*task, BTreeSet::new())).collect();
         for (sandbox, addresses) in places.into_iter().filter(|(_, addresses)| !addresses.is_empty()) {
-            let sought = addresses.keys().copied().map(Sought::AnsweredBy).collect();
+            let sought = addresses.keys().copied().map(ConntrackQuery::AnsweredBy).collect();
             let wanted = addresses.clone();
             let is_wanted = move |tracked: &Tracked| wanted.contains_key(&tracked.flow.answerer.ip());
             for tracked in conntrack::find_all(&sandbox, sought, is_wanted).await? {

@@ -16,7 +16,7 @@ use proto::{error_chain::full_chain, model::NetworkId};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::alarms::Place;
+use crate::alarms::ChangeScope;
 use crate::error::NetworkError;
 use crate::faults::Faults;
 use crate::network::Network;
@@ -73,8 +73,8 @@ impl Network {
     }
 
     fn alarm_all(&self) {
-        self.alarms.raise(Place::Sandbox);
-        self.overlays.list().into_iter().for_each(|network| self.alarms.raise(Place::Network(network)));
+        self.alarms.raise(ChangeScope::Sandbox);
+        self.overlays.list().into_iter().for_each(|network| self.alarms.raise(ChangeScope::Network(network)));
     }
 
     async fn renew_watches(&self) {
@@ -107,11 +107,11 @@ impl Network {
     }
 
     /// Returns what is to be looked after because of the alarms that were raised.
-    async fn concerned(&self) -> BTreeSet<Place> {
+    async fn concerned(&self) -> BTreeSet<ChangeScope> {
         let mut places = self.alarms.take();
-        if places.remove(&Place::Host) {
-            places.insert(Place::Sandbox);
-            places.extend(self.overlays.concerned_by_host().await.into_iter().map(Place::Network));
+        if places.remove(&ChangeScope::Host) {
+            places.insert(ChangeScope::Sandbox);
+            places.extend(self.overlays.concerned_by_host().await.into_iter().map(ChangeScope::Network));
         }
         places
     }
@@ -119,8 +119,8 @@ impl Network {
     /// Looks after some places, and notes what fails there.
     async fn look_after(
         &self,
-        places: BTreeSet<Place>,
-        faults: &mut Faults<Place>,
+        places: BTreeSet<ChangeScope>,
+        faults: &mut Faults<ChangeScope>,
         mut stop: Pin<&mut impl Future<Output = ()>>,
     ) -> Looked {
         for place in places {
@@ -128,8 +128,10 @@ impl Network {
                 return Looked::Stopped;
             }
             let repaired = match place {
-                Place::Host | Place::Sandbox => self.repair().await,
-                Place::Network(network) => self.overlays.repair(network).await.map_err(NetworkError::from),
+                ChangeScope::Host | ChangeScope::Sandbox => self.repair().await,
+                ChangeScope::Network(network) => {
+                    self.overlays.repair(network).await.map_err(NetworkError::from)
+                }
             };
             let tried = repaired.map_err(|error| full_chain(&error));
             if let Some(error) = faults.note(place, tried, Instant::now()) {

@@ -7,12 +7,12 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 use proto::model::NetworkId;
 use tracing::{info, warn};
 use worker_core::network::{
-    Access, Attachment, Flow, Forward, HostPort, Ledger, LedgerError, Opening, PortChange, PortKey, Protocol,
-    Ruleset, Sought, TaskShort, UplinkAddresses,
+    Access, Attachment, ConntrackQuery, Flow, Forward, HostPort, Ledger, LedgerError, Opening, PortChange,
+    PortKey, Protocol, Ruleset, TaskShort, UplinkAddresses,
 };
 use worker_core::overlay::{Container, Interface, Mac};
 
-use crate::alarms::{Alarms, Watch};
+use crate::alarms::{NetlinkChanges, Watch};
 use crate::config::NetworkConfig;
 use crate::conntrack;
 use crate::container;
@@ -70,7 +70,7 @@ pub struct Network {
     pub(crate) tables: tokio::sync::Mutex<NodeTables>,
     /// Read by those who make or remove a container's link, written by those who look for lost ones.
     pub(crate) links_change: tokio::sync::RwLock<()>,
-    pub(crate) alarms: Alarms,
+    pub(crate) alarms: NetlinkChanges,
     pub(crate) journal: Mutex<Journal>,
     /// Notice changes as long as the network is open.
     pub(crate) watches: tokio::sync::Mutex<[Watch; 2]>,
@@ -207,7 +207,7 @@ impl Network {
         self.ledger().set_ports(task, ports)?;
         let concerned = change.add.iter().chain(&change.remove);
         if concerned.into_iter().any(|forward| forward.key.protocol == Protocol::Udp)
-            && let Err(error) = self.mislead_no_datagrams(tables.rules.uplink).await
+            && let Err(error) = self.flush_stale_udp_conntrack(tables.rules.uplink).await
         {
             warn!(task, %error, "those who send datagrams all the time may miss the change of ports");
         }
@@ -272,10 +272,10 @@ impl Network {
 
     /// Has host and sandbox forget where datagrams went that go elsewhere now: the kernel would go on as long as one
     /// follows the other.
-    async fn mislead_no_datagrams(&self, uplink: UplinkAddresses) -> Result<(), OverlayFault> {
+    async fn flush_stale_udp_conntrack(&self, uplink: UplinkAddresses) -> Result<(), OverlayFault> {
         let forwards: Vec<Forward> = self.ledger().forwards().into_iter().cloned().collect();
         let is_datagram = |flow: &Flow| flow.protocol == Some(Protocol::Udp);
-        let datagrams = || [Sought::Of(Protocol::Udp)].into();
+        let datagrams = || [ConntrackQuery::Of(Protocol::Udp)].into();
         let openings: BTreeSet<Opening> = forwards.iter().map(Forward::opening).collect();
         let addresses = self.host_links.addresses().await?;
         let local = addresses.into_iter().map(|present| present.address).collect();

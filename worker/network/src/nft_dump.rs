@@ -9,7 +9,7 @@ use nix::errno::Errno;
 
 use crate::netfilter_socket::NetfilterSocket;
 use crate::nft_messages::{
-    Answer, ELEMENTS, ERROR, Message, SET_NAME, SUBSYSTEM, TABLE, attributes, malformed, name, request,
+    ELEMENTS, ERROR, Message, NftResponse, SET_NAME, SUBSYSTEM, TABLE, attributes, malformed, name, request,
 };
 
 /// How often a dump is begun anew because the tables changed meanwhile.
@@ -158,12 +158,23 @@ impl Dump {
     }
 
     /// Sends a request for a list, which names narrow down.
-    pub(crate) fn dump(&self, kind: u16, family: u8, attributes: &[(u16, &str)]) -> io::Result<Vec<Answer>> {
+    pub(crate) fn dump(
+        &self,
+        kind: u16,
+        family: u8,
+        attributes: &[(u16, &str)],
+    ) -> io::Result<Vec<NftResponse>> {
         self.ask(kind, family, attributes, NLM_F_DUMP)
     }
 
     /// Sends one request and reads answers until the last.
-    fn ask(&self, kind: u16, family: u8, attributes: &[(u16, &str)], flags: u16) -> io::Result<Vec<Answer>> {
+    fn ask(
+        &self,
+        kind: u16,
+        family: u8,
+        attributes: &[(u16, &str)],
+        flags: u16,
+    ) -> io::Result<Vec<NftResponse>> {
         let attributes: Vec<u8> = attributes.iter().flat_map(|(kind, text)| name(*kind, text)).collect();
         // Each request waits for its answer, so that none needs a number.
         let request = request((SUBSYSTEM | kind, flags, 0), (family, 0), &attributes);
@@ -192,7 +203,7 @@ impl Dump {
     }
 }
 
-fn hash_of(answer: &Answer, kinds: &[u16]) -> u64 {
+fn hash_of(answer: &NftResponse, kinds: &[u16]) -> u64 {
     hash(&kinds.iter().map(|kind| answer.attribute(*kind)).collect::<Vec<_>>())
 }
 

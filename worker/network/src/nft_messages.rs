@@ -57,18 +57,18 @@ impl<'a> Message<'a> {
         (code != 0).then(|| io::Error::from_raw_os_error(-code))
     }
 
-    pub(crate) fn answer(&self) -> Option<Answer> {
-        Some(Answer { family: *self.bytes.get(16)?, attributes: self.bytes.get(HEADERS..)?.to_vec() })
+    pub(crate) fn answer(&self) -> Option<NftResponse> {
+        Some(NftResponse { family: *self.bytes.get(16)?, attributes: self.bytes.get(HEADERS..)?.to_vec() })
     }
 }
 
 /// What an answer says, after its headers.
-pub(crate) struct Answer {
+pub(crate) struct NftResponse {
     pub(crate) family: u8,
     attributes: Vec<u8>,
 }
 
-impl Answer {
+impl NftResponse {
     pub(crate) fn attribute(&self, kind: u16) -> Option<&[u8]> {
         attributes(&self.attributes).find(|(found, _)| *found == kind).map(|(_, value)| value)
     }

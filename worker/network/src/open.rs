@@ -13,7 +13,7 @@ use worker_core::network::{Forward, Ledger, Ruleset, Subnets, TaskShort};
 use worker_core::overlay::Container;
 use worker_core::overlay::names::network_of_file;
 
-use crate::alarms::{Alarms, Place, Watch};
+use crate::alarms::{ChangeScope, NetlinkChanges, Watch};
 use crate::config::NetworkConfig;
 use crate::container;
 use crate::error::NetworkError;
@@ -39,7 +39,7 @@ impl Network {
         let ipv6 = kernel_has_ipv6();
         let subnets = Subnets { ipv4: config.ipv4, ipv6: ipv6.then_some(config.ipv6) };
         let (ledger, kept, lost) = take_over(subnets, adopted)?;
-        let alarms = Alarms::default();
+        let alarms = NetlinkChanges::default();
         let nft = Nft::new(&config.nft);
 
         let host = Namespace::open(config.host())?;
@@ -47,8 +47,8 @@ impl Network {
         let sandbox = Namespace::create(&config.sandbox()).await?;
         let sandbox_links = Links::of(&sandbox).await?;
         let watches = [
-            Watch::begin(&host, Place::Host, &alarms).await,
-            Watch::begin(&sandbox, Place::Sandbox, &alarms).await,
+            Watch::begin(&host, ChangeScope::Host, &alarms).await,
+            Watch::begin(&sandbox, ChangeScope::Sandbox, &alarms).await,
         ];
         sandbox::prepare(&sandbox, &sandbox_links, &subnets).await?;
 

@@ -11,7 +11,7 @@ use worker_core::network::addressing::GATEWAY_IPV6;
 
 use crate::link_error::LinkError;
 use crate::links::{Link, Links};
-use crate::routes::{LAST_RESORT_METRIC, Route, Way, family_of};
+use crate::routes::{LAST_RESORT_METRIC, NextHop, Route, family_of};
 
 /// A route as the kernel shows it.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,7 +42,7 @@ impl PresentRoute {
     }
 
     fn route(&self) -> Route {
-        Route { destination: self.destination, prefix: self.prefix, way: Way::Unreachable }
+        Route { destination: self.destination, prefix: self.prefix, way: NextHop::Unreachable }
     }
 }
 

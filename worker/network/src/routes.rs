@@ -21,12 +21,12 @@ pub(crate) const LAST_RESORT_METRIC: u32 = 1_000_000;
 pub(crate) struct Route {
     pub(crate) destination: IpAddr,
     pub(crate) prefix: u8,
-    pub(crate) way: Way,
+    pub(crate) way: NextHop,
 }
 
 /// Where a route leads.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Way {
+pub(crate) enum NextHop {
     /// Everything at the destination is on the link with this index.
     Link(u32),
     /// Through a gateway that is taken to be on the link, whatever other routes say.
@@ -44,12 +44,12 @@ impl Route {
             IpAddr::V4(_) => IpAddr::V4(Ipv4Addr::UNSPECIFIED),
             IpAddr::V6(_) => IpAddr::V6(Ipv6Addr::UNSPECIFIED),
         };
-        Self { destination, prefix: 0, way: Way::Gateway(gateway, link.index) }
+        Self { destination, prefix: 0, way: NextHop::Gateway(gateway, link.index) }
     }
 
     /// The route to a single neighbour.
     pub(crate) fn to_neighbour(address: IpAddr, link: &Link) -> Self {
-        Self { destination: address, prefix: host_prefix(address), way: Way::Link(link.index) }
+        Self { destination: address, prefix: host_prefix(address), way: NextHop::Link(link.index) }
     }
 
     pub(crate) fn message(&self) -> RouteMessage {
@@ -60,17 +60,17 @@ impl Route {
         message.header.destination_prefix_length = self.prefix;
         message.attributes.push(RouteAttribute::Destination(self.destination.into()));
         match self.way {
-            Way::Link(link) => {
+            NextHop::Link(link) => {
                 message.header.scope = RouteScope::Link;
                 message.attributes.push(RouteAttribute::Oif(link));
             }
-            Way::Gateway(gateway, link) => {
+            NextHop::Gateway(gateway, link) => {
                 message.header.flags |= RouteFlags::Onlink;
                 message.attributes.push(RouteAttribute::Gateway(gateway.into()));
                 message.attributes.push(RouteAttribute::Oif(link));
             }
-            Way::Unreachable => message.header.kind = RouteType::Unreachable,
-            Way::LastResort => {
+            NextHop::Unreachable => message.header.kind = RouteType::Unreachable,
+            NextHop::LastResort => {
                 message.header.kind = RouteType::Unreachable;
                 message.attributes.push(RouteAttribute::Priority(LAST_RESORT_METRIC));
             }

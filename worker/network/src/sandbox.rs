@@ -10,7 +10,7 @@ use crate::link_error::LinkError;
 use crate::links::{Link, Links};
 use crate::marked::MarkedTable;
 use crate::namespace::Namespace;
-use crate::routes::{Route, Way, host_prefix};
+use crate::routes::{NextHop, Route, host_prefix};
 use crate::sysctl::{self, Setting, SysctlError};
 
 /// Makes a namespace a router; changes nothing in one that is a router already.
@@ -34,7 +34,7 @@ pub(crate) async fn prepare(
     }
     for (destination, prefix) in [ipv4].into_iter().chain(ipv6) {
         // What no container has must not leave by the uplink.
-        links.put_route(Route { destination, prefix, way: Way::Unreachable }).await?;
+        links.put_route(Route { destination, prefix, way: NextHop::Unreachable }).await?;
     }
     Ok(())
 }

@@ -12,7 +12,7 @@ use crate::error::NetworkError;
 use crate::link_error::LinkError;
 use crate::links::{Link, Links, VethPair};
 use crate::namespace::Namespace;
-use crate::routes::{Route, Way};
+use crate::routes::{NextHop, Route};
 use crate::sysctl::{self, Setting, SysctlError};
 
 /// The MTU where the host has no default route to take it from.
@@ -190,7 +190,7 @@ fn host_settings(link: &str, ipv6: bool) -> Vec<Setting> {
 }
 
 fn link_routes(link: &Link, addresses: &UplinkAddresses) -> [Route; 2] {
-    let way = Way::Link(link.index);
+    let way = NextHop::Link(link.index);
     [
         Route { destination: addresses.network_ipv4().into(), prefix: PREFIX_IPV4, way },
         Route { destination: addresses.network_ipv6().into(), prefix: PREFIX_IPV6, way },

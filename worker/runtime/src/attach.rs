@@ -5,7 +5,7 @@
 
 use crate::{
     descriptors,
-    exec::{Remote, Way},
+    exec::{Remote, SignalRoute},
     output::Output,
     protocol::Command,
     running::{Running, RunningError},
@@ -80,7 +80,7 @@ pub(crate) fn hand_over(listeners: Vec<OutputPipes>) -> io::Result<OwnedFd> {
 
 /// The way to the main process of a container that runs.
 #[derive(Debug)]
-pub struct Talk {
+pub struct AttachHandle {
     /// What it reads; `None` if it has nothing to read, or somebody else has it.
     pub stdin: Option<Sender>,
     /// Sends it signals, and has the size of its terminal.
@@ -95,7 +95,7 @@ impl Running {
         pipes: Option<OutputPipes>,
         stdin: bool,
         is_awaited: bool,
-    ) -> Result<Talk, RunningError> {
+    ) -> Result<AttachHandle, RunningError> {
         let along: Vec<BorrowedFd> =
             pipes.iter().flat_map(|OutputPipes(pipes)| pipes).map(AsFd::as_fd).collect();
         let given = self.exchange(&Command::Attach { stdin, is_awaited }, &along)?.pop();
@@ -106,9 +106,9 @@ impl Running {
                 fcntl(&given, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
                 Sender::from_owned_fd_unchecked(given)
             });
-            Ok(Talk {
+            Ok(AttachHandle {
                 stdin: stdin.transpose()?,
-                remote: Remote { way: Way::Supervisor(self.clone()), terminal },
+                remote: Remote { way: SignalRoute::Supervisor(self.clone()), terminal },
             })
         };
         talk().map_err(|source| RunningError::Answer { path: self.dir().path().into(), source })

@@ -36,9 +36,9 @@ pub(crate) type Program = Arc<[u8]>;
 
 /// The filters that were compiled last, each with what it was compiled from.
 #[derive(Default)]
-pub(crate) struct CallFilters(Mutex<VecDeque<(LinuxSeccomp, Program)>>);
+pub(crate) struct SeccompCache(Mutex<VecDeque<(LinuxSeccomp, Program)>>);
 
-impl CallFilters {
+impl SeccompCache {
     /// Takes the filter out of a container's description. `None` if there is none, or only libcontainer can load it.
     pub fn take_out(&self, spec: &Spec) -> Option<(Spec, Program)> {
         let program = self.compiled(spec.linux().as_ref()?.seccomp().as_ref()?)?;
@@ -214,7 +214,7 @@ mod tests {
 
     #[test]
     fn the_same_filter_is_compiled_once() {
-        let filters = CallFilters::default();
+        let filters = SeccompCache::default();
         let first = filters.compiled(&profile("mount")).unwrap();
         assert!(first.len() > 8 && first.len() % 8 == 0, "instructions of 8 bytes");
         assert!(Arc::ptr_eq(&first, &filters.compiled(&profile("mount")).unwrap()));
@@ -268,7 +268,7 @@ mod tests {
     #[test]
     fn a_filter_that_asks_somebody_is_left_to_libcontainer() {
         let asking = profile_with("mount", LinuxSeccompAction::ScmpActNotify);
-        assert_eq!(CallFilters::default().compiled(&asking), None);
+        assert_eq!(SeccompCache::default().compiled(&asking), None);
     }
 
     #[test]
@@ -276,7 +276,7 @@ mod tests {
         let mut spec = Spec::default();
         spec.process_mut().as_mut().unwrap().set_no_new_privileges(None);
         spec.linux_mut().as_mut().unwrap().set_seccomp(Some(profile("mount")));
-        let (spec, _) = CallFilters::default().take_out(&spec).unwrap();
+        let (spec, _) = SeccompCache::default().take_out(&spec).unwrap();
         assert_eq!(spec.linux().as_ref().unwrap().seccomp(), &None);
         let held = spec.process().as_ref().unwrap().capabilities().clone().unwrap();
         let has =

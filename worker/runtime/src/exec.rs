@@ -92,13 +92,13 @@ pub struct Program {
 /// Sends signals to a program, and has the size of its terminal.
 #[derive(Debug)]
 pub struct Remote {
-    pub(crate) way: Way,
+    pub(crate) way: SignalRoute,
     pub(crate) terminal: Option<OwnedFd>,
 }
 
 /// By whom a program is sent signals.
 #[derive(Debug)]
-pub(crate) enum Way {
+pub(crate) enum SignalRoute {
     /// The process that started it beside the container's own.
     Parent(OwnedWriteHalf),
     /// The supervisor of the container whose main process it is.
@@ -116,8 +116,8 @@ impl Remote {
     pub async fn signal(&mut self, signal: Signal) {
         // Fails only if the program is gone, and its parent with it.
         match &mut self.way {
-            Way::Parent(socket) => drop(socket.write_all(&line(&Order::Signal { signal })).await),
-            Way::Supervisor(running) => {
+            SignalRoute::Parent(socket) => drop(socket.write_all(&line(&Order::Signal { signal })).await),
+            SignalRoute::Supervisor(running) => {
                 let running = running.clone();
                 let _ = spawn_blocking(move || running.signal(signal)).await;
             }
@@ -198,7 +198,7 @@ pub(crate) fn start(
             stdin: Sender::from_owned_fd_unchecked(stdin)?,
             stdout: Output::new(stdout)?,
             stderr: stderr.map(Output::new).transpose()?,
-            remote: Remote { way: Way::Parent(writer), terminal },
+            remote: Remote { way: SignalRoute::Parent(writer), terminal },
             end: End { events },
         })
     };

@@ -40,7 +40,7 @@ pub mod shim;
 mod spawn;
 pub mod staged;
 
-pub use attach::{Heard, OutputPipes, StartStreams, Stdin, Talk};
+pub use attach::{AttachHandle, Heard, OutputPipes, StartStreams, Stdin};
 pub use cgroup::{CgroupError, CgroupUsage, Hierarchies};
 pub use container_dir::ContainerDir;
 pub use device::{DeviceError, mount_device};
@@ -50,12 +50,12 @@ pub use identity::{IdentityError, identify};
 pub use interfaces::{InterfaceUsage, Traffic};
 pub use left_files::LeftFilesError;
 pub use output::Output;
-pub use own_users::{Namespaces, OwnUsersError};
+pub use own_users::{Namespaces, UserNamespaceError};
 pub use preflight::{Check, preflight};
 pub use probe::Executed;
 pub use processes::ContainerProcess;
 pub use running::{Running, RunningError};
-pub use runtime::{ContainerStart, Found, Runtime, RuntimeConfig, RuntimeError};
+pub use runtime::{ContainerPresence, ContainerStart, Runtime, RuntimeConfig, RuntimeError};
 pub use spawn::StartError;
 pub use staged::{Beneath, StagedMount, StagedOrigin};
 

@@ -30,14 +30,14 @@ const FIRST_MOUNT: usize = 10_000;
 
 /// Who the users of a container are.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct OwnUsers {
+pub(crate) struct UserNamespace {
     /// What they are on the node.
     pub map: UserMap,
     /// Where its network namespace is, which belongs to its user namespace.
     pub network: PathBuf,
 }
 
-impl OwnUsers {
+impl UserNamespace {
     /// Whom their root is on the node.
     pub fn root(&self) -> Result<(Uid, Gid), String> {
         let (user, group) = self.map.root().ok_or("the container has no root")?;
@@ -47,7 +47,7 @@ impl OwnUsers {
 
 /// Why a user namespace can't be had.
 #[derive(Debug, thiserror::Error)]
-pub enum OwnUsersError {
+pub enum UserNamespaceError {
     /// The process that is to be in it can't be run.
     #[error("can't run `{program} {SUBCOMMAND}` to make a user namespace")]
     Spawn {
@@ -81,23 +81,23 @@ pub struct Namespaces(Child);
 
 impl Namespaces {
     /// Makes them, with these users.
-    pub(crate) fn make(program: &Path, users: &UserMap) -> Result<Self, OwnUsersError> {
+    pub(crate) fn make(program: &Path, users: &UserMap) -> Result<Self, UserNamespaceError> {
         let spawned = Command::new(program)
             .args([SUBCOMMAND, shim::NAMESPACES])
             .env_clear()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn();
-        let failed = |source| OwnUsersError::Spawn { program: program.to_owned(), source };
+        let failed = |source| UserNamespaceError::Spawn { program: program.to_owned(), source };
         let mut namespaces = Self(spawned.map_err(failed)?);
         let mut word = [0];
         let stdout = namespaces.0.stdout.as_mut();
         if stdout.is_none_or(|stdout| stdout.read_exact(&mut word).is_err()) {
-            return Err(OwnUsersError::Unshare);
+            return Err(UserNamespaceError::Unshare);
         }
         for (file, ids) in [("uid_map", &users.users), ("gid_map", &users.groups)] {
             let path = PathBuf::from(format!("/proc/{}/{file}", namespaces.process()));
-            fs::write(&path, ids.to_string()).map_err(|source| OwnUsersError::Map { path, source })?;
+            fs::write(&path, ids.to_string()).map_err(|source| UserNamespaceError::Map { path, source })?;
         }
         Ok(namespaces)
     }

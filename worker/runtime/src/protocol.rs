@@ -1,7 +1,7 @@
 //! What is said on a shim's socket: JSON, a line each. Several clients may be connected at once.
 
 use crate::{
-    attach::Stdin, container_dir::ContainerDir, exit_record::ExitRecord, own_users::OwnUsers,
+    attach::Stdin, container_dir::ContainerDir, exit_record::ExitRecord, own_users::UserNamespace,
     staged::StagedMount,
 };
 use oci_spec::runtime::{Mount, Spec};
@@ -44,7 +44,7 @@ pub(crate) struct ShimConfig {
     pub is_heard: bool,
     /// Who its users are on the node, if they are others there.
     #[serde(default)]
-    pub users: Option<OwnUsers>,
+    pub users: Option<UserNamespace>,
     /// Whether there is a compiled filter for its system calls, which its description does not have then.
     #[serde(default)]
     pub is_filtered: bool,

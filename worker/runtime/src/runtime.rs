@@ -2,7 +2,7 @@
 
 use crate::{
     attach::StartStreams,
-    call_filters::CallFilters,
+    call_filters::SeccompCache,
     cgroup::{CgroupError, CgroupUsage, Hierarchies},
     container_dir::ContainerDir,
     exec::{self, ExecError, Program},
@@ -10,7 +10,7 @@ use crate::{
     fork_server::ForkServer,
     interfaces::{self, InterfaceUsage},
     left_files::{self, LeftFilesError},
-    own_users::{self, Namespaces, OwnUsers, OwnUsersError},
+    own_users::{self, Namespaces, UserNamespace, UserNamespaceError},
     probe::{self, Executed},
     processes::{self, ContainerProcess},
     protocol::{self, OciRuntime, ShimConfig},
@@ -85,7 +85,7 @@ pub struct ContainerStart {
 
 /// What became of a task's container.
 #[derive(Debug)]
-pub enum Found {
+pub enum ContainerPresence {
     /// It runs.
     Running(Running),
     /// It ended, or was never started.
@@ -131,7 +131,7 @@ pub struct Runtime {
     config: RuntimeConfig,
     cgroups: Hierarchies,
     shims: Arc<ForkServer>,
-    filters: CallFilters,
+    filters: SeccompCache,
     /// Read while a container is started: the node's own cgroup must not be removed meanwhile.
     starting: RwLock<()>,
 }
@@ -148,7 +148,7 @@ impl Runtime {
         config.state_dir = state_dir;
         config.run_dir = std::path::absolute(&config.run_dir).map_err(folder(config.run_dir.clone()))?;
         let shims = Arc::new(ForkServer::new(config.shim_program.clone()));
-        let (cgroups, filters) = (Hierarchies::detect()?, CallFilters::default());
+        let (cgroups, filters) = (Hierarchies::detect()?, SeccompCache::default());
         Ok(Self { config, cgroups, shims, filters, starting: RwLock::new(()) })
     }
 
@@ -174,7 +174,7 @@ impl Runtime {
     }
 
     /// Makes a user namespace for a container whose users are others on the node, and its network namespace.
-    pub fn namespaces(&self, users: &UserMap) -> Result<Namespaces, OwnUsersError> {
+    pub fn namespaces(&self, users: &UserMap) -> Result<Namespaces, UserNamespaceError> {
         Namespaces::make(&self.config.shim_program, users)
     }
 
@@ -197,7 +197,7 @@ impl Runtime {
             None => None,
             Some(map) => {
                 let network = own_users::describe(&mut spec, &mut staged, &dir);
-                Some(OwnUsers { map, network: network.ok_or(StartError::NetworkOfNode)? })
+                Some(UserNamespace { map, network: network.ok_or(StartError::NetworkOfNode)? })
             }
         };
         let (mounts, filtered) = match start.runtime {
@@ -314,16 +314,16 @@ impl Runtime {
     /// Finds out what became of a task's container, as after a restart of the daemon; `None` if there
     /// is none. Waits for a start that is under way, and ends one whose supervisor has not begun: only who starts the
     /// node's containers may ask.
-    pub fn find(&self, task: TaskId) -> Result<Option<Found>, RuntimeError> {
+    pub fn find(&self, task: TaskId) -> Result<Option<ContainerPresence>, RuntimeError> {
         let dir = self.dir(task);
         if !dir.path().exists() {
             return Ok(None);
         }
         let recovery = self.recovery(task);
         Ok(Some(match recovery.find(&dir)? {
-            State::Running(pid) => Found::Running(Running::new(dir, pid, recovery)),
-            State::Ended(record) => Found::Exited(record),
-            State::Lost(record) => Found::Lost(record),
+            State::Running(pid) => ContainerPresence::Running(Running::new(dir, pid, recovery)),
+            State::Ended(record) => ContainerPresence::Exited(record),
+            State::Lost(record) => ContainerPresence::Lost(record),
         }))
     }
 

@@ -22,7 +22,7 @@ use std::future::{pending, ready};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use worker_core::oci_spec::exec::TerminalSize;
-use worker_runtime::{Heard, OutputPipes, Stdin, Talk, attach::output_pipes};
+use worker_runtime::{AttachHandle, Heard, OutputPipes, Stdin, attach::output_pipes};
 
 impl Containers {
     /// Joins somebody with a container's main process until it has ended or they go away.
@@ -62,7 +62,8 @@ impl Containers {
         id: TaskId,
         wanted: wire::TerminalSize,
     ) -> Result<(), ContainerRefusal> {
-        let Talk { remote, .. } = self.talk(id, None, false, false).await?.ok_or_else(|| ended(id))?;
+        let AttachHandle { remote, .. } =
+            self.talk(id, None, false, false).await?.ok_or_else(|| ended(id))?;
         remote
             .resize(size(wanted))
             .map_err(|error| refusal(format!("its terminal can't be resized: {error}")))
@@ -83,7 +84,7 @@ impl Containers {
         pipes: Option<OutputPipes>,
         stdin: bool,
         is_awaited: bool,
-    ) -> Result<Option<Talk>, ContainerRefusal> {
+    ) -> Result<Option<AttachHandle>, ContainerRefusal> {
         let node = self.0.node.clone();
         let attach = move || match node.runtime.running(id) {
             Ok(Some(running)) => match running.attach(pipes, stdin, is_awaited) {
@@ -149,7 +150,7 @@ impl Joined<'_> {
         };
         let fed = async {
             match talk.await {
-                Ok(Some(Talk { stdin, remote })) => match feed(inputs, stdin, remote).await {},
+                Ok(Some(AttachHandle { stdin, remote })) => match feed(inputs, stdin, remote).await {},
                 Ok(None) => pending().await,
                 Err(reason) => reason,
             }
@@ -163,7 +164,7 @@ impl Joined<'_> {
         Ok(())
     }
 
-    async fn talk(&self, pipes: Option<OutputPipes>) -> Result<Option<Talk>, ContainerRefusal> {
+    async fn talk(&self, pipes: Option<OutputPipes>) -> Result<Option<AttachHandle>, ContainerRefusal> {
         self.containers.talk(self.id, pipes, self.stdin, self.is_own).await
     }
 
@@ -172,7 +173,7 @@ impl Joined<'_> {
     }
 
     /// Has a program that runs show itself again, which it does when the size of its terminal changes.
-    fn redraw(&self, Talk { remote, .. }: &Talk) {
+    fn redraw(&self, AttachHandle { remote, .. }: &AttachHandle) {
         let Some(size) = self.terminal else { return };
         for rows in [size.rows.saturating_add(1), size.rows] {
             // At worst it is drawn for another size, until the next change.

@@ -16,9 +16,9 @@ const PERIOD: Duration = Duration::from_secs(60);
 const REST: u32 = 20;
 
 /// What was found last.
-pub(super) struct Sizes(Mutex<Found>);
+pub(super) struct Sizes(Mutex<CachedSizes>);
 
-struct Found {
+struct CachedSizes {
     sizes: BTreeMap<TaskId, u64>,
     /// When to look again; `None` while somebody does.
     next: Option<Instant>,
@@ -26,7 +26,7 @@ struct Found {
 
 impl Default for Sizes {
     fn default() -> Self {
-        Self(Mutex::new(Found { sizes: BTreeMap::new(), next: Some(Instant::now()) }))
+        Self(Mutex::new(CachedSizes { sizes: BTreeMap::new(), next: Some(Instant::now()) }))
     }
 }
 
@@ -53,6 +53,6 @@ impl Containers {
         };
         let sizes = runtime.list().unwrap_or_default().into_iter().map(size).collect();
         let next = Some(Instant::now() + PERIOD.max(begun.elapsed() * REST));
-        *self.0.sizes.0.lock().unwrap_or_else(PoisonError::into_inner) = Found { sizes, next };
+        *self.0.sizes.0.lock().unwrap_or_else(PoisonError::into_inner) = CachedSizes { sizes, next };
     }
 }

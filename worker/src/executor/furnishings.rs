@@ -3,7 +3,7 @@
 use super::{
     mounts::{self, Resolved},
     of_node,
-    payloads::{self, PayloadsError},
+    payloads::{self, SecretMountsError},
     prepare::{Preparation, PrepareError},
 };
 use crate::blocking::blocking;
@@ -17,7 +17,7 @@ use worker_images::{Hold, Image, StoreError};
 use worker_runtime::{StagedMount, identify};
 
 /// All of it.
-pub(super) struct Furnishings {
+pub(super) struct ContainerInputs {
     pub image_id: String,
     pub config: ImageConfig,
     /// The image's layers, the lowest first.
@@ -37,7 +37,7 @@ pub(super) struct Furnishings {
 
 impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     /// Holds the image, and finds or makes the rest.
-    pub(super) async fn furnish(&self, image: Image) -> Result<Furnishings, PrepareError> {
+    pub(super) async fn furnish(&self, image: Image) -> Result<ContainerInputs, PrepareError> {
         let (image, Hold { layers, .. }) = self.held(image).await?;
         let plan = self.probes(image.config.healthcheck.clone())?;
         let image_id = image.id.to_string();
@@ -54,7 +54,18 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         of_node.devices.extend(devices);
         mounts.extend(oci_spec::cdi::mounts(&edits, &mounts));
         mounts.extend(self.payloads().await?);
-        Ok(Furnishings { image_id, config, lower_dirs, plan, identity, of_node, mounts, staged, edits, held })
+        Ok(ContainerInputs {
+            image_id,
+            config,
+            lower_dirs,
+            plan,
+            identity,
+            of_node,
+            mounts,
+            staged,
+            edits,
+            held,
+        })
     }
 
     /// Has the image stay as long as the task needs it.
@@ -116,7 +127,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             (self.progress)(format!("waiting for the managers to tell {kind} {name}"));
         }
         let files = self.node.payloads.files(self.task, &self.node.description);
-        let files = self.unless_cancelled(files).await?.map_err(PayloadsError::from)?;
+        let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;
         Ok(payloads::write(self.node, self.task, files).await?)
     }
 }

@@ -9,7 +9,7 @@ use super::{
     probes,
     reconnect::{await_connections, reconnect},
 };
-use crate::{beginnings::Beginning, blocking::blocking};
+use crate::{beginnings::PendingAttach, blocking::blocking};
 use futures::{
     FutureExt,
     future::{BoxFuture, OptionFuture},
@@ -42,17 +42,17 @@ pub(super) enum Order {
 }
 
 /// Where things stand with the task's container.
-pub(super) enum Place {
+pub(super) enum ContainerPhase {
     Empty,
     Prepared(Box<Prepared>),
     Running(Running),
 }
 
 /// Carries out one task's orders.
-pub(super) struct Life {
+pub(super) struct TaskRunner {
     pub id: TaskId,
     pub node: Arc<Node>,
-    pub place: Place,
+    pub place: ContainerPhase,
     /// Probes its container, while it is to run.
     pub probes: Option<AbortOnDropHandle<()>>,
     /// Takes back the network of a container of the node's own that has ended.
@@ -66,7 +66,7 @@ pub(super) struct Life {
     pub outcomes: mpsc::Sender<(TaskId, Outcome)>,
 }
 
-impl Life {
+impl TaskRunner {
     /// Works until the task is removed or the daemon stops. A container that runs goes on after that.
     pub(super) async fn run(mut self) {
         // Waits for something of a container that runs, and what came of it then.
@@ -76,7 +76,7 @@ impl Life {
         loop {
             let order = match &self.place {
                 _ if overtaking.is_some() => overtaking.take(),
-                Place::Running(running) => tokio::select! {
+                ContainerPhase::Running(running) => tokio::select! {
                     order = self.orders.recv() => order,
                     // Cancel-safe: it can be waited for again.
                     ended = running.wait() => {
@@ -107,7 +107,7 @@ impl Life {
                         continue;
                     }
                 },
-                Place::Empty | Place::Prepared(_) => self.orders.recv().await,
+                ContainerPhase::Empty | ContainerPhase::Prepared(_) => self.orders.recv().await,
             };
             if !matches!(order, Some(Order::Remove)) {
                 OptionFuture::from(self.unplugging.take()).await;
@@ -170,7 +170,7 @@ impl Life {
         };
         match done {
             Ok(prepared) if !unwanted => {
-                self.place = Place::Prepared(Box::new(prepared));
+                self.place = ContainerPhase::Prepared(Box::new(prepared));
                 self.tell(Outcome::Prepared).await;
             }
             Err(error) if !unwanted => self.fail("task cannot be prepared", &error).await,
@@ -184,12 +184,13 @@ impl Life {
 
     /// Publishes the ports, then starts the container: a fault in the former leaves nothing to undo.
     async fn start(&mut self) {
-        let Place::Prepared(prepared) = std::mem::replace(&mut self.place, Place::Empty) else {
+        let ContainerPhase::Prepared(prepared) = std::mem::replace(&mut self.place, ContainerPhase::Empty)
+        else {
             // The agent does not ask for it; if it did, waiting for an answer would be worse.
             return self.tell(Outcome::Failed { error: "the task was not prepared".into() }).await;
         };
         let Prepared { mut start, ports, has_probes, stdin } = *prepared;
-        let Beginning { mut streams, terminal } = self.node.beginnings.take(self.id);
+        let PendingAttach { mut streams, terminal } = self.node.beginnings.take(self.id);
         if streams.stdin == Stdin::None {
             streams.stdin = stdin;
         }
@@ -213,7 +214,7 @@ impl Life {
             Ok(running) => {
                 let pid = running.pid();
                 info!(task = %self.id, pid, "container started");
-                self.place = Place::Running(running.clone());
+                self.place = ContainerPhase::Running(running.clone());
                 self.node.send_log(self.id);
                 self.tell(Outcome::Started { pid, has_probes }).await;
                 self.node.name_servers.entrust(self.id, running).await;
@@ -247,7 +248,7 @@ impl Life {
     /// Connects the container as it is wanted. An order that comes while its networks can't be used yet
     /// overtakes that and is returned.
     async fn connect(&mut self, task: &Task) -> Option<Order> {
-        let Place::Running(running) = &self.place else { return None };
+        let ContainerPhase::Running(running) = &self.place else { return None };
         let running = running.clone();
         let ready = tokio::select! {
             ready = await_connections(&self.node, task) => ready,
@@ -280,7 +281,7 @@ impl Life {
     async fn stop(&mut self, how: fn(&Running) -> Result<(), worker_runtime::RunningError>) {
         // It may refuse to answer from now on.
         self.probes = None;
-        let Place::Running(running) = &self.place else { return self.stopped().await };
+        let ContainerPhase::Running(running) = &self.place else { return self.stopped().await };
         let running = running.clone();
         // It may just have ended; if not, the agent's next order is a kill.
         if let Err(error) = blocking(move || how(&running)).await {
@@ -290,13 +291,13 @@ impl Life {
 
     /// Gives back what was prepared.
     async fn stopped(&mut self) {
-        self.place = Place::Empty;
+        self.place = ContainerPhase::Empty;
         self.node.give_back(self.id).await;
         self.tell(Outcome::Stopped).await;
     }
 
     async fn ended(&mut self, ended: Result<ExitRecord, RuntimeError>) {
-        self.place = Place::Empty;
+        self.place = ContainerPhase::Empty;
         self.probes = None;
         self.node.withdraw(self.id).await;
         let outcome = match ended {

@@ -21,7 +21,7 @@ pub(crate) use connection::{containers_of, networks_of, reopen_name_server};
 pub(crate) use life::remove;
 pub(crate) use node::Node;
 
-use life::{Life, Order, Place};
+use life::{ContainerPhase, Order, TaskRunner};
 use proto::model::{Task, TaskId};
 use std::{collections::HashMap, sync::Arc, time::Duration};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
@@ -48,7 +48,7 @@ impl Executor {
 
     /// Takes over a container that runs already.
     pub(crate) fn adopt(&mut self, task: Task, running: Running) {
-        self.begin(task.id, Place::Running(running), Some(Box::new(task)));
+        self.begin(task.id, ContainerPhase::Running(running), Some(Box::new(task)));
     }
 
     /// Prepares a task.
@@ -116,15 +116,21 @@ impl Executor {
         // A task that was found ended after a restart has no life yet.
         if let Some(order) = refused {
             // It takes the order: its receiver was just made.
-            let _ = self.begin(task, Place::Empty, None).send(order);
+            let _ = self.begin(task, ContainerPhase::Empty, None).send(order);
         }
     }
 
-    fn begin(&mut self, id: TaskId, place: Place, task: Option<Box<Task>>) -> &mpsc::UnboundedSender<Order> {
+    fn begin(
+        &mut self,
+        id: TaskId,
+        place: ContainerPhase,
+        task: Option<Box<Task>>,
+    ) -> &mpsc::UnboundedSender<Order> {
         let (sender, orders) = mpsc::unbounded_channel();
         let (node, outcomes) = (self.node.clone(), self.outcomes.clone());
         let known = node.payloads.known();
-        let life = Life { id, known, node, place, task, probes: None, unplugging: None, orders, outcomes };
+        let life =
+            TaskRunner { id, known, node, place, task, probes: None, unplugging: None, orders, outcomes };
         self.lives.spawn(life.run());
         self.orders.entry(id).insert_entry(sender).into_mut()
     }

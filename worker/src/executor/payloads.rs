@@ -1,7 +1,7 @@
 //! Secrets and configs of a task: files made before its container starts, and written anew while it runs.
 
 use super::node::Node;
-use crate::{blocking::blocking, payload_files::PayloadFilesError};
+use crate::{blocking::blocking, payload_files::SecretFilesError};
 use proto::{
     error_chain::Chain,
     model::{Signal, Task},
@@ -17,11 +17,11 @@ use worker_runtime::Running;
 
 /// Why a task's secrets and configs can't be had.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum PayloadsError {
+pub(super) enum SecretMountsError {
     #[error(transparent)]
     Content(#[from] PayloadError),
     #[error(transparent)]
-    Files(#[from] PayloadFilesError),
+    Files(#[from] SecretFilesError),
     #[error(transparent)]
     Template(#[from] FillError),
 }
@@ -36,7 +36,7 @@ pub(super) async fn write(
     node: &Arc<Node>,
     task: &Task,
     files: Vec<PayloadFile>,
-) -> Result<Vec<ResolvedMount>, PayloadsError> {
+) -> Result<Vec<ResolvedMount>, SecretMountsError> {
     if files.is_empty() {
         return Ok(Vec::new());
     }
@@ -74,13 +74,13 @@ pub(super) async fn refresh(node: &Arc<Node>, task: &Task, running: &Running) {
 }
 
 /// Renews the files; gives the signals for those that have changed, each once.
-async fn renewed(node: &Arc<Node>, task: &Task) -> Result<Vec<Signal>, PayloadsError> {
+async fn renewed(node: &Arc<Node>, task: &Task) -> Result<Vec<Signal>, SecretMountsError> {
     let filled = templates::fill(task, &node.description)?;
     let filled = filled.map(|spec| Task { spec: Arc::new(spec), ..task.clone() });
     let files = node.payloads.files_now(filled.as_ref().unwrap_or(task), &node.description)?;
     let Some(files) = files else { return Ok(Vec::new()) };
     let (this, id) = (node.clone(), task.id);
-    let signals = blocking(move || -> Result<Vec<Signal>, PayloadFilesError> {
+    let signals = blocking(move || -> Result<Vec<Signal>, SecretFilesError> {
         let changed = this.payload_files.refresh(id, &files)?;
         if !changed.is_empty() {
             info!(task = %id, files = changed.len(), "new content of secrets or configs is written");

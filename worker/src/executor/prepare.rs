@@ -6,7 +6,7 @@ use super::{
     mounts::ResolveError,
     node::Node,
     of_node::OfNodeError,
-    payloads::PayloadsError,
+    payloads::SecretMountsError,
     ports::{self, PortError},
 };
 use crate::{
@@ -36,7 +36,7 @@ use worker_images::{
     Image, LayerState, PullError, PullOptions, PullProgress, Reference, ReferenceError, StoreError,
 };
 use worker_network::Attachment;
-use worker_runtime::{ContainerStart, IdentityError, OwnUsersError, Stdin};
+use worker_runtime::{ContainerStart, IdentityError, Stdin, UserNamespaceError};
 
 /// A task that can be started.
 pub(super) struct Prepared {
@@ -103,7 +103,7 @@ pub(super) enum PrepareError {
         source: ImageHealthError,
     },
     #[error(transparent)]
-    Payloads(#[from] PayloadsError),
+    Payloads(#[from] SecretMountsError),
     #[error(transparent)]
     Log(#[from] LogPlanError),
     #[error(transparent)]
@@ -115,7 +115,7 @@ pub(super) enum PrepareError {
     )]
     NeedsUsersOfNode(&'static str),
     #[error(transparent)]
-    Users(#[from] OwnUsersError),
+    Users(#[from] UserNamespaceError),
     /// The task is not wanted any more.
     #[error("the preparation was cut short")]
     Cancelled,

@@ -98,7 +98,7 @@ mod tests {
     use proto::model::{Id, Ipv4Pool, NetworkUpdate, NodeLease};
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
-    use worker_core::tables::Told;
+    use worker_core::tables::TablesUpdate;
 
     fn open(disk: &MemDisk) -> Ledger {
         Ledger::open(Arc::new(disk.clone())).unwrap()
@@ -145,8 +145,8 @@ mod tests {
         }
     }
 
-    fn all(updates: Vec<NetworkUpdate>) -> Told {
-        Told { full: true, updates, remove: Vec::new() }
+    fn all(updates: Vec<NetworkUpdate>) -> TablesUpdate {
+        TablesUpdate { full: true, updates, remove: Vec::new() }
     }
 
     #[test]

@@ -1,18 +1,18 @@
 //! The node's own containers that come into networks of the cluster, or leave them, after they were made.
 
-use super::{Join, OwnContainers, OwnError, PlaceError};
+use super::{Join, PlaceError, StandaloneContainers, StandaloneError};
 use crate::blocking::blocking;
 use proto::model::{NetworkId, Task, TaskConnection, TaskId, TaskNetwork, TaskState};
 use std::time::Duration;
 use tokio::time::timeout;
-use worker_core::{agent::Wish, own_task::FindError};
+use worker_core::{agent::LocalCommand, own_task::FindError};
 
 /// How long it may take until a container that runs has its networks; the node goes on by itself afterwards.
 const CARRY_OUT_TIME_MAX: Duration = Duration::from_secs(30);
 
-impl OwnContainers {
+impl StandaloneContainers {
     /// Has a container be in one more network, and waits until it is if it runs.
-    pub async fn connect(&self, container: &Task, join: Join) -> Result<(), OwnError> {
+    pub async fn connect(&self, container: &Task, join: Join) -> Result<(), StandaloneError> {
         let joining = self.0.joining.lock().await;
         let mut task = self.present(container.id).await?;
         let (name, network) = (task.spec.name.to_string(), join.network.clone());
@@ -51,7 +51,7 @@ impl OwnContainers {
     }
 
     /// Has a container that runs leave a network, given by name or id. Its address is given back once it has left.
-    pub async fn disconnect(&self, container: &Task, network: &str) -> Result<(), OwnError> {
+    pub async fn disconnect(&self, container: &Task, network: &str) -> Result<(), StandaloneError> {
         let joining = self.0.joining.lock().await;
         let mut task = self.present(container.id).await?;
         let name = task.spec.name.to_string();
@@ -78,12 +78,13 @@ impl OwnContainers {
         task.unusual.connections.iter_mut().find(|connection| is_meant(connection.network))
     }
 
-    async fn wish_connected(&self, Task { id, addresses, unusual, .. }: Task) -> Result<(), OwnError> {
-        self.wish(Wish::Connect { task: id, addresses, connections: unusual.connections.clone() }).await
+    async fn wish_connected(&self, Task { id, addresses, unusual, .. }: Task) -> Result<(), StandaloneError> {
+        self.wish(LocalCommand::Connect { task: id, addresses, connections: unusual.connections.clone() })
+            .await
     }
 
     /// Waits until a container has the networks that it is to have, or does not run.
-    async fn carried_out(&self, id: TaskId) -> Result<(), OwnError> {
+    async fn carried_out(&self, id: TaskId) -> Result<(), StandaloneError> {
         let mut changes = self.0.board.changes();
         let done = async {
             loop {
@@ -101,7 +102,7 @@ impl OwnContainers {
     }
 
     /// A container as it is now.
-    pub(super) async fn present(&self, id: TaskId) -> Result<Task, OwnError> {
+    pub(super) async fn present(&self, id: TaskId) -> Result<Task, StandaloneError> {
         let node = self.0.node.clone();
         let task = blocking(move || node.ledger.task(id)).await?;
         Ok(task.ok_or_else(|| FindError::Missing(id.to_string()))?)

@@ -32,7 +32,7 @@ use std::{
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
 use worker_core::{
-    agent::Wish,
+    agent::LocalCommand,
     cdi::UnknownDevice,
     own_task::{self, FindError, Joined},
     plugin::is_plugin,
@@ -40,7 +40,7 @@ use worker_core::{
 
 /// Why something can't be done with a container of the node's own.
 #[derive(Debug, thiserror::Error)]
-pub enum OwnError {
+pub enum StandaloneError {
     /// It asks for what only managers can give.
     #[error(transparent)]
     Options(#[from] Problems),
@@ -102,13 +102,13 @@ pub struct Removal {
 
 /// A wish, and who waits until it was heard.
 pub(crate) struct Wished {
-    pub wish: Wish,
+    pub wish: LocalCommand,
     pub heard: oneshot::Sender<()>,
 }
 
 /// The node's own containers. Clones share them.
 #[derive(Clone)]
-pub struct OwnContainers(Arc<Shared>);
+pub struct StandaloneContainers(Arc<Shared>);
 
 struct Shared {
     id: NodeId,
@@ -125,7 +125,7 @@ struct Shared {
     passing: Mutex<BTreeSet<TaskId>>,
 }
 
-impl OwnContainers {
+impl StandaloneContainers {
     /// Those of a node, some of which may have been there before.
     pub(crate) fn new(
         id: NodeId,
@@ -150,7 +150,7 @@ impl OwnContainers {
         joins: Vec<Join>,
         own: OwnTask,
         now: Timestamp,
-    ) -> Result<(), OwnError> {
+    ) -> Result<(), StandaloneError> {
         own_task::check(&spec)?;
         if joins.is_empty() {
             return self.make(id, spec, Vec::new(), own, now).await;
@@ -174,7 +174,7 @@ impl OwnContainers {
         joined: Vec<Joined>,
         own: OwnTask,
         now: Timestamp,
-    ) -> Result<(), OwnError> {
+    ) -> Result<(), StandaloneError> {
         let _creating = self.0.creating.lock().await;
         self.check_name(&spec).await?;
         self.check_way_for_ports(&spec, &joined)?;
@@ -183,9 +183,9 @@ impl OwnContainers {
         self.0.node.ledger.make_own(id, own);
         self.0.node.beginnings.reads(id, own.stdin);
         let task = own_task::task((id, self.0.id), spec, joined, devices, now);
-        self.wish(Wish::Hold(Box::new(task))).await?;
+        self.wish(LocalCommand::Hold(Box::new(task))).await?;
         // An agent that leaves its cluster takes nothing.
-        self.0.board.state(id).map(drop).ok_or(OwnError::Ended)
+        self.0.board.state(id).map(drop).ok_or(StandaloneError::Ended)
     }
 
     /// The devices that it names. Tasks of services may have them as well: who is on the node decides for himself.
@@ -198,10 +198,10 @@ impl OwnContainers {
         blocking(move || devices.known().choose(&choices)).await
     }
 
-    async fn check_name(&self, spec: &ServiceSpec) -> Result<(), OwnError> {
+    async fn check_name(&self, spec: &ServiceSpec) -> Result<(), StandaloneError> {
         let others = self.tasks().await?;
         match others.iter().find(|other| other.spec.name == spec.name) {
-            Some(other) => Err(OwnError::NameTaken { name: spec.name.to_string(), id: other.id }),
+            Some(other) => Err(StandaloneError::NameTaken { name: spec.name.to_string(), id: other.id }),
             None => Ok(()),
         }
     }
@@ -212,33 +212,33 @@ impl OwnContainers {
     }
 
     /// The names of those that run and that people have started: plugins are started again by themselves.
-    pub async fn running(&self) -> Result<Vec<String>, OwnError> {
+    pub async fn running(&self) -> Result<Vec<String>, StandaloneError> {
         let tasks = self.tasks().await?.into_iter();
         let tasks = tasks.filter(|task| runs(task.status.state) && !is_plugin(task));
         Ok(tasks.map(|task| task.spec.name.to_string()).collect())
     }
 
     /// The container that a person means.
-    pub async fn find(&self, wanted: &str) -> Result<Task, OwnError> {
+    pub async fn find(&self, wanted: &str) -> Result<Task, StandaloneError> {
         Ok(own_task::find(self.tasks().await?.iter(), wanted)?.clone())
     }
 
     /// Has a container end, and waits for that. One that was not started, or has ended, stays as it is.
-    pub async fn stop(&self, task: &Task, grace: Option<Duration>) -> Result<(), OwnError> {
+    pub async fn stop(&self, task: &Task, grace: Option<Duration>) -> Result<(), StandaloneError> {
         let is_to_run = task.desired >= DesiredState::Running && !task.status.state.is_terminal();
         if is_to_run || runs(task.status.state) {
-            self.wish(Wish::Stop { task: task.id, grace }).await?;
+            self.wish(LocalCommand::Stop { task: task.id, grace }).await?;
             self.0.board.until(task.id, has_ended).await;
         }
         Ok(())
     }
 
     /// Removes a container with its output.
-    pub async fn remove(&self, task: &Task, removal: Removal) -> Result<(), OwnError> {
+    pub async fn remove(&self, task: &Task, removal: Removal) -> Result<(), StandaloneError> {
         let leaves_volumes = !removal.volumes && self.leaves_volumes(task).await?;
         if runs(task.status.state) {
             if !removal.force {
-                return Err(OwnError::Running { name: task.spec.name.to_string() });
+                return Err(StandaloneError::Running { name: task.spec.name.to_string() });
             }
             self.stop(task, Some(Duration::ZERO)).await?;
         }
@@ -246,14 +246,14 @@ impl OwnContainers {
             let (node, id) = (self.0.node.clone(), task.id);
             blocking(move || node.volumes.keep_of_task(id)).await?;
         }
-        self.wish(Wish::Remove(task.id)).await?;
+        self.wish(LocalCommand::Remove(task.id)).await?;
         self.until_gone(task.id).await;
         self.0.node.beginnings.forget(task.id);
         Ok(())
     }
 
     /// Whether a container's volumes without a name outlive it: not if it goes by itself, or nobody has ever started it.
-    async fn leaves_volumes(&self, task: &Task) -> Result<bool, OwnError> {
+    async fn leaves_volumes(&self, task: &Task) -> Result<bool, StandaloneError> {
         let (node, id) = (self.0.node.clone(), task.id);
         let own = blocking(move || node.ledger.own()).await?;
         Ok(own.get(&id).is_some_and(|own| !own.remove_when_ended) && !own_task::is_made_only(task))
@@ -265,7 +265,11 @@ impl OwnContainers {
     }
 
     /// Waits until a container has ended, and says how; `None` for one that was not started, unless `is_start_awaited`.
-    pub async fn wait(&self, task: &Task, is_start_awaited: bool) -> Result<Option<TaskStatus>, OwnError> {
+    pub async fn wait(
+        &self,
+        task: &Task,
+        is_start_awaited: bool,
+    ) -> Result<Option<TaskStatus>, StandaloneError> {
         let _reader = self.0.board.reader(task.id);
         if !is_start_awaited && own_task::is_made_only(task) {
             return Ok(None);
@@ -282,7 +286,7 @@ impl OwnContainers {
             let is_over = |id: &TaskId| has_ended(self.0.board.state(*id)) && !self.0.board.is_read(*id);
             let over: Vec<TaskId> = self.passing().extract_if(.., is_over).collect();
             for id in over {
-                if self.wish(Wish::Remove(id)).await.is_err() {
+                if self.wish(LocalCommand::Remove(id)).await.is_err() {
                     warn!(task = %id, "container that has ended will be removed when the daemon starts again");
                 }
             }
@@ -297,7 +301,7 @@ impl OwnContainers {
     }
 
     /// All of them, as the ledger has them.
-    pub(crate) async fn tasks(&self) -> Result<Vec<Task>, OwnError> {
+    pub(crate) async fn tasks(&self) -> Result<Vec<Task>, StandaloneError> {
         let node = self.0.node.clone();
         let tasks = blocking(move || -> Result<_, LedgerError> {
             let ids = node.ledger.own()?.into_keys();
@@ -306,15 +310,15 @@ impl OwnContainers {
         Ok(tasks.await?)
     }
 
-    async fn status(&self, id: TaskId) -> Result<TaskStatus, OwnError> {
+    async fn status(&self, id: TaskId) -> Result<TaskStatus, StandaloneError> {
         Ok(self.present(id).await?.status)
     }
 
     /// Tells the agent a wish; returns once what it led to at once is written down.
-    async fn wish(&self, wish: Wish) -> Result<(), OwnError> {
+    async fn wish(&self, wish: LocalCommand) -> Result<(), StandaloneError> {
         let (heard, is_heard) = oneshot::channel();
-        self.0.wishes.send(Wished { wish, heard }).await.map_err(|_| OwnError::Ended)?;
-        is_heard.await.map_err(|_| OwnError::Ended)
+        self.0.wishes.send(Wished { wish, heard }).await.map_err(|_| StandaloneError::Ended)?;
+        is_heard.await.map_err(|_| StandaloneError::Ended)
     }
 
     fn passing(&self) -> std::sync::MutexGuard<'_, BTreeSet<TaskId>> {

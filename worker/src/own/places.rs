@@ -1,7 +1,7 @@
 //! Networks of the cluster that the node's own containers are in. The managers give their addresses out before a container is
 //! made, and the node gives them back once it has ended.
 
-use super::OwnContainers;
+use super::StandaloneContainers;
 use crate::uplink::AskError;
 use proto::{
     model::{Alias, NetworkAddress, NetworkId, ServiceSpec, TaskId, id::IdError},
@@ -11,7 +11,7 @@ use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use tracing::debug;
 use worker_core::{
-    attached::{self, Place},
+    attached::{self, NetworkMembership},
     own_task::Joined,
 };
 
@@ -113,7 +113,7 @@ impl From<AskError> for PlaceError {
     }
 }
 
-impl OwnContainers {
+impl StandaloneContainers {
     /// Has the managers give a new container its addresses, and waits until this node knows of the networks.
     pub(super) async fn join(
         &self,
@@ -159,7 +159,8 @@ impl OwnContainers {
     }
 
     async fn await_told(&self, id: TaskId, joined: &[Joined]) -> Result<(), PlaceError> {
-        let places: BTreeSet<Place> = joined.iter().map(|it| place(id, it.address.network)).collect();
+        let places: BTreeSet<NetworkMembership> =
+            joined.iter().map(|it| place(id, it.address.network)).collect();
         let mut known = self.0.node.networks.known();
         let is_told = known.wait_for(|known| places.is_subset(&attached::told(known.tables(), self.0.id)));
         // Waiting fails only when the sender is gone, which the node holds.
@@ -182,8 +183,8 @@ impl OwnContainers {
     }
 
     /// Gives addresses back, while `joining` is held. If that fails, it is tried again with all others that nobody has.
-    pub(super) async fn give_back(&self, places: impl Iterator<Item = Place>) -> bool {
-        let in_words = |place: Place| AttachedPlace {
+    pub(super) async fn give_back(&self, places: impl Iterator<Item = NetworkMembership>) -> bool {
+        let in_words = |place: NetworkMembership| AttachedPlace {
             container_id: place.container.to_string(),
             network_id: place.network.to_string(),
             edition: 0,
@@ -215,6 +216,6 @@ fn own_names(id: TaskId, spec: &ServiceSpec) -> impl Iterator<Item = Alias> {
     short.into_iter().chain(hostname)
 }
 
-pub(super) fn place(container: TaskId, network: NetworkId) -> Place {
-    Place { container, network }
+pub(super) fn place(container: TaskId, network: NetworkId) -> NetworkMembership {
+    NetworkMembership { container, network }
 }

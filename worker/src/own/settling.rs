@@ -1,6 +1,6 @@
 //! What the managers know of the node's own containers in networks is brought in line with what is there.
 
-use super::{OwnContainers, PlaceError};
+use super::{PlaceError, StandaloneContainers};
 use crate::{blocking::blocking, ledger::LedgerError, uplink::Uplink};
 use proto::{
     model::{Alias, Task},
@@ -11,7 +11,7 @@ use tokio::time::{sleep, timeout};
 use tonic::transport::Channel;
 use tracing::{debug, warn};
 use worker_core::{
-    agent::Wish,
+    agent::LocalCommand,
     attached::{self, Unsettled},
 };
 
@@ -24,7 +24,7 @@ const LEAVE_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long a node that is back keeps its managers waiting for that.
 const CLAIM_TIME_MAX: Duration = Duration::from_secs(2);
 
-impl OwnContainers {
+impl StandaloneContainers {
     /// Settles with the managers which containers are in networks, whenever that may have changed; for ever.
     pub(crate) async fn keep_places(&self) {
         let (mut board, mut uplink) = (self.0.board.changes(), self.0.uplink.changes());
@@ -116,14 +116,14 @@ impl OwnContainers {
     async fn renew(&self, task: Task) -> bool {
         let wished = match self.ask(task.id, &task.spec, held(&task)).await {
             // The network may have been taken down here meanwhile.
-            Ok(_) => Wish::Connect {
+            Ok(_) => LocalCommand::Connect {
                 task: task.id,
                 connections: task.connections.clone(),
                 addresses: task.addresses,
             },
             Err(PlaceError::Refused(reason)) => {
                 warn!(container = %task.spec.name, reason, "container is stopped, as its address is not its own any more");
-                Wish::Stop { task: task.id, grace: None }
+                LocalCommand::Stop { task: task.id, grace: None }
             }
             Err(error) => {
                 debug!(container = %task.spec.name, %error, "not known whether its address is still its own");

@@ -1,6 +1,6 @@
 //! A container that is started for somebody who wants to know whether it runs.
 
-use super::{OwnContainers, OwnError, runs};
+use super::{StandaloneContainers, StandaloneError, runs};
 use crate::blocking::blocking;
 use proto::{
     error_chain::Chain,
@@ -8,17 +8,17 @@ use proto::{
     wire::{ContainerOutput, ContainerRefusal, ProgramStarted, container_output::Kind},
 };
 use tokio::sync::mpsc;
-use worker_core::agent::Wish;
+use worker_core::agent::LocalCommand;
 
 /// What docker exits with if a container could not even be tried.
 const NOT_RUN: i32 = 125;
 
-impl OwnContainers {
+impl StandaloneContainers {
     /// Starts a container. What comes back is that it runs, or why it could not be started.
-    pub async fn start(&self, task: &Task) -> Result<mpsc::Receiver<ContainerOutput>, OwnError> {
+    pub async fn start(&self, task: &Task) -> Result<mpsc::Receiver<ContainerOutput>, StandaloneError> {
         let (state, has_run) = (task.status.state, task.status.running_at.is_some());
         if has_run || runs(state) {
-            return Err(OwnError::Started { name: task.spec.name.to_string(), state });
+            return Err(StandaloneError::Started { name: task.spec.name.to_string(), state });
         }
         // From before the start on: one that is to be removed might be gone before anybody has looked.
         let reader = self.0.board.reader(task.id);
@@ -27,7 +27,7 @@ impl OwnContainers {
         if own.get(&id).is_some_and(|own| own.remove_when_ended) {
             self.passing().insert(id);
         }
-        self.wish(Wish::Start(task.id)).await?;
+        self.wish(LocalCommand::Start(task.id)).await?;
         let (outputs, to_send) = mpsc::channel(1);
         let (own, task) = (self.clone(), task.clone());
         tokio::spawn(async move {
@@ -64,6 +64,6 @@ fn not_started(status: TaskStatus) -> ContainerRefusal {
     ContainerRefusal { reason: status.reason(), code }
 }
 
-fn refusal(error: &OwnError) -> ContainerRefusal {
+fn refusal(error: &StandaloneError) -> ContainerRefusal {
     ContainerRefusal { reason: Chain(error).to_string(), code: NOT_RUN }
 }

@@ -5,7 +5,7 @@ use crate::{
     blocking::blocking,
     clock::Clock,
     ledger::OwnTask,
-    own::{OwnContainers, OwnError, Removal},
+    own::{Removal, StandaloneContainers, StandaloneError},
     volume_plugins::{VolumePlugins, await_plugin},
 };
 use proto::{
@@ -32,7 +32,7 @@ pub struct RunningPlugins(Arc<Shared>);
 
 struct Shared {
     installed: InstalledPlugins,
-    own: OwnContainers,
+    own: StandaloneContainers,
     volumes: VolumePlugins,
     /// When each was last started, by id. Held while one is started, ended or changed.
     made: Mutex<BTreeMap<String, Instant>>,
@@ -40,7 +40,7 @@ struct Shared {
 
 impl RunningPlugins {
     /// Those of a node with this data folder.
-    pub(crate) fn new(data_dir: &Path, own: OwnContainers, volumes: VolumePlugins) -> Self {
+    pub(crate) fn new(data_dir: &Path, own: StandaloneContainers, volumes: VolumePlugins) -> Self {
         let installed = InstalledPlugins::new(data_dir);
         Self(Arc::new(Shared { installed, own, volumes, made: Mutex::default() }))
     }
@@ -141,7 +141,7 @@ impl RunningPlugins {
                 Ok(wait) => wait,
                 // The node leaves its cluster, or the daemon ends.
                 Err(PluginsError::Container { source, .. })
-                    if matches!(source.downcast_ref(), Some(OwnError::Ended)) =>
+                    if matches!(source.downcast_ref(), Some(StandaloneError::Ended)) =>
                 {
                     Some(RETRY)
                 }
@@ -196,7 +196,7 @@ impl RunningPlugins {
             Some(Kind::Refused(refusal)) => {
                 Err(PluginsError::NotRunning { name: plugin.name.clone(), reason: refusal.reason })
             }
-            _ => Err(failed(OwnError::Ended)),
+            _ => Err(failed(StandaloneError::Ended)),
         }
     }
 
@@ -265,6 +265,6 @@ fn reason(status: &TaskStatus) -> String {
     if status.last_lines.is_empty() { reason } else { format!("{reason}: {}", status.last_lines.join("; ")) }
 }
 
-fn container_error(plugin: &InstalledPlugin) -> impl Fn(OwnError) -> PluginsError + Copy {
+fn container_error(plugin: &InstalledPlugin) -> impl Fn(StandaloneError) -> PluginsError + Copy {
     move |source| PluginsError::Container { name: plugin.name.clone(), source: source.into() }
 }

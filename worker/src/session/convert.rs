@@ -10,7 +10,7 @@ use proto::{
 use worker_core::{
     agent::{Assignments, Report},
     payloads,
-    tables::Told,
+    tables::TablesUpdate,
 };
 
 /// A report as it goes out.
@@ -24,10 +24,12 @@ pub(super) fn report(report: &Report) -> AgentMessage {
 }
 
 /// Assignments as they came: networks, secrets and configs, and the tasks that may need them.
-pub(super) fn assignments(told: wire::Assignments) -> Result<(Told, payloads::Told, Assignments), WireError> {
+pub(super) fn assignments(
+    told: wire::Assignments,
+) -> Result<(TablesUpdate, payloads::SecretsUpdate, Assignments), WireError> {
     let task = |text: String| text.parse().map_err(|source| malformed("remove", source));
     let network = |text: String| text.parse().map_err(|source| malformed("remove_networks", source));
-    let networks = Told {
+    let networks = TablesUpdate {
         full: told.full,
         updates: told.networks.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         remove: told.remove_networks.into_iter().map(network).collect::<Result<_, _>>()?,
@@ -38,7 +40,7 @@ pub(super) fn assignments(told: wire::Assignments) -> Result<(Told, payloads::To
         put: told.put.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         remove: told.remove.into_iter().map(task).collect::<Result<_, _>>()?,
     };
-    let payloads = payloads::Told {
+    let payloads = payloads::SecretsUpdate {
         full: told.full,
         put: told.payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         remove: told.remove_payloads.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
@@ -89,10 +91,14 @@ mod tests {
             payloads: vec![(&delivery).into()],
             remove_payloads: vec![(PayloadId::from_bits(6), 7).into()],
         };
-        let networks = Told { full: true, updates: Vec::new(), remove: vec![NetworkId::from_bits(5)] };
+        let networks =
+            TablesUpdate { full: true, updates: Vec::new(), remove: vec![NetworkId::from_bits(5)] };
         let tasks = Assignments { full: true, sequence: 4, put: vec![task], remove: vec![gone] };
-        let payloads =
-            payloads::Told { full: true, put: vec![delivery], remove: vec![(PayloadId::from_bits(6), 7)] };
+        let payloads = payloads::SecretsUpdate {
+            full: true,
+            put: vec![delivery],
+            remove: vec![(PayloadId::from_bits(6), 7)],
+        };
         assert_eq!(assignments(told.clone()).unwrap(), (networks, payloads, tasks));
         let damaged = wire::Assignments { payloads: vec![wire::PayloadDelivery::default()], ..told.clone() };
         assert!(assignments(damaged).is_err());

@@ -3,7 +3,7 @@
 use super::{End, Incoming, SessionError, Sessions, convert, message, usage::Meter};
 use crate::{
     board::Board, connect::Connector, containers::Containers, logs::Demands, network_checks::NetworkChecks,
-    networks::Networks, payloads::Payloads, registry_logins::RegistryLogins,
+    networks::Networks, payloads::SecretStore, registry_logins::CredentialStore,
 };
 use proto::{
     model::{DiskCondition, GenericResources},
@@ -48,8 +48,8 @@ pub(super) struct Exchange {
     volume_plugins: watch::Receiver<Option<BTreeSet<String>>>,
     generic: watch::Receiver<GenericResources>,
     networks: Arc<Networks>,
-    payloads: Arc<Payloads>,
-    registry_logins: Arc<RegistryLogins>,
+    payloads: Arc<SecretStore>,
+    registry_logins: Arc<CredentialStore>,
     acknowledgement: Acknowledgement,
 }
 

@@ -19,9 +19,9 @@ use crate::{
     containers::Containers,
     network_checks::NetworkChecks,
     networks::Networks,
-    own::OwnContainers,
-    payloads::Payloads,
-    registry_logins::RegistryLogins,
+    own::StandaloneContainers,
+    payloads::SecretStore,
+    registry_logins::CredentialStore,
     uplink::Uplink,
 };
 use exchange::Exchange;
@@ -148,7 +148,7 @@ pub(crate) struct Sessions {
     /// For those who want something of a container.
     pub containers: Containers,
     /// For their addresses, which managers may have given up while the node was away.
-    pub own: OwnContainers,
+    pub own: StandaloneContainers,
     /// How the node's disks are.
     pub disk: watch::Receiver<DiskCondition>,
     /// The programs beside it that have volumes, once they are known.
@@ -158,9 +158,9 @@ pub(crate) struct Sessions {
     /// Takes what they say of networks.
     pub networks: Arc<Networks>,
     /// Takes what they say of secrets and configs.
-    pub payloads: Arc<Payloads>,
+    pub payloads: Arc<SecretStore>,
     /// Takes the logins of registries that come with tasks.
-    pub registry_logins: Arc<RegistryLogins>,
+    pub registry_logins: Arc<CredentialStore>,
     /// Lets others ask the managers while there is a session.
     pub uplink: Uplink,
 }

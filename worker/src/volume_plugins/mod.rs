@@ -79,14 +79,14 @@ pub(crate) enum PluginError {
 /// What plugins answer.
 #[derive(Debug, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct Answer {
+struct PluginResponse {
     err: String,
     mountpoint: String,
     implements: Vec<String>,
     volumes: Option<Vec<Listed>>,
 }
 
-impl Answer {
+impl PluginResponse {
     fn has_volumes(&self) -> bool {
         self.implements.iter().any(|kind| kind == VOLUME_DRIVER)
     }
@@ -154,12 +154,17 @@ impl VolumePlugins {
     }
 
     /// Asks every plugin the same, all at once: some may hang. Those that fail are left out, and the log says why.
-    fn ask_all(&self, call: &'static str, about: &Value, patience: Duration) -> Vec<(String, Answer)> {
+    fn ask_all(
+        &self,
+        call: &'static str,
+        about: &Value,
+        patience: Duration,
+    ) -> Vec<(String, PluginResponse)> {
         let ask_one = &|plugin: String| {
             let address = self.folders.find(&plugin).map_err(PluginError::from);
             let answer = match address.and_then(|address| ask(&plugin, &address, call, about, patience)) {
                 // It is a plugin for something else.
-                Ok((404, _)) => Ok(Answer::default()),
+                Ok((404, _)) => Ok(PluginResponse::default()),
                 Ok((status, answer)) => accepted(status, answer).map_err(|said| PluginError::Fault {
                     plugin: plugin.clone(),
                     call,
@@ -255,7 +260,7 @@ fn ask(
     call: &'static str,
     about: &Value,
     patience: Duration,
-) -> Result<(u16, Answer), PluginError> {
+) -> Result<(u16, PluginResponse), PluginError> {
     let failed = |source| PluginError::Call { plugin: plugin.to_owned(), call, source };
     let (status, body) = client::post(address, call, about, patience).map_err(failed)?;
     let answer = read(status, &body).map_err(|error| failed(error.into()))?;
@@ -263,11 +268,11 @@ fn ask(
 }
 
 /// Reads an answer. Some say in plain text what went wrong.
-fn read(status: u16, body: &[u8]) -> serde_json::Result<Answer> {
+fn read(status: u16, body: &[u8]) -> serde_json::Result<PluginResponse> {
     match serde_json::from_slice(body) {
         Err(_) if status != 200 => {
             let err = String::from_utf8_lossy(body).trim().to_owned();
-            Ok(Answer { err, ..Answer::default() })
+            Ok(PluginResponse { err, ..PluginResponse::default() })
         }
         answer => answer,
     }
@@ -281,7 +286,7 @@ fn order(
     volume: &str,
     about: &Value,
     patience: Duration,
-) -> Result<Answer, PluginError> {
+) -> Result<PluginResponse, PluginError> {
     let (status, answer) = ask(plugin, address, call, about, patience)?;
     let refused =
         |said| PluginError::Refused { plugin: plugin.to_owned(), what, volume: volume.to_owned(), said };
@@ -289,7 +294,7 @@ fn order(
 }
 
 /// An answer, or what the plugin has against the question.
-fn accepted(status: u16, answer: Answer) -> Result<Answer, String> {
+fn accepted(status: u16, answer: PluginResponse) -> Result<PluginResponse, String> {
     match (status, answer.err.is_empty()) {
         (200, true) => Ok(answer),
         (_, true) => Err(format!("it answers {status}")),

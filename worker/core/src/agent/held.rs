@@ -5,7 +5,7 @@ mod own;
 mod probing;
 mod serving;
 
-use super::{Action, Found, Now, Outcome, work::Work};
+use super::{Action, Now, Outcome, RecoveredContainer, work::Work};
 use crate::{
     listeners,
     task::{Step, after_exit, after_failure, next_step},
@@ -22,7 +22,7 @@ const KILL_AGAIN: Duration = Duration::from_secs(10);
 
 /// A task of this node. The status within it is the one observed here.
 #[derive(Debug, Clone)]
-pub(super) struct Held {
+pub(super) struct TaskMachine {
     task: Task,
     work: Work,
     /// Whether it was prepared by this agent. After a restart it has to be done again.
@@ -49,7 +49,7 @@ pub(super) enum Origin {
     Node,
 }
 
-impl Held {
+impl TaskMachine {
     fn new(task: Task, origin: Origin) -> Self {
         let (work, connect_at, probing) = (Work::Nothing, None, Probing::default());
         let (kept, named) = (true, true);
@@ -72,7 +72,7 @@ impl Held {
     }
 
     /// Takes a task from the ledger, given what was found of its container.
-    pub(super) fn recover(task: Task, origin: Origin, found: Found, now: Now) -> Self {
+    pub(super) fn recover(task: Task, origin: Origin, found: RecoveredContainer, now: Now) -> Self {
         // The managers say again what is to go; who removed one of the node's own does not.
         let kept = origin != Origin::Node || task.desired != DesiredState::Remove;
         let mut held = Self { named: false, kept, ..Self::new(task, origin) };
@@ -80,22 +80,22 @@ impl Held {
             return held;
         }
         match found {
-            Found::Running { pid, has_probes } => {
+            RecoveredContainer::Running { pid, has_probes } => {
                 held.probing.has_probes = has_probes;
                 match held.state() {
                     TaskState::Running => held.runs(pid, "started", now),
                     _ => held.work = Work::Started { pid },
                 }
             }
-            Found::Exited(exit) => held.exited(exit, now),
-            Found::Lost { reason } => held.fail(&reason, now),
-            Found::Absent if held.state() >= TaskState::Starting => {
+            RecoveredContainer::Exited(exit) => held.exited(exit, now),
+            RecoveredContainer::Lost { reason } => held.fail(&reason, now),
+            RecoveredContainer::Absent if held.state() >= TaskState::Starting => {
                 held.fail(
                     "the node's daemon ended while it started the container, and none is there now",
                     now,
                 );
             }
-            Found::Absent => {}
+            RecoveredContainer::Absent => {}
         }
         held
     }

@@ -30,7 +30,7 @@ pub struct Assignments {
 
 /// What people on the node want of its own containers, which the managers leave alone.
 #[derive(Debug, Clone, PartialEq)]
-pub enum Wish {
+pub enum LocalCommand {
     /// Take this task, to be prepared only or to run, as it says.
     Hold(Box<Task>),
     /// Start it.
@@ -83,7 +83,7 @@ pub enum Event {
         outcome: Outcome,
     },
     /// People on the node want something.
-    Wished(Wish),
+    Wished(LocalCommand),
     /// The time given by [`Agent::deadline`](super::Agent::deadline) has come.
     Tick,
     /// The node leaves the cluster: everything ends and is removed.
@@ -232,7 +232,7 @@ pub struct Report {
 
 /// What a restarted agent finds of a task's container.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Found {
+pub enum RecoveredContainer {
     /// It runs.
     Running {
         /// Its main process.

@@ -24,11 +24,13 @@ mod tests;
 mod work;
 mod writers;
 
-pub use message::{Action, Assignments, Event, Found, LedgerChange, Now, Outcome, Report, Wish};
+pub use message::{
+    Action, Assignments, Event, LedgerChange, LocalCommand, Now, Outcome, RecoveredContainer, Report,
+};
 pub use reports::{REPORT_INTERVAL, REPORT_TASKS_MAX};
 
 use crate::sequence::{Sequence, Verdict};
-use held::{Held, Origin};
+use held::{Origin, TaskMachine};
 use proto::model::{DesiredState, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use reports::Reports;
 use std::{
@@ -39,7 +41,7 @@ use std::{
 /// Holds the tasks of one node and decides what happens to them next.
 #[derive(Debug, Default)]
 pub struct Agent {
-    tasks: BTreeMap<TaskId, Held>,
+    tasks: BTreeMap<TaskId, TaskMachine>,
     /// `None` while there is no session.
     session: Option<Sequence>,
     reports: Reports,
@@ -60,19 +62,19 @@ impl Agent {
     pub fn recover(
         ledger: Vec<Task>,
         own: &BTreeSet<TaskId>,
-        mut found: BTreeMap<TaskId, Found>,
+        mut found: BTreeMap<TaskId, RecoveredContainer>,
         now: Now,
     ) -> (Self, Vec<Action>) {
         let mut agent = Self::new();
         let mut changes = Changes::default();
         for task in ledger {
-            let found = found.remove(&task.id).unwrap_or(Found::Absent);
+            let found = found.remove(&task.id).unwrap_or(RecoveredContainer::Absent);
             let origin = if own.contains(&task.id) { Origin::Node } else { Origin::Managers };
             if origin == Origin::Managers {
                 agent.reports.add(task.id, task.status.state, now.elapsed);
             }
             changes.note(&task);
-            agent.tasks.insert(task.id, Held::recover(task, origin, found, now));
+            agent.tasks.insert(task.id, TaskMachine::recover(task, origin, found, now));
         }
         let actions = agent.settle(changes, now);
         (agent, actions)
@@ -97,7 +99,8 @@ impl Agent {
             Event::Step { task, outcome } => self.observe(task, outcome, now, &mut changes),
             Event::Wished(wish) => self.wished(wish, &mut changes),
             Event::Tick => {
-                let due = |held: &Held| held.deadline().is_some_and(|deadline| deadline <= now.elapsed);
+                let due =
+                    |held: &TaskMachine| held.deadline().is_some_and(|deadline| deadline <= now.elapsed);
                 self.tasks.values().filter(|held| due(held)).for_each(|held| changes.before(held));
                 if self.hold_until.take_if(|until| *until <= now.elapsed).is_some() {
                     // Without a session the next one brings it.
@@ -123,7 +126,7 @@ impl Agent {
     /// When [`Event::Tick`] is to be told next, if nothing else happens before; in the past if at once.
     pub fn deadline(&self) -> Option<Duration> {
         let report = self.session.filter(|session| session.is_synced()).and_then(|_| self.reports.deadline());
-        self.tasks.values().filter_map(Held::deadline).chain(report).chain(self.hold_until).min()
+        self.tasks.values().filter_map(TaskMachine::deadline).chain(report).chain(self.hold_until).min()
     }
 
     /// The status observed of each task held, with what is desired of it.
@@ -133,7 +136,7 @@ impl Agent {
 
     /// The task as it is held, with the status observed here.
     pub fn task(&self, id: TaskId) -> Option<&Task> {
-        self.tasks.get(&id).map(Held::task)
+        self.tasks.get(&id).map(TaskMachine::task)
     }
 
     /// How many containers run.
@@ -165,15 +168,15 @@ impl Agent {
             let theirs = self.tasks.iter().filter(|(_, held)| !held.is_own()).map(|(id, _)| *id);
             let mut gone: Vec<_> = theirs.filter(|id| !named.contains(id)).collect();
             if self.hold_until.is_some_and(|until| now.elapsed < until) {
-                let runs = |id: &TaskId| self.tasks.get(id).is_some_and(Held::may_run);
+                let runs = |id: &TaskId| self.tasks.get(id).is_some_and(TaskMachine::may_run);
                 held.extend(gone.extract_if(.., |id| runs(id)));
                 for id in held.iter() {
-                    self.tasks.get_mut(id).into_iter().for_each(Held::unnamed);
+                    self.tasks.get_mut(id).into_iter().for_each(TaskMachine::unnamed);
                 }
             }
             gone.into_iter().for_each(|id| self.let_go(id, changes));
         }
-        let is_own = |id: &TaskId| self.tasks.get(id).is_some_and(Held::is_own);
+        let is_own = |id: &TaskId| self.tasks.get(id).is_some_and(TaskMachine::is_own);
         let (put, remove) = (assignments.put.into_iter(), assignments.remove.into_iter());
         let put: Vec<_> = put.filter(|task| !is_own(&task.id)).collect();
         let remove: Vec<_> = remove.filter(|id| !is_own(id)).collect();
@@ -183,30 +186,32 @@ impl Agent {
     }
 
     /// Does what people want of the node's own tasks. What is the managers' is not theirs to change.
-    fn wished(&mut self, wish: Wish, changes: &mut Changes) {
+    fn wished(&mut self, wish: LocalCommand, changes: &mut Changes) {
         let id = match wish {
-            Wish::Hold(task) => {
+            LocalCommand::Hold(task) => {
                 if let Entry::Vacant(entry) = self.tasks.entry(task.id)
                     && !self.leaving
                 {
                     changes.new_task(task.id);
-                    entry.insert(Held::of_node(*task));
+                    entry.insert(TaskMachine::of_node(*task));
                 }
                 return;
             }
-            Wish::Start(id)
-            | Wish::Connect { task: id, .. }
-            | Wish::Stop { task: id, .. }
-            | Wish::Remove(id) => id,
+            LocalCommand::Start(id)
+            | LocalCommand::Connect { task: id, .. }
+            | LocalCommand::Stop { task: id, .. }
+            | LocalCommand::Remove(id) => id,
         };
         let Some(held) = self.tasks.get_mut(&id).filter(|held| held.is_own()) else { return };
         changes.before(held);
         match wish {
-            Wish::Hold(_) => {}
-            Wish::Start(_) => held.want_running(),
-            Wish::Connect { addresses, connections, .. } => held.want_connected(addresses, connections),
-            Wish::Stop { grace, .. } => held.want_ended(grace),
-            Wish::Remove(_) => held.let_go(),
+            LocalCommand::Hold(_) => {}
+            LocalCommand::Start(_) => held.want_running(),
+            LocalCommand::Connect { addresses, connections, .. } => {
+                held.want_connected(addresses, connections)
+            }
+            LocalCommand::Stop { grace, .. } => held.want_ended(grace),
+            LocalCommand::Remove(_) => held.let_go(),
         }
     }
 
@@ -222,7 +227,7 @@ impl Agent {
             }
             Entry::Vacant(entry) => {
                 changes.new_task(id);
-                entry.insert(Held::accept(told, now))
+                entry.insert(TaskMachine::accept(told, now))
             }
         };
         // The report may have been lost with the manager that took it.
@@ -311,7 +316,7 @@ impl Before {
 struct Changes(BTreeMap<TaskId, Option<Before>>);
 
 impl Changes {
-    fn before(&mut self, held: &Held) {
+    fn before(&mut self, held: &TaskMachine) {
         self.note(held.task());
     }
 

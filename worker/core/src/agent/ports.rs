@@ -6,12 +6,12 @@
 //!
 //! The node's own tasks wait for nobody and nobody for them, as they may run for ever: who comes second fails.
 
-use super::held::Held;
+use super::held::TaskMachine;
 use proto::model::{PortProtocol, TaskId};
 use std::{collections::BTreeMap, num::NonZeroU16};
 
 /// Whom a task has to wait for that would be started now, for people; `None` if for nobody.
-pub(super) fn awaited(tasks: &BTreeMap<TaskId, Held>, id: TaskId) -> Option<String> {
+pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Option<String> {
     let held = tasks.get(&id).filter(|held| waits(held))?;
     let others = tasks.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
     others.filter(|other| other.may_run() && !other.is_own()).find_map(|other| {
@@ -22,9 +22,9 @@ pub(super) fn awaited(tasks: &BTreeMap<TaskId, Held>, id: TaskId) -> Option<Stri
 
 /// The tasks that can perhaps be started now, as one of those touched has ended.
 pub(super) fn released<'a, 'b>(
-    tasks: &'a BTreeMap<TaskId, Held>,
+    tasks: &'a BTreeMap<TaskId, TaskMachine>,
     mut touched: impl Iterator<Item = &'b TaskId>,
-) -> Vec<&'a Held> {
+) -> Vec<&'a TaskMachine> {
     let gives_up_ports = |id| tasks.get(id).is_some_and(|held| held.has_ended() && of(held).next().is_some());
     match touched.any(gives_up_ports) {
         true => tasks.values().filter(|held| waits(held)).collect(),
@@ -32,10 +32,10 @@ pub(super) fn released<'a, 'b>(
     }
 }
 
-fn waits(held: &Held) -> bool {
+fn waits(held: &TaskMachine) -> bool {
     !held.is_own() && held.is_about_to_start() && of(held).next().is_some()
 }
 
-fn of(held: &Held) -> impl Iterator<Item = (PortProtocol, NonZeroU16)> {
+fn of(held: &TaskMachine) -> impl Iterator<Item = (PortProtocol, NonZeroU16)> {
     held.task().spec.host_ports().filter_map(|port| Some((port.protocol, port.published?)))
 }

@@ -10,13 +10,13 @@
 //! side goes on as it is: other slots of the same service, services that run with the same volume, and tasks of which both are
 //! wanted to run, as with start-first. The node's own tasks wait for nobody: who starts one is there and sees what runs.
 
-use super::held::Held;
+use super::held::TaskMachine;
 use crate::volumes::{contested, writes};
 use proto::model::TaskId;
 use std::collections::BTreeMap;
 
 /// Whom a task has to wait for that would be started now, for people; `None` if for nobody.
-pub(super) fn awaited(tasks: &BTreeMap<TaskId, Held>, id: TaskId) -> Option<String> {
+pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Option<String> {
     let held = tasks.get(&id).filter(|held| waits(held))?;
     let others = tasks.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
     others.filter(|other| other.may_run() && is_on_its_way_out(other, held)).find_map(|other| {
@@ -27,9 +27,9 @@ pub(super) fn awaited(tasks: &BTreeMap<TaskId, Held>, id: TaskId) -> Option<Stri
 
 /// The tasks that can perhaps be started now, as one of those touched has ended.
 pub(super) fn released<'a, 'b>(
-    tasks: &'a BTreeMap<TaskId, Held>,
+    tasks: &'a BTreeMap<TaskId, TaskMachine>,
     mut touched: impl Iterator<Item = &'b TaskId>,
-) -> Vec<&'a Held> {
+) -> Vec<&'a TaskMachine> {
     let gives_up_volumes = |id| tasks.get(id).is_some_and(|held| held.has_ended() && writes(held.task()));
     match touched.any(gives_up_volumes) {
         true => tasks.values().filter(|held| waits(held)).collect(),
@@ -37,12 +37,12 @@ pub(super) fn released<'a, 'b>(
     }
 }
 
-fn waits(held: &Held) -> bool {
+fn waits(held: &TaskMachine) -> bool {
     !held.is_own() && held.is_about_to_start() && writes(held.task())
 }
 
 /// Whether a task that may run is to end, and the next one for its end.
-fn is_on_its_way_out(other: &Held, next: &Held) -> bool {
+fn is_on_its_way_out(other: &TaskMachine, next: &TaskMachine) -> bool {
     let (old, new) = (other.task(), next.task());
     if old.service == new.service && old.slot != new.slot {
         return false;

@@ -10,7 +10,7 @@ const SERVICES_MAX: usize = 300;
 
 /// What is said to a question.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Answer {
+pub enum DnsResponse {
     /// These records, at least one.
     Records(Vec<Record>),
     /// The name exists, but has no records of the type asked for.
@@ -39,7 +39,7 @@ pub enum Record {
     },
 }
 
-impl Answer {
+impl DnsResponse {
     /// The records, if there are any.
     pub(super) fn of(records: Vec<Record>) -> Self {
         if records.is_empty() { Self::NoData } else { Self::Records(records) }

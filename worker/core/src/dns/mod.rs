@@ -29,7 +29,7 @@ mod well_known;
 mod zone;
 mod zones;
 
-pub use answer::{Answer, Record};
+pub use answer::{DnsResponse, Record};
 pub use names::Names;
 pub use question::{Kind, Question};
 pub use size::{UDP_MAX, UDP_PLAIN, UDP_RELAYED, records_that_fit, udp_limit};

@@ -2,11 +2,11 @@
 
 use std::{net::IpAddr, sync::Arc};
 
-use super::answer::{Answer, Record, rotated};
+use super::answer::{DnsResponse, Record, rotated};
 use super::question::{Kind, Question};
 use super::reverse;
 use super::service::Owner;
-use super::zone::{Found, Zone};
+use super::zone::{Zone, ZoneLookup};
 
 /// The names one container can ask for: those of its networks, in the order of its attachments.
 #[derive(Debug, Clone, Default)]
@@ -38,37 +38,37 @@ impl Names {
 
     /// Answers a question; `turn` is any number, and differs from one question to the next so that load is
     /// spread.
-    pub fn answer(&self, question: &Question, turn: u64) -> Answer {
+    pub fn answer(&self, question: &Question, turn: u64) -> DnsResponse {
         let labels = question.labels();
         if let Some(address) = reverse::address(&labels) {
             return self.pointer(address, question.kind);
         }
         match self.find(&labels) {
-            Some((zone, Found::Numbers(numbers))) => {
+            Some((zone, ZoneLookup::Numbers(numbers))) => {
                 let records = match question.kind {
                     Kind::Ipv4 => zone.addresses(&numbers, false),
                     Kind::Ipv6 => zone.addresses(&numbers, true),
                     Kind::Any => [zone.addresses(&numbers, false), zone.addresses(&numbers, true)].concat(),
                     Kind::Pointer | Kind::Service | Kind::Other => Vec::new(),
                 };
-                Answer::of(rotated(records, turn))
+                DnsResponse::of(rotated(records, turn))
             }
-            Some((_, Found::Services(records))) => match question.kind {
-                Kind::Service | Kind::Any => Answer::of(rotated(records, turn)),
-                Kind::Ipv4 | Kind::Ipv6 | Kind::Pointer | Kind::Other => Answer::NoData,
+            Some((_, ZoneLookup::Services(records))) => match question.kind {
+                Kind::Service | Kind::Any => DnsResponse::of(rotated(records, turn)),
+                Kind::Ipv4 | Kind::Ipv6 | Kind::Pointer | Kind::Other => DnsResponse::NoData,
             },
-            Some((_, Found::Nobody)) => Answer::NoSuchName,
+            Some((_, ZoneLookup::Nobody)) => DnsResponse::NoSuchName,
             None => self.outside(),
         }
     }
 
-    fn outside(&self) -> Answer {
-        if self.is_partial { Answer::NotYet } else { Answer::Forward }
+    fn outside(&self) -> DnsResponse {
+        if self.is_partial { DnsResponse::NotYet } else { DnsResponse::Forward }
     }
 
     /// Who has a name: services in all networks come before containers of people on some node, who are to get nothing
     /// that is meant for one.
-    fn find(&self, labels: &[&str]) -> Option<(&Zone, Found)> {
+    fn find(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let of_service = self.find_of(Owner::Service, labels);
         if of_service.is_some() {
             return of_service;
@@ -82,14 +82,14 @@ impl Names {
             None => {
                 let is_ours =
                     |zone: &&Zone| without_network(zone, labels).is_some_and(|rest| rest.len() == 1);
-                self.zones().find(is_ours).map(|zone| (zone, Found::Nobody))
+                self.zones().find(is_ours).map(|zone| (zone, ZoneLookup::Nobody))
             }
         }
     }
 
     /// The first network that knows a name; else one that says it would be its own. What services and tasks are called
     /// by themselves comes first in all networks, then aliases with dots.
-    fn find_of(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, Found)> {
+    fn find_of(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let short = self.zones().filter_map(|zone| Some((zone, zone.find(of, labels)?)));
         let whole =
             self.zones().filter_map(|zone| Some((zone, zone.find(of, without_network(zone, labels)?)?)));
@@ -97,8 +97,8 @@ impl Names {
         let mut nobody = None;
         for (zone, found) in short.chain(whole).chain(dotted) {
             match found {
-                Found::Nobody => nobody = Some((zone, found)),
-                Found::Numbers(_) | Found::Services(_) => return Some((zone, found)),
+                ZoneLookup::Nobody => nobody = Some((zone, found)),
+                ZoneLookup::Numbers(_) | ZoneLookup::Services(_) => return Some((zone, found)),
             }
         }
         nobody
@@ -108,21 +108,21 @@ impl Names {
         self.zones.iter().map(Arc::as_ref)
     }
 
-    fn pointer(&self, address: IpAddr, kind: Kind) -> Answer {
+    fn pointer(&self, address: IpAddr, kind: Kind) -> DnsResponse {
         let mut ours = self.zones.iter().filter(|zone| zone.contains(address)).peekable();
         if ours.peek().is_none() {
             return self.outside();
         }
         match (ours.find_map(|zone| zone.name_of(address)), kind) {
-            (None, _) => Answer::NoSuchName,
-            (Some(name), Kind::Pointer | Kind::Any) => Answer::Records(vec![Record::Pointer(name)]),
-            (Some(_), Kind::Ipv4 | Kind::Ipv6 | Kind::Service | Kind::Other) => Answer::NoData,
+            (None, _) => DnsResponse::NoSuchName,
+            (Some(name), Kind::Pointer | Kind::Any) => DnsResponse::Records(vec![Record::Pointer(name)]),
+            (Some(_), Kind::Ipv4 | Kind::Ipv6 | Kind::Service | Kind::Other) => DnsResponse::NoData,
         }
     }
 }
 
 /// Looks an alias with dots up, with the network's name behind it or without.
-fn find_dotted(zone: &Zone, of: Owner, labels: &[&str]) -> Option<Found> {
+fn find_dotted(zone: &Zone, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
     zone.find_dotted(of, labels).or_else(|| zone.find_dotted(of, without_network(zone, labels)?))
 }
 

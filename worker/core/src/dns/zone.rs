@@ -25,7 +25,7 @@ pub struct Zone {
 }
 
 /// What a zone knows of a name.
-pub(super) enum Found {
+pub(super) enum ZoneLookup {
     /// It is there, and these have it: none, perhaps.
     Numbers(Vec<u32>),
     /// It is there, and this is behind it.
@@ -110,7 +110,7 @@ impl Zone {
 
     /// Looks a name up, given as lower-case labels without the network's name; `None` if nobody of this kind has
     /// it in this network.
-    pub(super) fn find(&self, of: Owner, labels: &[&str]) -> Option<Found> {
+    pub(super) fn find(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
         match *labels {
             [name] => self.shared(of, name, |entry| entry.balanced(name)),
             ["tasks", name] => self.shared(of, name, |entry| entry.serving_under(name)),
@@ -132,7 +132,7 @@ impl Zone {
 
     /// Looks an alias with dots up, and what is below one, given as lower-case labels without the network's name;
     /// `None` if there is no such alias.
-    pub(super) fn find_dotted(&self, of: Owner, labels: &[&str]) -> Option<Found> {
+    pub(super) fn find_dotted(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
         match *labels {
             [] | [_] => None,
             ["tasks", ref alias @ ..] => {
@@ -163,36 +163,41 @@ impl Zone {
 
     /// What is behind a name without a slot, even if nobody has it at the moment; `None` if it stands for
     /// nothing.
-    fn shared(&self, of: Owner, name: &str, numbers: impl Fn(&Entry) -> Option<Vec<u32>>) -> Option<Found> {
+    fn shared(
+        &self,
+        of: Owner,
+        name: &str,
+        numbers: impl Fn(&Entry) -> Option<Vec<u32>>,
+    ) -> Option<ZoneLookup> {
         let found: Vec<Vec<u32>> = self.owners(of, name)?.into_iter().filter_map(numbers).collect();
-        (!found.is_empty()).then(|| Found::Numbers(found.concat()))
+        (!found.is_empty()).then(|| ZoneLookup::Numbers(found.concat()))
     }
 
-    fn numbers(&self, of: Owner, name: &str, numbers: impl Fn(&Entry) -> Vec<u32>) -> Option<Found> {
+    fn numbers(&self, of: Owner, name: &str, numbers: impl Fn(&Entry) -> Vec<u32>) -> Option<ZoneLookup> {
         let numbers: Vec<u32> = self.owners(of, name)?.into_iter().flat_map(numbers).collect();
-        Some(if numbers.is_empty() { Found::Nobody } else { Found::Numbers(numbers) })
+        Some(if numbers.is_empty() { ZoneLookup::Nobody } else { ZoneLookup::Numbers(numbers) })
     }
 
     /// The answer for something that no service has, below a name that one has.
-    fn nobody_at(&self, of: Owner, name: &str) -> Option<Found> {
-        self.owners(of, name).map(|_| Found::Nobody)
+    fn nobody_at(&self, of: Owner, name: &str) -> Option<ZoneLookup> {
+        self.owners(of, name).map(|_| ZoneLookup::Nobody)
     }
 
-    fn behind(&self, of: Owner, name: &str, protocol: PortProtocol, port: u16) -> Option<Found> {
+    fn behind(&self, of: Owner, name: &str, protocol: PortProtocol, port: u16) -> Option<ZoneLookup> {
         let published: Vec<(&Entry, u16)> = self
             .owners(of, name)?
             .into_iter()
             .filter_map(|entry| Some((entry, entry.target_of(protocol, port)?)))
             .collect();
         if published.is_empty() {
-            return Some(Found::Nobody);
+            return Some(ZoneLookup::Nobody);
         }
         let behind = |(entry, port): (&Entry, u16)| {
             let target = |slot: SlotKey| format!("{slot}.{}.{}", entry.name, self.label);
             let of_slot = |slot| Record::Service { port, target: target(slot) };
             entry.serving_slots().map(of_slot).collect::<Vec<_>>()
         };
-        Some(Found::Services(published.into_iter().flat_map(behind).collect()))
+        Some(ZoneLookup::Services(published.into_iter().flat_map(behind).collect()))
     }
 
     /// The addresses of numbers in one family.

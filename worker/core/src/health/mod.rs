@@ -27,7 +27,7 @@ const ANSWER_CHARS_MAX: usize = 300;
 
 /// What came of a probe.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Answer {
+pub struct ProbeResult {
     /// Whether it succeeded.
     pub passed: bool,
     /// What was seen, for people.
@@ -114,7 +114,7 @@ impl Health {
     }
 
     /// Takes an answer in; says what is found now, if that is something else than before.
-    pub fn answered(&mut self, role: ProbeRole, answer: Answer, now: Duration) -> Option<Finding> {
+    pub fn answered(&mut self, role: ProbeRole, answer: ProbeResult, now: Duration) -> Option<Finding> {
         let was_up = self.is_up();
         let check = self.plan.checks.get(&role)?.clone();
         let track = self.tracks.get_mut(&role)?;
@@ -169,7 +169,7 @@ impl Health {
 }
 
 impl Track {
-    fn take(&mut self, check: &Check, answer: Answer, since: Duration, now: Duration) {
+    fn take(&mut self, check: &Check, answer: ProbeResult, since: Duration, now: Duration) {
         self.seen = answer.seen.chars().take(ANSWER_CHARS_MAX).collect();
         if answer.passed {
             (self.passed, self.holds, self.failures) = (true, true, 0);

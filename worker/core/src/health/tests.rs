@@ -19,19 +19,19 @@ fn health_of(container: ContainerSpec) -> Health {
     Health::new(Plan::of(&container, None).unwrap(), ZERO)
 }
 
-fn passed() -> Answer {
-    Answer { passed: true, seen: "fine".into() }
+fn passed() -> ProbeResult {
+    ProbeResult { passed: true, seen: "fine".into() }
 }
 
-fn failed() -> Answer {
-    Answer { passed: false, seen: "refused".into() }
+fn failed() -> ProbeResult {
+    ProbeResult { passed: false, seen: "refused".into() }
 }
 
 /// Answers every probe alike from second to second; the seconds at which something new was found.
 fn answer_all(
     health: &mut Health,
     seconds: std::ops::Range<u64>,
-    answer: fn() -> Answer,
+    answer: fn() -> ProbeResult,
 ) -> Vec<(u64, Finding)> {
     let mut found = Vec::new();
     for second in seconds {

@@ -16,7 +16,7 @@ const CHAIN: &str = "hand_over";
 
 /// To which sandbox a host hands its published ports, and by which link.
 #[derive(Debug, Clone, Copy)]
-pub struct HandOver<'a> {
+pub struct PortDnat<'a> {
     /// The name of the host's table.
     pub table: &'a str,
     /// The name of the host's end of the link.
@@ -65,7 +65,7 @@ impl Set {
     }
 }
 
-impl HandOver<'_> {
+impl PortDnat<'_> {
     /// Adds the sets and the chains that lead what is for published ports to the sandbox.
     pub fn add_to(&self, table: &mut Table, openings: &[Opening]) {
         for set in self.sets() {

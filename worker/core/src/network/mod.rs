@@ -48,7 +48,7 @@ pub use names::{NameError, NodeShort, TaskShort};
 pub use ports::{Forward, HostPort, Opening, PortChange, PortKey, Protocol};
 pub use refusal::LedgerError;
 pub use ruleset::Ruleset;
-pub use sought::Sought;
+pub use sought::ConntrackQuery;
 pub use subnet::{Ipv4Subnet, Ipv6Subnet, SubnetError};
 pub use uplink::{Occupied, UplinkAddresses};
 pub use wiring::{Leads, LedRoute, LinkShape, PairEnd, Wiring, usual_metric};

@@ -7,7 +7,7 @@ use std::fmt::Write as _;
 
 use super::addressing::Subnets;
 use super::guard::Guard;
-use super::hand_over::HandOver;
+use super::hand_over::PortDnat;
 use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK, VXLAN_PORT};
 use super::nft_table::Table;
 use super::ports::{Forward, Opening, PortChange};
@@ -155,8 +155,8 @@ impl Ruleset {
         format!("add table inet {table}\ndelete table inet {table}\n")
     }
 
-    fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> HandOver<'a> {
-        HandOver { table, link, addresses: self.uplink, ipv6: self.subnets.ipv6.is_some() }
+    fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
+        PortDnat { table, link, addresses: self.uplink, ipv6: self.subnets.ipv6.is_some() }
     }
 
     fn host_postrouting(&self) -> Vec<String> {

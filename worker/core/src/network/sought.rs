@@ -7,7 +7,7 @@ use super::ports::{PortKey, Protocol};
 
 /// What connections have in common that are looked for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Sought {
+pub enum ConntrackQuery {
     /// Nothing: all are looked at.
     Any,
     /// This address answers them.
@@ -18,7 +18,7 @@ pub enum Sought {
     Of(Protocol),
 }
 
-impl Sought {
+impl ConntrackQuery {
     /// Returns how a connection is found again by where it goes; one without ports has nothing of its own.
     pub fn like(flow: &Flow) -> Self {
         let port = flow.destination.port().try_into().ok();

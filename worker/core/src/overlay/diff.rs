@@ -19,8 +19,8 @@ use super::mac::Mac;
 use super::mesh;
 use super::names::{LOOPBACK, TUNNEL};
 use super::rules::{Rules, RulesChange};
-use super::state::{ContainerLink, Desired, Kernel, Tunnel, Way};
-use crate::network::Sought;
+use super::state::{ContainerLink, Desired, Kernel, RouteTarget, Tunnel};
+use crate::network::ConntrackQuery;
 
 /// One change of a sandbox.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -52,9 +52,9 @@ pub enum Step {
     /// Forget another node's router.
     RemoveNeighbour(IpAddr),
     /// Lead a route this way, instead of where it led before.
-    PutRoute(IpNet, Way),
+    PutRoute(IpNet, RouteTarget),
     /// Delete a route.
-    RemoveRoute(IpNet, Way),
+    RemoveRoute(IpNet, RouteTarget),
     /// Send answers to clients of other nodes this way.
     AddAnswers(IpAddr),
     /// Do so no more.
@@ -68,7 +68,7 @@ pub enum Step {
     /// Change elements of the nft table, as one transaction.
     Change(ElementChange),
     /// Forget the connections whose backend is none any more; they are among these.
-    ForgetStaleFlows(BTreeSet<Sought>),
+    ForgetStaleFlows(BTreeSet<ConntrackQuery>),
 }
 
 /// Decides the steps; without `rules` it is not known which table the sandbox has, and the whole of it is loaded.
@@ -83,7 +83,7 @@ pub fn diff(kernel: &Kernel, rules: Option<&Rules>, desired: &Desired) -> Vec<St
     steps.extend(entries_to_add(&from, to));
     match rules {
         None => {
-            let all = Step::ForgetStaleFlows([Sought::Any].into());
+            let all = Step::ForgetStaleFlows([ConntrackQuery::Any].into());
             steps.extend([Step::Load(desired.rules.script()), all]);
         }
         Some(rules) => {
@@ -195,7 +195,7 @@ fn entries_to_remove(from: &Kernel, to: &Kernel) -> Vec<Step> {
 }
 
 /// Where connections are that go where they would not go any more.
-fn stale_flows(from: &Rules, to: &Rules) -> BTreeSet<Sought> {
+fn stale_flows(from: &Rules, to: &Rules) -> BTreeSet<ConntrackQuery> {
     let lost = from.services.iter().flat_map(|(vip, backends)| {
         let is_lost = |backend: &&IpAddr| !to.balances(*vip, **backend) && !to.draining.contains(*backend);
         backends.iter().filter(is_lost)
@@ -204,6 +204,6 @@ fn stale_flows(from: &Rules, to: &Rules) -> BTreeSet<Sought> {
     let serves = |address: &IpAddr| to.services.values().any(|backends| backends.contains(address));
     let has_drained = |address: &&IpAddr| !to.draining.contains(*address) && !serves(address);
     let drained = from.draining.iter().filter(has_drained);
-    let gone = lost.chain(drained).map(|address| Sought::AnsweredBy(*address));
+    let gone = lost.chain(drained).map(|address| ConntrackQuery::AnsweredBy(*address));
     gone.chain(mesh::stale_flows(from.mesh.as_ref(), to.mesh.as_ref(), &to.draining)).collect()
 }

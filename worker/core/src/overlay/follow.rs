@@ -10,7 +10,7 @@ use std::ptr;
 use proto::model::{NetworkPeer, NetworkService, NetworkTable, NodeId, TaskId};
 
 use super::diff::{Step, diff};
-use super::parts::{Assembly, Place};
+use super::parts::{Assembly, PartsContext};
 use super::plan::{PlanError, View};
 use super::state::{Container, Desired};
 
@@ -33,7 +33,7 @@ struct Parts<'a> {
 }
 
 /// A view with what was worked out of it.
-type Seen<'a> = (&'a View<'a>, &'a Place<'a>);
+type Seen<'a> = (&'a View<'a>, &'a PartsContext<'a>);
 
 /// An entry of a map, before and after; `None` where it is not there.
 type Change<'a, K, V> = (Option<(&'a K, &'a V)>, Option<(&'a K, &'a V)>);
@@ -42,7 +42,7 @@ impl Plan {
     /// Decides what the sandbox of a network should hold, at the cost of the whole network. How the table came to be does
     /// not matter, only what it says.
     pub fn of(view: &View<'_>) -> Result<Self, PlanError> {
-        let place = Place::of(view)?;
+        let place = PartsContext::of(view)?;
         let mut assembly = Assembly::bare(&place);
         assembly.add_router(&place);
         view.table.peers.values().for_each(|peer| assembly.add_peer(&place, peer));
@@ -60,10 +60,11 @@ impl Plan {
     /// Follows a change of the same node's view, and returns the steps that carry it out. After an error nothing has
     /// changed.
     pub fn follow(&mut self, view: &View<'_>) -> Result<Vec<Step>, PlanError> {
-        let place = Place::of(view)?;
+        let place = PartsContext::of(view)?;
         let (table, containers) = (self.table.clone(), self.containers.clone());
         let before = View { table: &table, containers: &containers, ..*view };
-        let (Ok(place_before), true) = (Place::of(&before), self.stands_on_the_same(&place, view)) else {
+        let (Ok(place_before), true) = (PartsContext::of(&before), self.stands_on_the_same(&place, view))
+        else {
             return Ok(self.replace_by(Self::of(view)?));
         };
         let (old, new) = Parts::that_differ((&before, &place_before), (view, &place));
@@ -82,7 +83,7 @@ impl Plan {
     }
 
     /// Tells whether nothing but parts may be other than before.
-    fn stands_on_the_same(&self, place: &Place<'_>, view: &View<'_>) -> bool {
+    fn stands_on_the_same(&self, place: &PartsContext<'_>, view: &View<'_>) -> bool {
         self.assembly.is_disjoint
             && self.underlay_mtu == view.underlay_mtu
             && self.table.info == view.table.info
@@ -125,7 +126,7 @@ impl<'a> Parts<'a> {
         (old, new)
     }
 
-    fn add_to(&self, assembly: &mut Assembly, place: &Place<'_>) {
+    fn add_to(&self, assembly: &mut Assembly, place: &PartsContext<'_>) {
         self.peers.iter().for_each(|peer| assembly.add_peer(place, peer));
         self.services.iter().for_each(|service| assembly.add_service(place, service));
         self.containers.iter().for_each(|(task, held)| assembly.add_container(place, *task, *held));

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 
 use super::challenge;
 use super::rules::Rules;
-use crate::network::hand_over::HandOver;
+use crate::network::hand_over::PortDnat;
 use crate::network::nft_table::Table;
 use crate::network::{NodeShort, Opening, Subnets, UplinkAddresses};
 
@@ -95,8 +95,8 @@ impl Gate {
         format!("add table inet {table}\ndelete table inet {table}\n")
     }
 
-    fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> HandOver<'a> {
-        HandOver { table, link, addresses: self.uplink, ipv6: self.ipv6 }
+    fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
+        PortDnat { table, link, addresses: self.uplink, ipv6: self.ipv6 }
     }
 
     fn postrouting(&self, uplink: &str) -> Vec<String> {

@@ -11,7 +11,7 @@ use super::plan::View;
 use super::sample::{
     UNDERLAY_MTU, containers, desired, desired_mesh, info, node, peer, publish, service, table, uplink,
 };
-use super::state::{Desired, Kernel, Way};
+use super::state::{Desired, Kernel, RouteTarget};
 
 /// What the table says in the end, of each thing that may be there.
 #[derive(Debug, Clone)]
@@ -124,7 +124,7 @@ fn take(kernel: &mut Kernel, step: Step) {
         Step::RemoveNeighbour(router) => assert!(kernel.neighbours.remove(&router).is_some()),
         Step::PutRoute(net, way) => {
             assert!(way.link() == "vx0" && tunnel || kernel.links.contains_key(way.link()));
-            if let Way::Via(router) = &way {
+            if let RouteTarget::Via(router) = &way {
                 let is_own = kernel.addresses.iter().any(|(_, net)| net.addr() == *router);
                 assert!(!is_own, "the kernel refuses a route through its own address {router}");
             }

@@ -25,7 +25,7 @@ use super::rules::{NetChain, Side};
 use super::sets::{Family, Set};
 use super::state::Kernel;
 use crate::network::nft_table::Table;
-use crate::network::{Flow, Opening, PortKey, Protocol, Sought, UplinkAddresses};
+use crate::network::{ConntrackQuery, Flow, Opening, PortKey, Protocol, UplinkAddresses};
 
 /// What marks of answers have in common.
 pub const ANSWER_MARK: u32 = 0x4000_0000;
@@ -119,23 +119,23 @@ pub(super) fn stale_flows(
     from: Option<&Mesh>,
     to: Option<&Mesh>,
     draining: &BTreeSet<IpAddr>,
-) -> BTreeSet<Sought> {
+) -> BTreeSet<ConntrackQuery> {
     let (from, to) = match (from, to) {
         (None, None) => return BTreeSet::new(),
         (Some(from), Some(to)) => (from, to),
-        (None, Some(_)) | (Some(_), None) => return [Sought::Any].into(),
+        (None, Some(_)) | (Some(_), None) => return [ConntrackQuery::Any].into(),
     };
     let is_lost =
         |port, socket: &SocketAddr| !to.serving(port).contains(socket) && !draining.contains(&socket.ip());
     let lost = from.ports.iter().flat_map(|(port, known)| {
         let gone = known.serving.iter().filter(|socket| is_lost(port, socket));
-        gone.map(|socket| Sought::AnsweredBy(socket.ip()))
+        gone.map(|socket| ConntrackQuery::AnsweredBy(socket.ip()))
     });
     // Messages that were refused go on to be, as long as their connection is known. One of TCP that was refused is not.
     let is_served_now = |port: &&PortKey| {
         port.protocol != Protocol::Tcp && from.serving(port).is_empty() && !to.serving(port).is_empty()
     };
-    lost.chain(to.ports.keys().filter(is_served_now).map(|port| Sought::To(*port))).collect()
+    lost.chain(to.ports.keys().filter(is_served_now).map(|port| ConntrackQuery::To(*port))).collect()
 }
 
 impl Mesh {

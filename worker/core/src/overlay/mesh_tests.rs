@@ -11,7 +11,7 @@ use super::mesh::ANSWERS_MAC;
 use super::names::Interface;
 use super::sample::{containers, desired_mesh, elements_of, looked_for, node, publish, service, table};
 use super::state::{Desired, Tunnel};
-use crate::network::{Flow, Ipv4Subnet, Ipv6Subnet, NodeShort, PortKey, Protocol, Sought, Subnets};
+use crate::network::{ConntrackQuery, Flow, Ipv4Subnet, Ipv6Subnet, NodeShort, PortKey, Protocol, Subnets};
 
 macro_rules! assert_golden {
     ($name:literal, $text:expr) => {
@@ -187,9 +187,11 @@ fn connections_are_stale_when_their_socket_serves_no_more_or_their_refusal_is_ou
 fn connections_are_looked_for_where_a_socket_goes_and_where_the_first_comes_for_datagrams() {
     let (none, one, two) =
         (serving(&[]), serving(&[(17, 1, true)]), serving(&[(17, 1, true), (33, 2, true)]));
-    let (first, second) =
-        (Sought::AnsweredBy("10.0.1.17".parse().unwrap()), Sought::AnsweredBy("10.0.1.33".parse().unwrap()));
-    let datagrams = Sought::To(PortKey { protocol: Protocol::Udp, port: 53.try_into().unwrap() });
+    let (first, second) = (
+        ConntrackQuery::AnsweredBy("10.0.1.17".parse().unwrap()),
+        ConntrackQuery::AnsweredBy("10.0.1.33".parse().unwrap()),
+    );
+    let datagrams = ConntrackQuery::To(PortKey { protocol: Protocol::Udp, port: 53.try_into().unwrap() });
     assert_eq!(looked_for(&two, &one), [second].into());
     assert_eq!(looked_for(&one, &none), [first].into());
     assert_eq!(looked_for(&none, &one), [datagrams].into());

@@ -70,4 +70,4 @@ pub use mesh::Mesh;
 pub use names::Interface;
 pub use plan::{PlanError, View, container_addresses, plan};
 pub use rules::{Rules, RulesChange};
-pub use state::{Container, ContainerLink, Desired, Kernel, Tunnel, Way};
+pub use state::{Container, ContainerLink, Desired, Kernel, RouteTarget, Tunnel};

@@ -19,7 +19,7 @@ use super::mesh::{self, Mesh};
 use super::names::{LOOPBACK, TUNNEL, container_link};
 use super::plan::{PlanError, View};
 use super::rules::{Rules, Side};
-use super::state::{Container, ContainerLink, Desired, Kernel, Tunnel, Way};
+use super::state::{Container, ContainerLink, Desired, Kernel, RouteTarget, Tunnel};
 use crate::network::addressing::GATEWAY_IPV6;
 use crate::network::{NodeShort, UplinkAddresses};
 
@@ -34,7 +34,7 @@ const GATEWAY_IPV6_PREFIX: u8 = 64;
 
 /// Where parts are added, and as seen by whom.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Place<'a> {
+pub(super) struct PartsContext<'a> {
     table: &'a NetworkTable,
     /// This node.
     me: &'a NetworkPeer,
@@ -51,7 +51,7 @@ pub(super) struct Assembly {
     pub(super) is_disjoint: bool,
 }
 
-impl<'a> Place<'a> {
+impl<'a> PartsContext<'a> {
     pub(super) fn of(view: &View<'a>) -> Result<Self, PlanError> {
         let (node, network) = (view.node, view.table.info.id);
         let me = view.table.peers.get(&node).ok_or(PlanError::NoPart { node, network })?;
@@ -70,7 +70,7 @@ impl<'a> Place<'a> {
 
 impl Assembly {
     /// Begins with what does not depend on other nodes, services or containers, but for the router's own entries.
-    pub(super) fn bare(place: &Place<'_>) -> Self {
+    pub(super) fn bare(place: &PartsContext<'_>) -> Self {
         let (info, me) = (&place.table.info, place.me);
         let mac = Mac::of_router(me.lease.number);
         let tunnel = Tunnel { vni: info.vni, local: me.data_path, mac, mtu: place.mtu };
@@ -102,7 +102,7 @@ impl Assembly {
     }
 
     /// Adds the sandbox's own addresses, the answer for addresses nobody has, and the way answers to clients take.
-    pub(super) fn add_router(&mut self, place: &Place<'_>) {
+    pub(super) fn add_router(&mut self, place: &PartsContext<'_>) {
         let (info, kernel) = (&place.table.info, &mut self.desired.kernel);
         let gateways =
             [IpAddr::V4(info.ipv4.gateway)].into_iter().chain(info.ipv6.map(|pool| pool.gateway.into()));
@@ -115,7 +115,7 @@ impl Assembly {
     }
 
     /// Adds the ways to another node.
-    pub(super) fn add_peer(&mut self, place: &Place<'_>, peer: &NetworkPeer) {
+    pub(super) fn add_peer(&mut self, place: &PartsContext<'_>, peer: &NetworkPeer) {
         let info = &place.table.info;
         if peer.node == place.me.node || info.kind.is_local() {
             return;
@@ -129,11 +129,11 @@ impl Assembly {
         let blocks: Vec<IpNet> = peer.lease.blocks.iter().flat_map(|block| block_of(info, *block)).collect();
         for router in info.addresses(peer.lease.number) {
             self.put(|desired| &mut desired.kernel.neighbours, router, mac);
-            self.put_route(router.into(), Way::Link(TUNNEL.to_owned()));
+            self.put_route(router.into(), RouteTarget::Link(TUNNEL.to_owned()));
             let singles = peer.singles.iter().flat_map(|number| info.addresses(*number)).map(IpNet::from);
             let held = blocks.iter().copied().chain(singles);
             for net in held.filter(|net| net.addr().is_ipv4() == router.is_ipv4()) {
-                self.put_route(net, Way::Via(router));
+                self.put_route(net, RouteTarget::Via(router));
             }
         }
         if let Some(mesh) = &mut self.desired.rules.mesh {
@@ -142,7 +142,7 @@ impl Assembly {
     }
 
     /// Adds a service's virtual addresses and published ports.
-    pub(super) fn add_service(&mut self, place: &Place<'_>, service: &NetworkService) {
+    pub(super) fn add_service(&mut self, place: &PartsContext<'_>, service: &NetworkService) {
         if service.holds {
             for callee in callees(&place.table.info, service, place.uplink.is_some()) {
                 self.put(|desired| &mut desired.held, callee, service.id);
@@ -174,10 +174,10 @@ impl Assembly {
     }
 
     /// Adds a container's link.
-    pub(super) fn add_container(&mut self, place: &Place<'_>, task: TaskId, container: Container) {
+    pub(super) fn add_container(&mut self, place: &PartsContext<'_>, task: TaskId, container: Container) {
         let (info, name) = (&place.table.info, container_link(task));
         for address in info.addresses(container.number) {
-            self.put_route(address.into(), Way::Link(name.clone()));
+            self.put_route(address.into(), RouteTarget::Link(name.clone()));
         }
         if info.ipv6.is_some() {
             let gateway =
@@ -210,7 +210,7 @@ impl Assembly {
         }
     }
 
-    fn put_route(&mut self, net: IpNet, way: Way) {
+    fn put_route(&mut self, net: IpNet, way: RouteTarget) {
         self.put(|desired| &mut desired.kernel.routes, net, way);
     }
 

@@ -6,7 +6,7 @@ use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkTable, NodeId, Ta
 use thiserror::Error;
 
 use super::follow::Plan;
-use super::parts::Place;
+use super::parts::PartsContext;
 use super::state::{Container, Desired};
 use crate::network::addressing::GATEWAY_IPV6;
 use crate::network::{InterfaceAddress, UplinkAddresses};
@@ -78,7 +78,7 @@ pub struct View<'a> {
 impl View<'_> {
     /// Tells whether the network can be set up on this node.
     pub fn check(&self) -> Result<(), PlanError> {
-        Place::of(self).map(drop)
+        PartsContext::of(self).map(drop)
     }
 
     /// The largest packet of the network, in bytes, on a node with this part in it.

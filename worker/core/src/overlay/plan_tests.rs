@@ -10,8 +10,8 @@ use super::mac::Mac;
 use super::names::container_link;
 use super::plan::{PlanError, View, container_addresses, plan};
 use super::sample::{containers, desired, elements_of, info, looked_for, node, peer, service, table, task};
-use super::state::{Desired, Way};
-use crate::network::{Flow, Protocol, Sought};
+use super::state::{Desired, RouteTarget};
+use crate::network::{ConntrackQuery, Flow, Protocol};
 
 macro_rules! assert_golden {
     ($name:literal, $text:expr) => {
@@ -20,9 +20,9 @@ macro_rules! assert_golden {
 }
 
 fn routes(desired: &Desired) -> Vec<String> {
-    let way = |way: &Way| match way {
-        Way::Link(link) => format!("dev {link}"),
-        Way::Via(router) => format!("via {router}"),
+    let way = |way: &RouteTarget| match way {
+        RouteTarget::Link(link) => format!("dev {link}"),
+        RouteTarget::Via(router) => format!("via {router}"),
     };
     desired.kernel.routes.iter().map(|(net, to)| format!("{net} {}", way(to))).collect()
 }
@@ -206,7 +206,7 @@ fn a_backend_that_drains_keeps_its_connections_until_it_is_gone() {
     assert!(!draining.rules.balances(ip("10.0.1.200"), ip("10.0.1.33")), "no new ones");
     assert!(!flow.is_stale(&draining.rules));
     assert_eq!(looked_for(&serving, &draining), [].into());
-    let its = BTreeSet::from([Sought::AnsweredBy(ip("10.0.1.33"))]);
+    let its = BTreeSet::from([ConntrackQuery::AnsweredBy(ip("10.0.1.33"))]);
     for gone in [backend(Some(EndpointState::Idle)), backend(None)] {
         assert_eq!([looked_for(&draining, &gone), looked_for(&serving, &gone)], [its.clone(), its.clone()]);
         assert!(flow.is_stale(&gone.rules));

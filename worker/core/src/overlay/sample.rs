@@ -13,7 +13,7 @@ use super::names::Interface;
 use super::plan::{View, plan};
 use super::rules::RulesChange;
 use super::state::{Container, Desired};
-use crate::network::{NodeShort, Sought, UplinkAddresses};
+use crate::network::{ConntrackQuery, NodeShort, UplinkAddresses};
 
 /// The MTU of the hosts' links in tests, in bytes.
 pub(super) const UNDERLAY_MTU: u32 = 1500;
@@ -125,7 +125,7 @@ pub(super) fn elements_of(change: Option<RulesChange>) -> String {
 }
 
 /// Where connections are looked for that a change of the network leaves behind.
-pub(super) fn looked_for(from: &Desired, to: &Desired) -> BTreeSet<Sought> {
+pub(super) fn looked_for(from: &Desired, to: &Desired) -> BTreeSet<ConntrackQuery> {
     let steps = diff(&from.kernel, Some(&from.rules), to);
     let sought = steps.into_iter().find_map(|step| match step {
         Step::ForgetStaleFlows(sought) => Some(sought),

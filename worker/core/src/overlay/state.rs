@@ -47,7 +47,7 @@ pub struct Kernel {
     /// Where the tunnel sends what is for a hardware address.
     pub forwarding: BTreeMap<Mac, IpAddr>,
     /// Routes to containers and other nodes.
-    pub routes: BTreeMap<IpNet, Way>,
+    pub routes: BTreeMap<IpNet, RouteTarget>,
     /// Where answers to clients of other nodes are sent, a default route of [`super::mesh::ANSWERS_TABLE`] each.
     pub answers: BTreeSet<IpAddr>,
     /// What is answered with an error when no other route leads there.
@@ -82,14 +82,14 @@ pub struct ContainerLink {
 
 /// Where a route leads.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Way {
+pub enum RouteTarget {
     /// Everything at the destination is on the link of this name.
     Link(String),
     /// Through another node's router, by the tunnel.
     Via(IpAddr),
 }
 
-impl Way {
+impl RouteTarget {
     /// Returns the name of the link a packet leaves by.
     pub fn link(&self) -> &str {
         match self {

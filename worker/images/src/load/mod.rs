@@ -35,7 +35,7 @@ pub struct Loaded {
 }
 
 /// Is an image found in an archive, with its documents checked.
-struct Found {
+struct ArchivedImage {
     recipe: Recipe,
     manifest: Vec<u8>,
     config: Vec<u8>,
@@ -92,7 +92,7 @@ impl Core {
     }
 
     /// Finds the images. Archives of newer Docker versions hold both lists; the OCI one says more.
-    fn find_images(&self, scratch: &Scratch, source: &Source) -> Result<Vec<Found>, LoadError> {
+    fn find_images(&self, scratch: &Scratch, source: &Source) -> Result<Vec<ArchivedImage>, LoadError> {
         const OCI: &str = "index.json";
         const DOCKER: &str = "manifest.json";
         if let Some(bytes) = source.document(scratch, OCI)? {
@@ -111,7 +111,12 @@ impl Core {
         entries.into_iter().map(|entry| self.find_docker(scratch, source, entry)).collect()
     }
 
-    fn find_oci(&self, scratch: &Scratch, source: &Source, listed: Listed) -> Result<Found, LoadError> {
+    fn find_oci(
+        &self,
+        scratch: &Scratch,
+        source: &Source,
+        listed: Listed,
+    ) -> Result<ArchivedImage, LoadError> {
         let image = match (&listed.name, listed.variants.first()) {
             (Some(name), _) => name.to_string(),
             (None, Some(variant)) => variant.digest.to_string(),
@@ -140,7 +145,7 @@ impl Core {
         scratch: &Scratch,
         source: &Source,
         entry: DockerEntry,
-    ) -> Result<Found, LoadError> {
+    ) -> Result<ArchivedImage, LoadError> {
         let missing = |path: &str| LoadError::Missing { path: path.to_owned() };
         let config = source.document(scratch, &entry.config)?.ok_or_else(|| missing(&entry.config))?;
         if let Some(claimed) = claimed_digest(&entry.config) {
@@ -168,17 +173,22 @@ impl Core {
         config: Vec<u8>,
         names: Vec<Reference>,
         paths: Vec<String>,
-    ) -> Result<Found, LoadError> {
+    ) -> Result<ArchivedImage, LoadError> {
         let parsed =
             config::parse(&config).map_err(|source| LoadError::Config { image: image.clone(), source })?;
         platform::check(&self.platform, &image, &parsed.platform)?;
         let recipe = Recipe::new(Digest::of(&bytes), manifest, &parsed.diff_ids)
             .map_err(|source| LoadError::Document { image, source })?;
-        Ok(Found { recipe, manifest: bytes, config, names, paths })
+        Ok(ArchivedImage { recipe, manifest: bytes, config, names, paths })
     }
 
     /// Brings an image's content into the store, unless it is there, and unpacks its layers.
-    fn bring_in(&self, scratch: &Scratch, source: &Source, found: &Found) -> Result<Vec<Layer>, LoadError> {
+    fn bring_in(
+        &self,
+        scratch: &Scratch,
+        source: &Source,
+        found: &ArchivedImage,
+    ) -> Result<Vec<Layer>, LoadError> {
         self.need(scratch, &found.recipe.needs())?;
         self.blobs.put(scratch, &found.manifest)?;
         self.blobs.put(scratch, &found.config)?;

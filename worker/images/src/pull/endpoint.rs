@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::answer::{broken, read, refusal};
-use super::pass::{Pass, obtain};
+use super::pass::{RequestAuth, obtain};
 use super::{BasicAuth, PullError, fault};
 use crate::rules::digest::Digest;
 use crate::rules::document::{ACCEPTED, DocumentError, MAX_DOCUMENT};
@@ -34,7 +34,7 @@ pub(crate) struct Endpoint {
     host: String,
     login: Option<BasicAuth>,
     /// What it let this program in with; `None` before it was greeted.
-    pass: Mutex<Option<Pass>>,
+    pass: Mutex<Option<RequestAuth>>,
     is_mirror: bool,
     is_silent: AtomicBool,
 }
@@ -160,7 +160,7 @@ impl Endpoint {
             let response = pass.show(self.client.get(&greeting)).send().await.map_err(broken)?;
             match (pass, response.status()) {
                 // Who gives tokens out has looked at the password.
-                (Pass::Token(_), _) => Ok(()),
+                (RequestAuth::Token(_), _) => Ok(()),
                 (_, status) if status.is_success() => Ok(()),
                 _ => Err(refusal(response).await),
             }
@@ -169,7 +169,7 @@ impl Endpoint {
     }
 
     /// Gets what has to be shown to send something.
-    pub(crate) async fn pass_to_push(&self) -> Result<Pass, PullError> {
+    pub(crate) async fn pass_to_push(&self) -> Result<RequestAuth, PullError> {
         let scope = format!("{},push", self.scope());
         let passed = async {
             let response = self.client.get(self.url("")).send().await.map_err(broken)?;
@@ -190,7 +190,8 @@ impl Endpoint {
             // Some have copies of several registries.
             url.push_str(&format!("?ns={}", self.reference.registry()));
         }
-        let request = |pass: &Pass| pass.show(change(self.client.request(method.clone(), &url))).send();
+        let request =
+            |pass: &RequestAuth| pass.show(change(self.client.request(method.clone(), &url))).send();
         let mut response = request(&self.greet().await?).await.map_err(broken)?;
         if response.status() == StatusCode::UNAUTHORIZED && is_from(response.url(), &url) {
             // Tokens run out, and some registries say only now what they want to see.
@@ -202,7 +203,7 @@ impl Endpoint {
     }
 
     /// Says hello, once, which tells what is to be shown from then on.
-    async fn greet(&self) -> Result<Pass, OciDistributionError> {
+    async fn greet(&self) -> Result<RequestAuth, OciDistributionError> {
         let mut known = self.pass.lock().await;
         if let Some(pass) = &*known {
             return Ok(pass.clone());

@@ -12,7 +12,7 @@ use crate::rules::reference::Reference;
 
 /// Is what a registry has under a name.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Found {
+pub struct RemoteImage {
     /// The name, pinned to what it stands for now.
     pub pinned: Reference,
     /// What the image is made for; none if it does not say.
@@ -24,7 +24,7 @@ pub struct Found {
 }
 
 /// Asks the registry of `reference` what it stands for.
-pub async fn look_up(reference: &Reference, options: &PullOptions) -> Result<Found, PullError> {
+pub async fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteImage, PullError> {
     let registry = Registry::of(reference, options).await?;
     let manifest = registry.manifest(None).await?;
     describe(&registry, reference, &manifest).await
@@ -37,7 +37,7 @@ pub async fn look_up_news(
     reference: &Reference,
     known: Option<Digest>,
     options: &PullOptions,
-) -> Result<Option<Found>, PullError> {
+) -> Result<Option<RemoteImage>, PullError> {
     let registry = Registry::of(reference, options).await?;
     if known.is_some() && registry.newest_digest().await? == known {
         return Ok(None);
@@ -66,7 +66,11 @@ pub async fn plugin_config(reference: &Reference, options: &PullOptions) -> Resu
 }
 
 /// Says what a manifest or index is of.
-async fn describe(registry: &Registry, reference: &Reference, bytes: &[u8]) -> Result<Found, PullError> {
+async fn describe(
+    registry: &Registry,
+    reference: &Reference,
+    bytes: &[u8],
+) -> Result<RemoteImage, PullError> {
     let unusable = |source| PullError::Document { reference: Box::new(reference.clone()), source };
     let platforms = match document::parse(bytes).map_err(unusable)? {
         Document::Index(variants) => variants.into_iter().filter_map(|variant| variant.platform).collect(),
@@ -80,7 +84,7 @@ async fn describe(registry: &Registry, reference: &Reference, bytes: &[u8]) -> R
     let is_stated = |platform: &Platform| platform.is_known() && !platform.os.is_empty();
     let platforms = platforms.into_iter().filter(is_stated).collect();
     let (media_type, size) = (document::media_type(bytes).map_err(unusable)?, bytes.len() as u64);
-    Ok(Found { pinned: reference.pinned(Digest::of(bytes)), platforms, media_type, size })
+    Ok(RemoteImage { pinned: reference.pinned(Digest::of(bytes)), platforms, media_type, size })
 }
 
 /// Asks a registry, named by its host and port, whether it takes the login of `options`.

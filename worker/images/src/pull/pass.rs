@@ -14,13 +14,13 @@ const TOKEN_BYTES: u64 = 1 << 20;
 
 /// Is what is shown with each request.
 #[derive(Clone)]
-pub(crate) enum Pass {
+pub(crate) enum RequestAuth {
     Nothing,
     Login(BasicAuth),
     Token(String),
 }
 
-impl Pass {
+impl RequestAuth {
     pub(crate) fn show(&self, request: RequestBuilder) -> RequestBuilder {
         match self {
             Self::Nothing => request,
@@ -38,7 +38,7 @@ struct Counter {
 }
 
 #[derive(Deserialize)]
-struct Answer {
+struct TokenResponse {
     token: Option<String>,
     access_token: Option<String>,
 }
@@ -49,11 +49,11 @@ pub(crate) async fn obtain(
     headers: &HeaderMap,
     login: Option<&BasicAuth>,
     scope: &str,
-) -> Result<Pass, OciDistributionError> {
+) -> Result<RequestAuth, OciDistributionError> {
     if !headers.contains_key(WWW_AUTHENTICATE) {
-        return Ok(Pass::Nothing);
+        return Ok(RequestAuth::Nothing);
     }
-    let pass = login.cloned().map_or(Pass::Nothing, Pass::Login);
+    let pass = login.cloned().map_or(RequestAuth::Nothing, RequestAuth::Login);
     let Some(Counter { realm, service }) = counter(headers) else { return Ok(pass) };
     let service = service.as_deref().map(|service| ("service", service));
     let scope = Some(("scope", scope)).filter(|(_, scope)| !scope.is_empty());
@@ -67,12 +67,12 @@ pub(crate) async fn obtain(
     if response.status() != StatusCode::OK {
         return Err(refusal(response).await);
     }
-    let answer: Option<Answer> = serde_json::from_slice(&read(&mut response, TOKEN_BYTES).await?).ok();
+    let answer: Option<TokenResponse> = serde_json::from_slice(&read(&mut response, TOKEN_BYTES).await?).ok();
     let token = answer.and_then(|answer| answer.token.or(answer.access_token));
     // What came instead may be half a token.
     let none =
         || OciDistributionError::RegistryTokenDecodeError(format!("there is none in what {realm} says"));
-    token.map(Pass::Token).ok_or_else(none)
+    token.map(RequestAuth::Token).ok_or_else(none)
 }
 
 /// Asks for a token in exchange for an identity token, which is OAuth's refresh token (RFC 6749, section 6).

@@ -7,7 +7,7 @@ use oci_client::errors::{self, OciDistributionError};
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, RegistryOperation};
 
-use super::pass::Pass;
+use super::pass::RequestAuth;
 use super::registry::{CONNECT_TIMEOUT, Registry, SILENCE_TIMEOUT, USER_AGENT, provide_cryptography};
 use super::{PullError, PullOptions, fault};
 use crate::rules::digest::Digest;
@@ -34,8 +34,8 @@ impl Recipient {
             // The client can't exchange it.
             Some(login) if login.is_identity_token() => {
                 match Registry::of(reference, options).await?.pass_to_push().await? {
-                    Pass::Token(token) => RegistryAuth::Bearer(token),
-                    Pass::Nothing | Pass::Login(_) => RegistryAuth::Anonymous,
+                    RequestAuth::Token(token) => RegistryAuth::Bearer(token),
+                    RequestAuth::Nothing | RequestAuth::Login(_) => RegistryAuth::Anonymous,
                 }
             }
             Some(basic) => RegistryAuth::Basic(basic.username.clone(), basic.password.clone()),

@@ -6,7 +6,7 @@ use reqwest::Client;
 use tracing::{debug, warn};
 
 use super::endpoint::{Arriving, Endpoint};
-use super::pass::Pass;
+use super::pass::RequestAuth;
 use super::{PullError, PullOptions};
 use crate::rules::digest::{Digest, DigestMismatch};
 use crate::rules::document::{self, ContentKind};
@@ -59,7 +59,7 @@ impl Registry {
     }
 
     /// Gets what has to be shown to send it something.
-    pub(crate) async fn pass_to_push(&self) -> Result<Pass, PullError> {
+    pub(crate) async fn pass_to_push(&self) -> Result<RequestAuth, PullError> {
         self.own.pass_to_push().await
     }
 

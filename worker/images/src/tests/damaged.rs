@@ -7,7 +7,7 @@ use proptest::{collection, prelude::*, sample};
 use tar::Header;
 
 use super::archives::{Layer, Packing, pack};
-use super::unpacking::Place;
+use super::unpacking::UnpackDir;
 
 const BLOCK: usize = 512;
 
@@ -42,7 +42,7 @@ proptest! {
         packing in sample::select(vec![Packing::Plain, Packing::Gzip, Packing::Zstd]),
         after in damage(),
     ) {
-        let place = Place::new();
+        let place = UnpackDir::new();
         let outside = place.0.path().join("victim");
         fs::write(&outside, "untouched").unwrap();
         symlink(place.0.path(), place.root().join("planted")).unwrap();

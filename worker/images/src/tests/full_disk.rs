@@ -9,13 +9,13 @@ use nix::sys::statvfs::statvfs;
 use super::archives::{Layer, Packing, TestImage};
 use super::mounts::{in_private_mounts, mount_tmpfs};
 use super::registry::Registry;
-use super::unpacking::Place;
+use super::unpacking::UnpackDir;
 use crate::store::core::Core;
 use crate::{FsError, ImageStore, ImageUse, Limits, PullOptions, UnpackError};
 
 #[test]
 fn a_layer_leaves_inodes_for_the_rest_of_the_node() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     in_private_mounts(|| {
         mount_tmpfs(&place.root(), "64m,nr_inodes=1000");
         let layer = (0..2000).fold(Layer::new(), |layer, number| layer.file(&number.to_string(), b""));

@@ -7,7 +7,7 @@ use proto::testing::read_frugally;
 
 use super::archives::{Layer, Packing, TestImage, descriptor, index, layout};
 use super::registry::Registry;
-use super::unpacking::Place;
+use super::unpacking::UnpackDir;
 use crate::disk::fs::size_on_disk;
 use crate::store::core::Core;
 use crate::{
@@ -127,7 +127,7 @@ fn a_layer_of_folders_takes_little_memory() {
     let layer = (0..6000).fold(Layer::new(), |layer, number| {
         layer.extended(&[("path", format!("{deep}{number}").as_bytes())]).folder("x/")
     });
-    let (archive, place) = (layer.build(), Place::new());
+    let (archive, place) = (layer.build(), UnpackDir::new());
     // No more than for no bytes at all, though the paths alone have 21 MB.
     read_frugally(&[], |_| {
         place.unpack(&archive).unwrap();

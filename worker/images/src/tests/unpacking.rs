@@ -14,9 +14,9 @@ use crate::unpack::{decompress, unpack};
 use crate::{ArchiveError, FsError, Limits, UnpackError};
 
 /// Is a fresh folder to unpack into, with another beside it that nothing may touch.
-pub struct Place(pub TempDir);
+pub struct UnpackDir(pub TempDir);
 
-impl Place {
+impl UnpackDir {
     pub fn new() -> Self {
         let place = Self(tempfile::tempdir().unwrap());
         fs::create_dir(place.root()).unwrap();
@@ -48,7 +48,7 @@ impl Place {
 
 #[test]
 fn owners_modes_and_times_are_those_of_the_archive() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let layer = Layer::new()
         .entry(EntryType::Directory, "./", "", b"", |header| header.set_mode(0o711))
         .entry(EntryType::Directory, "tmp/", "", b"", |header| {
@@ -73,7 +73,7 @@ fn owners_modes_and_times_are_those_of_the_archive() {
 
 #[test]
 fn the_time_of_a_folder_is_for_no_other_that_comes_after_it() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let folder = |layer: Layer, path: &str, time| {
         layer.entry(EntryType::Directory, path, "", b"", |header| header.set_mtime(time))
     };
@@ -87,7 +87,7 @@ fn the_time_of_a_folder_is_for_no_other_that_comes_after_it() {
 
 #[test]
 fn extended_headers_override_the_fixed_one() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let long = format!("{}/{}", "d".repeat(120), "f".repeat(200));
     let capability = [1, 0, 0, 2, 0x0a, 0x0a, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0, 0];
     let layer = Layer::new()
@@ -109,7 +109,7 @@ fn extended_headers_override_the_fixed_one() {
 
 #[test]
 fn attributes_that_steer_overlayfs_are_left_out() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let layer = Layer::new().extended(&[("SCHILY.xattr.trusted.overlay.redirect", b"/etc")]).folder("d/");
     place.unpack(&layer.build()).unwrap();
     assert_eq!(xattr::get(place.root().join("d"), "trusted.overlay.redirect").unwrap(), None);
@@ -117,7 +117,7 @@ fn attributes_that_steer_overlayfs_are_left_out() {
 
 #[test]
 fn links_and_devices_are_made() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let layer = Layer::new()
         .file("a", b"content")
         .hard_link("b", "a")
@@ -143,7 +143,7 @@ fn links_and_devices_are_made() {
 
 #[test]
 fn of_entries_with_one_name_the_last_wins() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let layer = Layer::new()
         .file("a", b"first")
         .file("a", b"second")
@@ -165,7 +165,7 @@ fn of_entries_with_one_name_the_last_wins() {
 
 #[test]
 fn a_path_may_pass_through_a_link_that_stays_inside() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     let layer = Layer::new().folder("usr/lib/").symlink("lib", "usr/lib").file("lib/so", b"1");
     place.unpack(&layer.build()).unwrap();
     assert_eq!(place.read("usr/lib/so"), "1");
@@ -173,7 +173,7 @@ fn a_path_may_pass_through_a_link_that_stays_inside() {
 
 #[test]
 fn missing_folders_are_made_whatever_the_umask() {
-    let place = Place::new();
+    let place = UnpackDir::new();
     place.unpack(&Layer::new().file("a/b/c", b"1").build()).unwrap();
     assert_eq!((place.look("a").mode() & 0o777, place.look("a/b").mode() & 0o777), (0o755, 0o755));
 }
@@ -181,7 +181,7 @@ fn missing_folders_are_made_whatever_the_umask() {
 #[test]
 fn every_compression_is_found_by_its_magic() {
     for packing in [Packing::Plain, Packing::Gzip, Packing::Zstd] {
-        let place = Place::new();
+        let place = UnpackDir::new();
         place.unpack(&pack(&Layer::new().file("f", b"1").build(), packing)).unwrap();
         assert_eq!(place.read("f"), "1");
     }
@@ -193,7 +193,7 @@ fn a_truncated_archive_is_named_as_such() {
     for packing in [Packing::Plain, Packing::Gzip, Packing::Zstd] {
         let whole = pack(&plain, packing);
         let cut = if matches!(packing, Packing::Plain) { 2000 } else { whole.len() - 12 };
-        let error = Place::new().unpack(&whole[..cut]).unwrap_err();
+        let error = UnpackDir::new().unpack(&whole[..cut]).unwrap_err();
         assert!(matches!(error, UnpackError::Archive(ArchiveError::Truncated { .. })), "{error:?}");
     }
 }
@@ -202,19 +202,20 @@ fn a_truncated_archive_is_named_as_such() {
 fn a_corrupt_archive_is_named_as_such() {
     let mut archive = Layer::new().file("f", b"1").build();
     archive[0] ^= 1;
-    let error = Place::new().unpack(&archive).unwrap_err();
+    let error = UnpackDir::new().unpack(&archive).unwrap_err();
     assert!(matches!(error, UnpackError::Archive(ArchiveError::Corrupt { .. })), "{error:?}");
     let mut archive = pack(&Layer::new().file("f", &[7; 5000]).build(), Packing::Gzip);
     // Within the checksum that ends it.
     let end = archive.len() - 6;
     archive[end] ^= 1;
-    let error = Place::new().unpack(&archive).unwrap_err();
+    let error = UnpackDir::new().unpack(&archive).unwrap_err();
     assert!(matches!(error, UnpackError::Archive(ArchiveError::Unreadable { .. })), "{error:?}");
 }
 
 #[test]
 fn an_archive_beyond_a_limit_is_refused_with_the_limit() {
-    let refusal = |layer: Layer, limits: Limits| match Place::new().unpack_within(&layer.build(), &limits) {
+    let refusal = |layer: Layer, limits: Limits| match UnpackDir::new().unpack_within(&layer.build(), &limits)
+    {
         Err(UnpackError::Archive(ArchiveError::TooLarge { what, limit, .. })) => (what, limit),
         other => panic!("{other:?}"),
     };
@@ -234,7 +235,7 @@ fn a_sparse_file_is_refused_instead_of_being_unpacked_wrongly() {
     let extended = Layer::new().extended(&[("GNU.sparse.major", b"1")]).file("f", b"1");
     let old = Layer::new().entry(EntryType::GNUSparse, "f", "", b"1", |_| {});
     for layer in [extended, old] {
-        let error = Place::new().unpack(&layer.build()).unwrap_err();
+        let error = UnpackDir::new().unpack(&layer.build()).unwrap_err();
         assert_eq!(
             error.to_string(),
             "entry `f` is a sparse file, which is not supported: build the image without it"
@@ -246,7 +247,7 @@ fn a_sparse_file_is_refused_instead_of_being_unpacked_wrongly() {
 fn an_archive_that_is_made_to_fill_the_disk_is_refused_before_it_does() {
     let bomb = pack(&Layer::new().file("zeros", &vec![0; 8 << 20]).build(), Packing::Zstd);
     let limits = Limits { ratio: 100, surplus: 1 << 20, ..Limits::default() };
-    let place = Place::new();
+    let place = UnpackDir::new();
     let refused = place.unpack_within(&bomb, &limits).unwrap_err().to_string();
     assert!(refused.contains("more than 100 times that, at entry `zeros`"), "{refused}");
     let written = place.look("zeros").len();
@@ -254,7 +255,7 @@ fn an_archive_that_is_made_to_fill_the_disk_is_refused_before_it_does() {
     assert!(written <= allowed, "{written} bytes are more than is allowed");
     // What is small may be as empty as it likes.
     let limits = Limits { surplus: 8 << 20, ..limits };
-    Place::new().unpack_within(&bomb, &limits).unwrap();
+    UnpackDir::new().unpack_within(&bomb, &limits).unwrap();
 }
 
 #[test]
@@ -266,7 +267,8 @@ fn folders_count_with_what_they_take_on_a_disk_also_those_that_an_archive_leaves
         layer.extended(&[("path", name.repeat(500).as_bytes())]).folder("x/")
     });
     for bomb in [named, left_out] {
-        let refused = Place::new().unpack_within(&pack(&bomb.build(), Packing::Gzip), &limits).unwrap_err();
+        let refused =
+            UnpackDir::new().unpack_within(&pack(&bomb.build(), Packing::Gzip), &limits).unwrap_err();
         assert!(matches!(refused, UnpackError::Archive(ArchiveError::Inflated { .. })), "{refused:?}");
     }
 }
@@ -274,7 +276,7 @@ fn folders_count_with_what_they_take_on_a_disk_also_those_that_an_archive_leaves
 #[test]
 fn a_full_disk_is_named_with_its_remedy() {
     // Made outside, because a folder that is mounted on cannot be removed.
-    let place = Place::new();
+    let place = UnpackDir::new();
     let error = in_private_mounts(|| {
         mount_tmpfs(&place.root(), "64k");
         place.unpack(&Layer::new().file("big", &[7; 200_000]).build()).unwrap_err()

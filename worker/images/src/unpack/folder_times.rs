@@ -12,7 +12,7 @@ use std::path::Path;
 use nix::errno::Errno;
 
 use super::pax::Time;
-use super::tree::{Found, Tree};
+use super::tree::{ExistingEntry, Tree};
 
 /// Is a file without a name.
 pub(super) struct FolderTimes(BufWriter<File>);
@@ -54,7 +54,7 @@ impl FolderTimes {
 
 fn set_time(tree: &Tree, folder: &Path, time: Time) -> nix::Result<()> {
     match tree.spot(folder).and_then(|spot| Ok((spot.found()?, spot))) {
-        Ok((Found::Folder, spot)) => spot.set_time(time),
+        Ok((ExistingEntry::Folder, spot)) => spot.set_time(time),
         // A later entry has put something else there, or above it.
         Ok(_) | Err(Errno::ENOENT | Errno::ENOTDIR | Errno::EXDEV | Errno::ELOOP) => Ok(()),
         Err(errno) => Err(errno),

@@ -24,7 +24,7 @@ pub(crate) use header::Kind;
 use limits::{Allowance, ArchiveError, Limits};
 use paths::{plain_name, relative};
 use tar_stream::{Member, TarStream};
-use tree::{Found, Spot, Tree};
+use tree::{ExistingEntry, Spot, Tree};
 use whiteout::Whiteout;
 
 use crate::disk::fs::{FsError, is_full};
@@ -155,8 +155,8 @@ impl Unpacker<'_> {
     fn make_room(&self, kind: Kind, path: &Path) -> io::Result<Spot> {
         let spot = self.tree.spot_making_folders(path)?;
         match (spot.found()?, kind) {
-            (Found::Nothing | Found::Folder, Kind::Folder) => {}
-            (Found::Whiteout, Kind::Folder) => spot.replace_whiteout_by_folder()?,
+            (ExistingEntry::Nothing | ExistingEntry::Folder, Kind::Folder) => {}
+            (ExistingEntry::Whiteout, Kind::Folder) => spot.replace_whiteout_by_folder()?,
             _ => spot.clear()?,
         }
         Ok(spot)
@@ -184,7 +184,7 @@ impl Unpacker<'_> {
             .map_err(|reason| UnpackError::Escape { entry: entry.to_owned(), reason })?;
         let link = || -> io::Result<()> {
             let from = self.tree.spot(&target)?;
-            if target == path || from.found()? == Found::Nothing {
+            if target == path || from.found()? == ExistingEntry::Nothing {
                 return Err(Errno::ENOENT.into());
             }
             let spot = self.tree.spot_making_folders(path)?;
@@ -205,9 +205,9 @@ impl Unpacker<'_> {
     fn hide(&self, path: &Path) -> io::Result<()> {
         let spot = self.tree.spot_making_folders(path)?;
         match spot.found()? {
-            Found::Nothing => Ok(spot.make_whiteout()?),
-            Found::Folder => Ok(spot.make_opaque()?),
-            Found::Whiteout | Found::Symlink | Found::Other => Ok(()),
+            ExistingEntry::Nothing => Ok(spot.make_whiteout()?),
+            ExistingEntry::Folder => Ok(spot.make_opaque()?),
+            ExistingEntry::Whiteout | ExistingEntry::Symlink | ExistingEntry::Other => Ok(()),
         }
     }
 
@@ -249,7 +249,7 @@ impl Unpacker<'_> {
 
 fn make_node(spot: &Spot, member: &Member) -> nix::Result<()> {
     match member.kind {
-        Kind::Folder if spot.found()? == Found::Folder => Ok(()),
+        Kind::Folder if spot.found()? == ExistingEntry::Folder => Ok(()),
         Kind::Folder => spot.make_folder(),
         Kind::Symlink => spot.make_symlink(OsStr::from_bytes(&member.link)),
         Kind::CharDevice => spot.make_node(SFlag::S_IFCHR, member.device),

@@ -42,7 +42,7 @@ pub(crate) struct Spot {
 
 /// Is what lies at a spot; a symbolic link counts as itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum ExistingEntry {
     Nothing,
     Folder,
     /// A character device 0:0, by which overlayfs hides a name of lower layers.
@@ -93,14 +93,14 @@ impl Tree {
         for folder in above.into_iter().rev() {
             let spot = self.spot(folder)?;
             match spot.found()? {
-                Found::Nothing => {
+                ExistingEntry::Nothing => {
                     spot.make_folder()?;
                     self.left_out.set(self.left_out.get() + 1);
                 }
-                Found::Whiteout => spot.replace_whiteout_by_folder()?,
+                ExistingEntry::Whiteout => spot.replace_whiteout_by_folder()?,
                 // A link is resolved with the next component, or refused then.
-                Found::Folder | Found::Symlink => {}
-                Found::Other => return Err(Errno::ENOTDIR),
+                ExistingEntry::Folder | ExistingEntry::Symlink => {}
+                ExistingEntry::Other => return Err(Errno::ENOTDIR),
             }
         }
         self.spot(path)
@@ -118,27 +118,27 @@ impl Tree {
 }
 
 impl Spot {
-    pub(crate) fn found(&self) -> nix::Result<Found> {
+    pub(crate) fn found(&self) -> nix::Result<ExistingEntry> {
         let stat = match fstatat(&self.folder, self.name(), AtFlags::AT_SYMLINK_NOFOLLOW) {
             Ok(stat) => stat,
-            Err(Errno::ENOENT) => return Ok(Found::Nothing),
+            Err(Errno::ENOENT) => return Ok(ExistingEntry::Nothing),
             Err(errno) => return Err(errno),
         };
         let kind = SFlag::from_bits_truncate(stat.st_mode & SFlag::S_IFMT.bits());
         Ok(match kind {
-            SFlag::S_IFDIR => Found::Folder,
-            SFlag::S_IFLNK => Found::Symlink,
-            SFlag::S_IFCHR if stat.st_rdev == 0 => Found::Whiteout,
-            _ => Found::Other,
+            SFlag::S_IFDIR => ExistingEntry::Folder,
+            SFlag::S_IFLNK => ExistingEntry::Symlink,
+            SFlag::S_IFCHR if stat.st_rdev == 0 => ExistingEntry::Whiteout,
+            _ => ExistingEntry::Other,
         })
     }
 
     /// Removes whatever lies here, a folder with all it holds.
     pub(crate) fn clear(&self) -> io::Result<()> {
         match self.found()? {
-            Found::Nothing => Ok(()),
+            ExistingEntry::Nothing => Ok(()),
             // Does not follow links, neither here nor further down.
-            Found::Folder => worker_files::remove_tree(&self.through_proc()),
+            ExistingEntry::Folder => worker_files::remove_tree(&self.through_proc()),
             _ => Ok(unlinkat(&self.folder, self.name(), UnlinkatFlags::NoRemoveDir)?),
         }
     }

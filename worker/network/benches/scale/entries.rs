@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use worker_core::dns::{Answer, Kind, Question, Record};
+use worker_core::dns::{DnsResponse, Kind, Question, Record};
 use worker_core::overlay::Mac;
 use worker_network::Namespace;
 
@@ -58,7 +58,7 @@ pub async fn found(host: &Host, model: &Model) -> Result<Entries, Fault> {
         let name = format!("tasks.{}", service.name);
         let question =
             Question::new(name.split('.').map(str::as_bytes), Kind::Ipv4).ok_or("a name is ASCII")?;
-        let Answer::Records(records) = names.answer(&question, 0) else { continue };
+        let DnsResponse::Records(records) = names.answer(&question, 0) else { continue };
         known.extend(records.into_iter().filter_map(|record| match record {
             Record::Address(address) => Some(format!("{name} {address}")),
             Record::Pointer(_) | Record::Service { .. } => None,

@@ -8,7 +8,7 @@ use std::process::Command;
 use proto::model::NodeId;
 use tempfile::TempDir;
 use worker_core::dns::Zones;
-use worker_core::tables::{Tables, Told};
+use worker_core::tables::{Tables, TablesUpdate};
 use worker_network::{Namespace, Network, NetworkConfig};
 
 use crate::model::{NETWORK, data_path};
@@ -73,13 +73,13 @@ impl Drop for Hosts {
 
 impl Host {
     /// Takes in what the managers tell: tables and names first, as the daemon does, then the kernel.
-    pub async fn take(&mut self, told: Told) -> Result<(), Fault> {
+    pub async fn take(&mut self, told: TablesUpdate) -> Result<(), Fault> {
         self.note(told)?;
         self.carry_out().await
     }
 
     /// Takes it into tables and names only.
-    pub fn note(&mut self, told: Told) -> Result<(), Fault> {
+    pub fn note(&mut self, told: TablesUpdate) -> Result<(), Fault> {
         let rows = self.tables.take(told)?;
         self.zones.update(&self.tables, &rows);
         Ok(())

@@ -7,7 +7,7 @@ use proto::model::{
     BLOCK_SIZE, EndpointState, Id, Ipv4Pool, NetworkEndpoint, NetworkId, NetworkInfo, NetworkPeer,
     NetworkService, NetworkUpdate, NodeId, NodeLease, ServiceId, SlotKey, TaskId,
 };
-use worker_core::tables::Told;
+use worker_core::tables::TablesUpdate;
 
 pub const NETWORK: NetworkId = Id::from_bits(0x5ca1e);
 
@@ -82,18 +82,18 @@ impl Model {
     }
 
     /// All of it, as a node is told at first.
-    pub fn whole(&self) -> Told {
+    pub fn whole(&self) -> TablesUpdate {
         let update = NetworkUpdate {
             full: true,
             put_peers: self.nodes.iter().map(Node::peer).collect(),
             put_services: self.services.clone(),
             ..nothing()
         };
-        Told { full: true, updates: vec![update], remove: Vec::new() }
+        TablesUpdate { full: true, updates: vec![update], remove: Vec::new() }
     }
 
     /// The next task of a service, or one task more, begins on a node.
-    pub fn add_task(&mut self, service: usize, node: usize) -> Told {
+    pub fn add_task(&mut self, service: usize, node: usize) -> TablesUpdate {
         let slot = self.services[service].endpoints.len() as u32 + 1;
         let (task, endpoint) = self.task(node, slot);
         self.services[service].endpoints.insert(task, endpoint);
@@ -101,14 +101,14 @@ impl Model {
     }
 
     /// A task of a service ends.
-    pub fn remove_task(&mut self, service: usize) -> Told {
+    pub fn remove_task(&mut self, service: usize) -> TablesUpdate {
         let Some((_, gone)) = self.services[service].endpoints.pop_first() else { return self.told([], []) };
         let node = self.give_back(&gone);
         self.told([service], node)
     }
 
     /// A task of a service goes to another node: its replacement has another id and another number.
-    pub fn move_task(&mut self, service: usize, to: usize) -> Told {
+    pub fn move_task(&mut self, service: usize, to: usize) -> TablesUpdate {
         let Some((_, gone)) = self.services[service].endpoints.pop_first() else { return self.told([], []) };
         let changed = self.give_back(&gone);
         let SlotKey::Replica(slot) = gone.slot else { return self.told([service], changed) };
@@ -119,7 +119,7 @@ impl Model {
 
     /// Something happens: mostly a task moves, sometimes with a number outside of its node's blocks, and sometimes a node
     /// is made anew, with another number and another address.
-    pub fn anything(&mut self) -> Told {
+    pub fn anything(&mut self) -> TablesUpdate {
         let (service, to) = (self.pick(self.services.len()), self.pick(self.nodes.len()));
         match self.pick(32) {
             0 if to > 0 => {
@@ -171,13 +171,13 @@ impl Model {
         &self,
         services: impl IntoIterator<Item = usize>,
         nodes: impl IntoIterator<Item = usize>,
-    ) -> Told {
+    ) -> TablesUpdate {
         let update = NetworkUpdate {
             put_peers: nodes.into_iter().map(|node| self.nodes[node].peer()).collect(),
             put_services: services.into_iter().map(|service| self.services[service].clone()).collect(),
             ..nothing()
         };
-        Told { full: false, updates: vec![update], remove: Vec::new() }
+        TablesUpdate { full: false, updates: vec![update], remove: Vec::new() }
     }
 
     /// A number below another, the same ones in every run (xorshift64).
@@ -246,7 +246,7 @@ fn nothing() -> NetworkUpdate {
 }
 
 /// Two changes in one message, the later one's node counting.
-fn merged(mut told: Told, more: Told) -> Told {
+fn merged(mut told: TablesUpdate, more: TablesUpdate) -> TablesUpdate {
     for (update, more) in told.updates.iter_mut().zip(more.updates) {
         update.put_peers.retain(|peer| more.put_peers.iter().all(|later| later.node != peer.node));
         update.put_peers.extend(more.put_peers);

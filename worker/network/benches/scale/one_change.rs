@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use proto::model::NetworkTable;
-use worker_core::tables::Told;
+use worker_core::tables::TablesUpdate;
 use worker_network::Traffic;
 
 use crate::host::{Fault, Host, Hosts};
@@ -15,7 +15,7 @@ const TASKS: u32 = 5;
 const NODES: usize = 1000;
 const CHANGES: usize = 40;
 
-type Change = fn(&mut Model, usize) -> Told;
+type Change = fn(&mut Model, usize) -> TablesUpdate;
 
 /// What happens to a service. After each other they leave it as it was.
 const KINDS: [(&str, Change); 3] = [

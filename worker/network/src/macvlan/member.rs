@@ -15,7 +15,7 @@ use crate::macvlan::error::{MacvlanError, MacvlanFault};
 use crate::macvlan::parent::{failed, refused};
 use crate::namespace::Namespace;
 use crate::nft::Nft;
-use crate::routes::{Route, Way};
+use crate::routes::{NextHop, Route};
 use crate::sysctl::{self, Setting};
 
 /// A container that is to have a link.
@@ -130,7 +130,7 @@ impl Member<'_> {
             let single = IpNet::from(held.address);
             let subnet = IpNet::new(held.address, held.prefix).map_or(single, |net| net.trunc());
             let (destination, prefix) = (subnet.addr(), subnet.prefix_len());
-            inside.put_route(Route { destination, prefix, way: Way::Link(link.index) }).await?;
+            inside.put_route(Route { destination, prefix, way: NextHop::Link(link.index) }).await?;
             if self.leads_out {
                 inside.put_route(Route::default_by(held.gateway, &link)).await?;
             }

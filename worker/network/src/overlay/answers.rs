@@ -17,7 +17,7 @@ use crate::overlay::error::OverlayFault;
 use crate::overlay::mesh::{ANSWERS, put_rules};
 use crate::overlay::settle::Ground;
 use crate::present::PresentRoute;
-use crate::routes::{Route, Way};
+use crate::routes::{NextHop, Route};
 use crate::sysctl::{self, Setting};
 
 /// A container of the ingress network.
@@ -135,7 +135,7 @@ async fn way_out(links: &Links, besides: &Link, ipv4: bool) -> Result<Option<(Ro
     let found = routes.into_iter().find_map(|route| {
         let (link, gateway) = (route.link.filter(|link| *link != besides.index)?, route.gateway?);
         let is_way_out = route.made && route.prefix == 0 && route.destination.is_ipv4() == ipv4;
-        let way = Way::Gateway(gateway, link);
+        let way = NextHop::Gateway(gateway, link);
         is_way_out.then_some((link, Route { destination: route.destination, prefix: 0, way }))
     });
     let Some((link, route)) = found else { return Ok(None) };

@@ -2,7 +2,7 @@
 
 use worker_core::network::{Guard, Subnets};
 
-use crate::alarms::Alarms;
+use crate::alarms::NetlinkChanges;
 use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::namespace::Namespace;
@@ -14,7 +14,7 @@ pub(crate) struct HostSide {
     pub(crate) namespace: Namespace,
     pub(crate) links: Links,
     /// Where changes are reported that somebody makes.
-    pub(crate) alarms: Alarms,
+    pub(crate) alarms: NetlinkChanges,
     /// The namespaces of the node's containers.
     pub(crate) containers: HeldNamespaces,
     /// Which foreign forwards the host drops.

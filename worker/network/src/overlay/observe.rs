@@ -7,7 +7,7 @@ use proto::model::TaskId;
 use worker_core::network::{TaskShort, usual_metric};
 use worker_core::overlay::mesh::ANSWERS_TABLE;
 use worker_core::overlay::names::{LOOPBACK, TUNNEL, UPLINK, parse_alias};
-use worker_core::overlay::{Container, ContainerLink, Kernel, Way};
+use worker_core::overlay::{Container, ContainerLink, Kernel, RouteTarget};
 
 use crate::link_error::LinkError;
 use crate::links::{Link, Links};
@@ -112,10 +112,10 @@ fn container_of(link: &Link) -> Option<(TaskId, Container)> {
     is_container_link(&link.name).then_some((task, container))
 }
 
-fn way_of(route: &PresentRoute, name: impl Fn(u32) -> Option<String>) -> Option<Way> {
+fn way_of(route: &PresentRoute, name: impl Fn(u32) -> Option<String>) -> Option<RouteTarget> {
     match (route.gateway, name(route.link?)?) {
-        (None, link) => Some(Way::Link(link)),
-        (Some(router), link) if link == TUNNEL => Some(Way::Via(router)),
+        (None, link) => Some(RouteTarget::Link(link)),
+        (Some(router), link) if link == TUNNEL => Some(RouteTarget::Via(router)),
         (Some(_), _) => None,
     }
 }

@@ -8,9 +8,9 @@ use ipnet::IpNet;
 use nix::errno::Errno;
 use proto::model::{NetworkId, NetworkInfo};
 use tracing::{info, warn};
-use worker_core::network::{Flow, Sought};
+use worker_core::network::{ConntrackQuery, Flow};
 use worker_core::overlay::names::{TUNNEL, alias, short};
-use worker_core::overlay::{self, ContainerLink, Plan, Step, Way};
+use worker_core::overlay::{self, ContainerLink, Plan, RouteTarget, Step};
 
 use crate::challenge::challenge;
 use crate::config::NetworkConfig;
@@ -135,7 +135,7 @@ impl<'a> Hands<'a> {
             let host = &self.host.namespace;
             let lost: BTreeSet<_> =
                 forgotten.iter().map(|held| (held.client, held.flow.destination)).collect();
-            let sought = forgotten.iter().map(|held| Sought::like(&held.flow)).collect();
+            let sought = forgotten.iter().map(|held| ConntrackQuery::like(&held.flow)).collect();
             let is_lost = move |held: &Tracked| lost.contains(&(held.seen, held.flow.answerer));
             Ok(challenge(host, conntrack::find_all(host, sought, is_lost).await?).await?)
         };
@@ -204,16 +204,16 @@ impl<'a> Hands<'a> {
         self.known.get(name).ok_or_else(missing)
     }
 
-    fn route(&self, net: &IpNet, way: &Way) -> Result<Route, LinkError> {
+    fn route(&self, net: &IpNet, way: &RouteTarget) -> Result<Route, LinkError> {
         let link = self.link(way.link())?;
         let way = match way {
-            Way::Link(_) => routes::Way::Link(link.index),
-            Way::Via(router) => routes::Way::Gateway(*router, link.index),
+            RouteTarget::Link(_) => routes::NextHop::Link(link.index),
+            RouteTarget::Via(router) => routes::NextHop::Gateway(*router, link.index),
         };
         Ok(Route { destination: net.addr(), prefix: net.prefix_len(), way })
     }
 }
 
 fn last_resort(net: &IpNet) -> Route {
-    Route { destination: net.addr(), prefix: net.prefix_len(), way: routes::Way::LastResort }
+    Route { destination: net.addr(), prefix: net.prefix_len(), way: routes::NextHop::LastResort }
 }

@@ -5,7 +5,7 @@ use tracing::{info, warn};
 use worker_core::overlay::names::{TUNNEL, UPLINK};
 use worker_core::overlay::{Kernel, differences};
 
-use crate::alarms::{Alarms, Place, Watch};
+use crate::alarms::{ChangeScope, NetlinkChanges, Watch};
 use crate::link_error::LinkError;
 use crate::links::Links;
 use crate::marked::MarkedTable;
@@ -31,10 +31,10 @@ impl Sandbox {
     pub(crate) async fn of(
         namespace: Namespace,
         network: NetworkId,
-        alarms: &Alarms,
+        alarms: &NetlinkChanges,
     ) -> Result<Self, LinkError> {
         let links = Links::of(&namespace).await?;
-        let watch = Watch::begin(&namespace, Place::Network(network), alarms).await;
+        let watch = Watch::begin(&namespace, ChangeScope::Network(network), alarms).await;
         Ok(Self { namespace, links, watch })
     }
 

@@ -10,7 +10,7 @@ use tracing::{debug, info, warn};
 use worker_core::overlay::names::{TUNNEL, container_link, short};
 use worker_core::overlay::{Container, Counters, Hold, Step, View};
 
-use crate::alarms::Alarms;
+use crate::alarms::NetlinkChanges;
 use crate::config::NetworkConfig;
 use crate::namespace::Namespace;
 use crate::nft::Nft;
@@ -90,7 +90,7 @@ impl Overlay {
     pub(crate) async fn take_over(
         network: NetworkId,
         path: &Path,
-        alarms: &Alarms,
+        alarms: &NetlinkChanges,
         held: impl Fn(TaskId) -> bool,
     ) -> Result<Option<Self>, OverlayError> {
         let taken = async {

@@ -22,7 +22,7 @@ pub(super) const BACKLOG_MAX: usize = 4 << 20;
 
 /// All of them.
 #[derive(Default)]
-pub(super) struct Audience(Vec<Listener>);
+pub(super) struct AttachClients(Vec<Listener>);
 
 struct Listener {
     /// For standard output and standard error.
@@ -37,7 +37,7 @@ struct Pipe {
     backlog: Vec<u8>,
 }
 
-impl Audience {
+impl AttachClients {
     /// Takes in those who are there from the start on: their pipes come by standard input, which leads nowhere afterwards.
     pub fn at_start() -> io::Result<Self> {
         let socket = UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
@@ -167,9 +167,9 @@ mod tests {
     use super::*;
     use std::io::{PipeReader, Read};
 
-    fn audience(is_awaited: bool) -> (Audience, PipeReader) {
+    fn audience(is_awaited: bool) -> (AttachClients, PipeReader) {
         let (mut audience, (reader, stdout), (_, stderr)) =
-            (Audience::default(), io::pipe().unwrap(), io::pipe().unwrap());
+            (AttachClients::default(), io::pipe().unwrap(), io::pipe().unwrap());
         audience.add(vec![stdout.into(), stderr.into()], is_awaited).unwrap();
         (audience, reader)
     }
@@ -202,7 +202,7 @@ mod tests {
 
     #[test]
     fn of_several_who_read_slowly_the_one_furthest_behind_is_let_go() {
-        let mut audience = Audience::default();
+        let mut audience = AttachClients::default();
         let piece = vec![0; BACKLOG_MAX / 2];
         let mut readers = Vec::new();
         for _ in 0..2 {

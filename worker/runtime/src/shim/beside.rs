@@ -5,7 +5,7 @@ use super::{
     terminal::Terminal, users::Beside,
 };
 use crate::{
-    call_filters::CallFilters,
+    call_filters::SeccompCache,
     cgroup::Hierarchies,
     container_dir::ContainerDir,
     identity,
@@ -78,7 +78,7 @@ fn filtered(
     if filter.is_some() || config.runtime.is_some() || !is_described {
         return Ok((spec, filter));
     }
-    let (spec, filter) = CallFilters::default().take_out(&spec).ok_or(
+    let (spec, filter) = SeccompCache::default().take_out(&spec).ok_or(
         "the filter of the container's system calls can't be compiled, and nothing may run without it",
     )?;
     Ok((spec, Some(filter.to_vec())))

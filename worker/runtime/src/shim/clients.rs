@@ -32,12 +32,12 @@ struct Client {
 }
 
 /// What is said to a command, and what goes along.
-pub(super) struct Answer {
+pub(super) struct CommandResponse {
     pub event: Event,
     pub descriptors: Vec<OwnedFd>,
 }
 
-impl From<Event> for Answer {
+impl From<Event> for CommandResponse {
     fn from(event: Event) -> Self {
         Self { event, descriptors: Vec::new() }
     }
@@ -55,7 +55,7 @@ impl Clients {
     }
 
     /// Takes new connections and answers the commands that have come, each with what came along.
-    pub fn serve(&mut self, mut answer: impl FnMut(Command, Vec<OwnedFd>) -> Answer) {
+    pub fn serve(&mut self, mut answer: impl FnMut(Command, Vec<OwnedFd>) -> CommandResponse) {
         self.accept();
         self.connected.retain_mut(|client| client.serve(&mut answer).is_ok());
     }
@@ -82,7 +82,7 @@ impl Clients {
 
 impl Client {
     /// An error means that the client is gone, or should be.
-    fn serve(&mut self, answer: &mut impl FnMut(Command, Vec<OwnedFd>) -> Answer) -> io::Result<()> {
+    fn serve(&mut self, answer: &mut impl FnMut(Command, Vec<OwnedFd>) -> CommandResponse) -> io::Result<()> {
         let mut chunk = [0; COMMAND_MAX];
         loop {
             match descriptors::receive(&self.stream, &mut chunk, &mut self.given) {
@@ -94,7 +94,7 @@ impl Client {
             while let Some(end) = self.received.iter().position(|&byte| byte == b'\n') {
                 let command: Vec<u8> = self.received.drain(..=end).collect();
                 let given = std::mem::take(&mut self.given);
-                let Answer { event, descriptors } = match serde_json::from_slice(&command) {
+                let CommandResponse { event, descriptors } = match serde_json::from_slice(&command) {
                     Ok(command) => answer(command, given),
                     Err(error) => Event::Refused { reason: format!("not a command: {error}") }.into(),
                 };

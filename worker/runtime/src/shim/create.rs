@@ -2,7 +2,7 @@
 
 use super::{
     Assignment,
-    audience::Audience,
+    audience::AttachClients,
     begin::Beginning,
     cgroup_view, dev,
     executor::ProgramExecutor,
@@ -10,7 +10,7 @@ use super::{
     outputs::Output,
     terminal::{self, Terminal},
 };
-use crate::{attach::Stdin, logs::Stream, own_users::OwnUsers};
+use crate::{attach::Stdin, logs::Stream, own_users::UserNamespace};
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     unistd::{Pid, Uid, fchown},
@@ -31,7 +31,7 @@ pub(super) struct Created {
     /// What leads to its standard input, if it has one that is open, and no terminal.
     pub stdin: Option<OwnedFd>,
     /// Who hears all that it writes.
-    pub audience: Audience,
+    pub audience: AttachClients,
 }
 
 /// The container's side of its standard streams.
@@ -45,10 +45,9 @@ pub(super) struct Streams {
 /// Creates and starts a container. The error is in words for the user.
 pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
     let audience = match assignment.config.is_heard {
-        true => {
-            Audience::at_start().map_err(|error| format!("can't take who hears the container: {error}"))?
-        }
-        false => Audience::default(),
+        true => AttachClients::at_start()
+            .map_err(|error| format!("can't take who hears the container: {error}"))?,
+        false => AttachClients::default(),
     };
     let process = assignment.spec.process().as_ref();
     let user = assignment.config.on_node(process.map_or(0, |process| process.user().uid()))?;
@@ -93,7 +92,7 @@ fn with_libcontainer(
     let rootfs = container.rootfs().canonicalize();
     let rootfs = rootfs.map_err(|error| format!("can't find the container's root: {error}"))?;
     let entry = cgroups.make(cgroup, resources).map_err(|error| compact_chain(&error))?;
-    let owner = config.users.as_ref().map(OwnUsers::root).transpose()?;
+    let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     let executor = ProgramExecutor::default().with_init(config.init).with_filter(config.filter(container)?);
     Beginning {
         spec: cgroup_view::show(assignment, owner)?,

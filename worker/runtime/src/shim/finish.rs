@@ -1,6 +1,6 @@
 //! Leaves nothing of a container behind but its files and its record.
 
-use super::{Assignment, audience::Audience, clients::Clients, hooks, oci_runtime::Commands, supervise};
+use super::{Assignment, audience::AttachClients, clients::Clients, hooks, oci_runtime::Commands, supervise};
 use crate::exit_record::Outcome;
 use jiff::Timestamp;
 use nix::{
@@ -21,7 +21,7 @@ pub(super) struct Leavings {
     pub oom_kills: u32,
     pub clients: Clients,
     /// Those who have not heard yet all that it wrote.
-    pub audience: Audience,
+    pub audience: AttachClients,
 }
 
 impl Leavings {

@@ -1,7 +1,7 @@
 //! Carries what a container writes, to pipes or to its terminal, into its log and to those who hear it.
 
 use super::{
-    audience::{Audience, BACKLOG_MAX},
+    audience::{AttachClients, BACKLOG_MAX},
     supervise::{readable, wait},
 };
 use crate::logs::{Stream, splitter::Splitter, writer::LogWriter};
@@ -28,7 +28,7 @@ pub(super) type Output = (Stream, File);
 /// container's output takes.
 pub fn keep(sources: Vec<(Stream, File)>, folder: &Path, limits: LogConfig) -> io::Result<()> {
     let writer = LogWriter::create(folder.into(), limits, None)?;
-    let mut outputs = Outputs::new(sources, Some(writer), Audience::default())?;
+    let mut outputs = Outputs::new(sources, Some(writer), AttachClients::default())?;
     while !outputs.have_ended() {
         wait(outputs.waiting(), None);
         outputs.pump();
@@ -42,7 +42,7 @@ pub(super) struct Outputs {
     sources: Vec<Source>,
     /// None if nothing is kept.
     writer: Option<LogWriter>,
-    audience: Audience,
+    audience: AttachClients,
     /// How much may be kept for who hears it before no more is read.
     backlog_max: usize,
     chunk: Box<[u8]>,
@@ -55,7 +55,7 @@ struct Source {
 }
 
 impl Outputs {
-    pub fn new(outputs: Vec<Output>, writer: Option<LogWriter>, audience: Audience) -> io::Result<Self> {
+    pub fn new(outputs: Vec<Output>, writer: Option<LogWriter>, audience: AttachClients) -> io::Result<Self> {
         let mut sources = Vec::new();
         for (stream, file) in outputs {
             fcntl(&file, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;
@@ -129,7 +129,7 @@ impl Outputs {
     }
 
     /// Writes what is left of unfinished lines, and says whether output was lost, and who has not heard all of it yet.
-    pub fn finish(mut self) -> (Audience, Option<String>) {
+    pub fn finish(mut self) -> (AttachClients, Option<String>) {
         self.audience.dismiss();
         let Some(mut writer) = self.writer else { return (self.audience, None) };
         for source in &mut self.sources {

@@ -8,7 +8,7 @@ use super::{
 };
 use crate::{
     overlay::{self, Changes},
-    own_users::OwnUsers,
+    own_users::UserNamespace,
     private_mounts,
     rootfs::{Owner, Rootfs},
 };
@@ -36,7 +36,7 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
         .map_err(|error| compact_chain(&error))?;
     let rootfs = Rootfs::open(&container.rootfs())
         .map_err(|errno| format!("the container's root can't be opened: {}", errno.desc()))?;
-    let owner = config.users.as_ref().map(OwnUsers::root).transpose()?;
+    let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     system_folders(&rootfs, owner)?;
     if let Some(process) = spec.process() {
         if users.is_some() {

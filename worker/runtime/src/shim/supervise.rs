@@ -2,8 +2,8 @@
 
 use super::{
     Assignment,
-    audience::Audience,
-    clients::{Answer, Clients},
+    audience::AttachClients,
+    clients::{Clients, CommandResponse},
     create::Created,
     finish::{self, Leavings},
     oci_runtime::Commands,
@@ -46,7 +46,7 @@ const DRAIN: Duration = Duration::from_secs(2);
 pub(super) fn run(assignment: Assignment, created: Created, listener: UnixListener) -> Leavings {
     let mut clients = Clients::new(listener);
     let pid = created.pid;
-    let (mut problems, mut oom_kills, mut audience) = (Vec::new(), 0, Audience::default());
+    let (mut problems, mut oom_kills, mut audience) = (Vec::new(), 0, AttachClients::default());
     let outcome = match Watch::new(&assignment, created) {
         Ok(mut watch) => {
             let code = watch.until_ended(&mut clients);
@@ -140,7 +140,7 @@ impl Watch {
         signals.filter(|signal| signal.ssi_signo == Signal::SIGTERM as u32).count() > 0
     }
 
-    fn answer(&mut self, command: Command, given: Vec<OwnedFd>) -> Answer {
+    fn answer(&mut self, command: Command, given: Vec<OwnedFd>) -> CommandResponse {
         let sent = match command {
             Command::Status => return Event::Started { pid: self.init.as_raw().unsigned_abs() }.into(),
             Command::Signal { signal } => self.send(signal),
@@ -164,14 +164,16 @@ impl Watch {
         }
     }
 
-    fn hand_out(&self) -> Answer {
+    fn hand_out(&self) -> CommandResponse {
         match self.held.iter().map(OwnedFd::try_clone).collect::<io::Result<Vec<OwnedFd>>>() {
-            Ok(descriptors) => Answer { event: Event::Holding { count: descriptors.len() }, descriptors },
+            Ok(descriptors) => {
+                CommandResponse { event: Event::Holding { count: descriptors.len() }, descriptors }
+            }
             Err(error) => Event::Refused { reason: format!("can't hand out what is held: {error}") }.into(),
         }
     }
 
-    fn attach(&mut self, pipes: Vec<OwnedFd>, stdin: bool, is_awaited: bool) -> io::Result<Answer> {
+    fn attach(&mut self, pipes: Vec<OwnedFd>, stdin: bool, is_awaited: bool) -> io::Result<CommandResponse> {
         self.outputs.attach(pipes, is_awaited)?;
         let way = match self.outputs.terminal()? {
             Some(terminal) => Some(terminal),
@@ -180,7 +182,7 @@ impl Watch {
             None if self.stdin_kind == Stdin::Once => self.stdin.take(),
             None => self.stdin.as_ref().map(OwnedFd::try_clone).transpose()?,
         };
-        Ok(Answer { event: Event::Attached, descriptors: way.into_iter().collect() })
+        Ok(CommandResponse { event: Event::Attached, descriptors: way.into_iter().collect() })
     }
 
     /// The process was not collected yet, so its number is still its own.
@@ -196,7 +198,7 @@ impl Watch {
     }
 
     /// Takes in the rest of the output when nothing is left that could write.
-    fn drain(mut self) -> (Audience, Option<String>) {
+    fn drain(mut self) -> (AttachClients, Option<String>) {
         let deadline = Instant::now() + DRAIN;
         self.outputs.hurry();
         while !self.outputs.have_ended() && Instant::now() < deadline {

@@ -2,7 +2,7 @@
 //! folder.
 
 use super::{os, stage};
-use crate::{container_dir::ContainerDir, own_users::OwnUsers};
+use crate::{container_dir::ContainerDir, own_users::UserNamespace};
 use nix::{
     mount::{MsFlags, mount},
     sched::{CloneFlags, setns, unshare},
@@ -38,14 +38,14 @@ pub(super) fn stay_in_namespaces() -> io::Result<()> {
 
 /// Users of a container, with hold of their namespaces.
 pub(super) struct Users<'a> {
-    config: &'a OwnUsers,
+    config: &'a UserNamespace,
     namespace: OwnedFd,
     network: File,
 }
 
 impl<'a> Users<'a> {
     /// Takes hold of the namespaces. To be done among the node's own mounts.
-    pub fn take(config: &'a OwnUsers, container: &ContainerDir) -> Result<Self, String> {
+    pub fn take(config: &'a UserNamespace, container: &ContainerDir) -> Result<Self, String> {
         let gone = |error: io::Error| {
             format!("the container's network `{}` is gone: {error}", config.network.display())
         };

@@ -188,7 +188,8 @@ fn a_probe_is_ended_in_time_and_a_container_that_ended_can_not_be_entered() {
     assert_eq!(answered.code, Some(2));
     assert_eq!(answered.output.len(), "fine\nwell\n".len());
     assert_eq!(probe("echo slow; sleep 1000000", Duration::from_secs(1)).unwrap().code, None);
-    let Some(worker_runtime::Found::Running(running)) = sleeper.node.runtime.find(sleeper.task).unwrap()
+    let Some(worker_runtime::ContainerPresence::Running(running)) =
+        sleeper.node.runtime.find(sleeper.task).unwrap()
     else {
         panic!("it runs")
     };

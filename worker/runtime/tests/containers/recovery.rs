@@ -12,7 +12,7 @@ use std::{
     path::Path,
     thread,
 };
-use worker_runtime::{Found, Outcome, Running, Runtime, RuntimeConfig, StartError};
+use worker_runtime::{ContainerPresence, Outcome, Running, Runtime, RuntimeConfig, StartError};
 
 fn is_running(pid: u32) -> bool {
     let state = fs::read_to_string(format!("/proc/{pid}/stat")).unwrap_or_default();
@@ -33,12 +33,16 @@ fn a_new_daemon_finds_the_container_and_learns_its_exit_code() {
 
     let restarted = Runtime::open(node.config.clone()).unwrap();
     assert_eq!(restarted.list().unwrap(), [request.task]);
-    let Some(Found::Running(found)) = restarted.find(request.task).unwrap() else { panic!("it runs") };
+    let Some(ContainerPresence::Running(found)) = restarted.find(request.task).unwrap() else {
+        panic!("it runs")
+    };
     assert_eq!(found.pid(), pid);
     fs::write(&gate, "5\n").unwrap();
     assert_eq!(wait(&found).outcome, Outcome::Exited { code: 5, oom_killed: false });
     // And once more, when there is only the record.
-    let Some(Found::Exited(record)) = restarted.find(request.task).unwrap() else { panic!("it ended") };
+    let Some(ContainerPresence::Exited(record)) = restarted.find(request.task).unwrap() else {
+        panic!("it ended")
+    };
     assert_eq!(record.outcome, Outcome::Exited { code: 5, oom_killed: false });
 }
 
@@ -55,7 +59,9 @@ fn a_socket_that_the_supervisor_holds_outlives_the_daemon_and_loses_nothing() {
     UdpSocket::bind("127.0.0.1:0").unwrap().send_to(b"meanwhile", address).unwrap();
 
     let restarted = Runtime::open(node.config.clone()).unwrap();
-    let Some(Found::Running(found)) = restarted.find(request.task).unwrap() else { panic!("it runs") };
+    let Some(ContainerPresence::Running(found)) = restarted.find(request.task).unwrap() else {
+        panic!("it runs")
+    };
     let mut held = found.held().unwrap();
     let socket = UdpSocket::from(held.pop().unwrap());
     assert_eq!((held.len(), socket.local_addr().unwrap()), (0, address));
@@ -82,7 +88,9 @@ fn a_container_without_its_shim_is_lost_and_cleaned_up() {
     let request = Request::script("sleep 1000 & sleep 1000");
     let running = node.start(&request).unwrap();
     kill(shim(&running), Signal::SIGKILL).unwrap();
-    let Some(Found::Lost(record)) = node.runtime.find(request.task).unwrap() else { panic!("it is lost") };
+    let Some(ContainerPresence::Lost(record)) = node.runtime.find(request.task).unwrap() else {
+        panic!("it is lost")
+    };
     assert!(matches!(record.outcome, Outcome::SupervisorDied { .. }));
     assert!(record.error().unwrap().starts_with("its supervisor died"));
     // The first process of a namespace ends when all others have.
@@ -90,7 +98,7 @@ fn a_container_without_its_shim_is_lost_and_cleaned_up() {
     node.wait_until_only(&["folder"], request.task);
     // It stays what it was found to be.
     assert!(
-        matches!(node.runtime.find(request.task).unwrap(), Some(Found::Exited(again)) if again == record)
+        matches!(node.runtime.find(request.task).unwrap(), Some(ContainerPresence::Exited(again)) if again == record)
     );
 }
 
@@ -108,7 +116,7 @@ fn how_a_container_ended_is_told_until_a_full_disk_has_room_to_write_it_down() {
     let killed = Outcome::Exited { code: 137, oom_killed: false };
     until("its end", || {
         let found = restarted.find(request.task).unwrap();
-        matches!(found, Some(Found::Exited(record)) if record.outcome == killed)
+        matches!(found, Some(ContainerPresence::Exited(record)) if record.outcome == killed)
     });
     fs::remove_file(draft).unwrap();
     until("the record", || record.exists());
@@ -131,7 +139,7 @@ fn an_interrupted_start_is_cleaned_up() {
     let request = Request::command(&["true"]);
     // The daemon was killed after it had made the folder.
     node.runtime.dir(request.task).create().unwrap();
-    assert!(matches!(node.runtime.find(request.task).unwrap(), Some(Found::Lost(_))));
+    assert!(matches!(node.runtime.find(request.task).unwrap(), Some(ContainerPresence::Lost(_))));
     node.runtime.remove(request.task).unwrap();
     assert!(!Path::new(node.runtime.dir(request.task).path()).exists());
 }
@@ -160,7 +168,7 @@ fn whoever_asks_for_a_container_that_is_about_to_start_does_not_end_it() {
     });
     let pid = started.unwrap().pid();
     let found = node.runtime.find(request.task).unwrap();
-    assert!(matches!(found, Some(Found::Running(running)) if running.pid() == pid));
+    assert!(matches!(found, Some(ContainerPresence::Running(running)) if running.pid() == pid));
 }
 
 #[test]
@@ -168,7 +176,7 @@ fn a_container_that_counts_as_lost_before_its_shim_has_begun_does_not_start() {
     let (node, request) = (Node::new(), Request::command(&["sleep", "1000"]));
     let restarted = Runtime::open(node.config.clone()).unwrap();
     let started = start_and_meanwhile(&node, &request, || {
-        assert!(matches!(restarted.find(request.task).unwrap(), Some(Found::Lost(_))));
+        assert!(matches!(restarted.find(request.task).unwrap(), Some(ContainerPresence::Lost(_))));
     });
     assert!(matches!(started, Err(StartError::Silent { .. })), "{started:?}");
     node.wait_until_only(&[], request.task);

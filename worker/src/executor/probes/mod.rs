@@ -18,7 +18,7 @@ use tokio::{
 use tracing::debug;
 use worker_core::{
     agent::Outcome,
-    health::{Answer, Check, Health, Plan},
+    health::{Check, Health, Plan, ProbeResult},
 };
 
 /// Who is probed.
@@ -60,7 +60,7 @@ pub(super) async fn run(
     }
 }
 
-async fn ask(subject: &Subject, role: ProbeRole, check: Check) -> (ProbeRole, Answer) {
+async fn ask(subject: &Subject, role: ProbeRole, check: Check) -> (ProbeRole, ProbeResult) {
     let timeout = check.timeout;
     let is_inside = matches!(check.kind, ProbeKind::Exec(_) | ProbeKind::Shell(_));
     let answer = async {
@@ -83,8 +83,8 @@ async fn ask(subject: &Subject, role: ProbeRole, check: Check) -> (ProbeRole, An
     };
     let late = || Err(format!("no answer within {timeout:?}"));
     let answer = match done.unwrap_or_else(|_| late()) {
-        Ok(seen) => Answer { passed: true, seen },
-        Err(seen) => Answer { passed: false, seen },
+        Ok(seen) => ProbeResult { passed: true, seen },
+        Err(seen) => ProbeResult { passed: false, seen },
     };
     (role, answer)
 }

@@ -1,13 +1,13 @@
 //! What the container of a held task is connected to while it runs.
 
-use super::{Held, Now, Work};
+use super::{Now, TaskMachine, Work};
 use proto::model::{Task, TaskState};
 use std::time::Duration;
 
 /// How long after a container could not be connected as wanted it is tried again.
 const CONNECT_AGAIN: Duration = Duration::from_secs(1);
 
-impl Held {
+impl TaskMachine {
     /// Takes what the managers say of the task's connections.
     pub(super) fn update_connections(&mut self, told: &Task) {
         if told.version >= self.task.version && told.connections != self.task.connections {

@@ -1,10 +1,10 @@
 //! What is different for a task that people on the node had made: it runs as soon as it is started, and is theirs to stop.
 
-use super::{Held, Origin, Work};
+use super::{Origin, TaskMachine, Work};
 use proto::model::{DesiredState, ExitStatus, NetworkAddress, SparseBox, Task, TaskConnection};
 use std::{sync::Arc, time::Duration};
 
-impl Held {
+impl TaskMachine {
     /// Takes a task of the node's own.
     pub(in crate::agent) fn of_node(task: Task) -> Self {
         Self::new(task, Origin::Node)

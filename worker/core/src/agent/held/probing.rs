@@ -1,6 +1,6 @@
 //! What a held task's probes lead to.
 
-use super::{Action, Held, Now, Work};
+use super::{Action, Now, TaskMachine, Work};
 use crate::health::Finding;
 use proto::model::{DesiredState, HealthStatus, TaskState};
 
@@ -15,7 +15,7 @@ pub(super) struct Probing {
     pub unhealthy: Option<String>,
 }
 
-impl Held {
+impl TaskMachine {
     /// Has the container probed; it counts as running once it is ready.
     pub(super) fn await_ready(&mut self, pid: u32) -> Action {
         self.work = Work::Probing { pid };

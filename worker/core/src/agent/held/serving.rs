@@ -1,10 +1,10 @@
 //! What is awaited of a held task's connections: the first before it counts as running, the last before it is stopped.
 
-use super::{Action, Held, Now, Work};
+use super::{Action, Now, TaskMachine, Work};
 use crate::listeners;
 use proto::model::TaskState;
 
-impl Held {
+impl TaskMachine {
     /// Whether connections may lead to it that are to end before it does. One that the managers do not
     /// name any more is in no balancing.
     pub(super) fn is_to_drain(&self) -> bool {

@@ -99,7 +99,7 @@ fn a_task_that_is_waited_for_to_listen_can_be_stopped_and_can_end() {
 fn a_restarted_agent_goes_on_waiting_for_a_task_to_listen() {
     let mut task = served(DesiredState::Running);
     task.status.state = TaskState::Starting;
-    let found = BTreeMap::from([(id(1), Found::Running { pid: 99, has_probes: false })]);
+    let found = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 99, has_probes: false })]);
     let (agent, actions) = Agent::recover(vec![task], &BTreeSet::new(), found, at(0));
     assert!(matches!(done(actions)[..], [Action::AwaitListening(_)]));
     assert_eq!(status(&agent, 1).state, TaskState::Starting);

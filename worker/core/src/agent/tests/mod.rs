@@ -312,14 +312,14 @@ fn kept(state: TaskState) -> Task {
 #[test]
 fn a_restarted_agent_carries_on_with_what_it_finds() {
     let exit = ExitStatus { code: 3, oom_killed: false };
-    let lost = Found::Lost { reason: "the machine was restarted".into() };
+    let lost = RecoveredContainer::Lost { reason: "the machine was restarted".into() };
     for (kept_at, found, then) in [
-        (TaskState::Starting, Found::Running { pid: 7, has_probes: false }, TaskState::Running),
-        (TaskState::Running, Found::Running { pid: 7, has_probes: false }, TaskState::Running),
-        (TaskState::Starting, Found::Exited(exit), TaskState::Failed),
+        (TaskState::Starting, RecoveredContainer::Running { pid: 7, has_probes: false }, TaskState::Running),
+        (TaskState::Running, RecoveredContainer::Running { pid: 7, has_probes: false }, TaskState::Running),
+        (TaskState::Starting, RecoveredContainer::Exited(exit), TaskState::Failed),
         (TaskState::Running, lost, TaskState::Failed),
-        (TaskState::Starting, Found::Absent, TaskState::Failed),
-        (TaskState::Complete, Found::Exited(exit), TaskState::Complete),
+        (TaskState::Starting, RecoveredContainer::Absent, TaskState::Failed),
+        (TaskState::Complete, RecoveredContainer::Exited(exit), TaskState::Complete),
     ] {
         let (agent, actions) =
             Agent::recover(vec![kept(kept_at)], &BTreeSet::new(), BTreeMap::from([(id(1), found)]), at(0));
@@ -385,7 +385,7 @@ fn connecting_that_fails_is_told_and_tried_again() {
     let error = "the network can't be set up".to_owned();
     assert_eq!(done(agent.handle(step(1, Outcome::NotConnected { error: error.clone() }), at(200))), []);
     assert_eq!((status(&agent, 1).state, status(&agent, 1).message), (TaskState::Running, error.into()));
-    assert_eq!(agent.tasks.values().find_map(Held::deadline), Some(Duration::from_millis(1200)));
+    assert_eq!(agent.tasks.values().find_map(TaskMachine::deadline), Some(Duration::from_millis(1200)));
     assert!(matches!(done(agent.handle(Event::Tick, at(1200)))[..], [Action::Connect(_)]));
     agent.handle(step(1, Outcome::Connected { version: 7 }), at(1210));
     assert_eq!(status(&agent, 1).message, "running");
@@ -404,7 +404,7 @@ fn a_restarted_agent_connects_what_it_had_not_got_to() {
     let running =
         TaskStatus { state: TaskState::Running, connections_version: 5, ..TaskStatus::new(Timestamp(0)) };
     let ledger = vec![Task { status: running, ..connected(7, false) }];
-    let found = BTreeMap::from([(id(1), Found::Running { pid: 7, has_probes: false })]);
+    let found = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 7, has_probes: false })]);
     let (_, actions) = Agent::recover(ledger, &BTreeSet::new(), found, at(0));
     assert!(matches!(done(actions)[..], [Action::Connect(_)]));
 }

@@ -9,14 +9,14 @@ fn agent_that_runs_its_own() -> Agent {
     let mut agent = Agent::new();
     agent.handle(Event::SessionUp, at(0));
     agent.handle(full(1, vec![]), at(0));
-    let held = agent.handle(Event::Wished(Wish::Hold(Box::new(task(1, DesiredState::Ready)))), at(1));
+    let held = agent.handle(Event::Wished(LocalCommand::Hold(Box::new(task(1, DesiredState::Ready)))), at(1));
     assert!(matches!(done(held)[..], [Action::Prepare(_)]));
     assert_eq!(
         done(agent.handle(step(1, Outcome::Prepared), at(2))),
         vec![],
         "it is started only when asked"
     );
-    assert_eq!(done(agent.handle(Event::Wished(Wish::Start(id(1))), at(3))), [Action::Start(id(1))]);
+    assert_eq!(done(agent.handle(Event::Wished(LocalCommand::Start(id(1))), at(3))), [Action::Start(id(1))]);
     agent.handle(step(1, Outcome::Started { pid: 9, has_probes: false }), at(4));
     assert_eq!(status(&agent, 1).state, TaskState::Running);
     agent
@@ -50,11 +50,14 @@ fn managers_neither_hear_of_the_nodes_own_tasks_nor_end_them() {
 #[test]
 fn the_nodes_own_task_is_kept_when_it_has_ended_until_it_is_removed() {
     let mut agent = agent_that_runs_its_own();
-    let stop = Wish::Stop { task: id(1), grace: Some(Duration::ZERO) };
+    let stop = LocalCommand::Stop { task: id(1), grace: Some(Duration::ZERO) };
     assert_eq!(done(agent.handle(Event::Wished(stop), at(10))), [Action::Stop(id(1))]);
     assert_eq!(done(agent.handle(Event::Tick, at(10))), [Action::Kill(id(1))], "no time was given");
     assert_eq!(done(agent.handle(step(1, exited(137)), at(20))), vec![]);
-    assert_eq!(done(agent.handle(Event::Wished(Wish::Remove(id(1))), at(30))), [Action::Remove(id(1))]);
+    assert_eq!(
+        done(agent.handle(Event::Wished(LocalCommand::Remove(id(1))), at(30))),
+        [Action::Remove(id(1))]
+    );
     agent.handle(step(1, Outcome::Removed), at(40));
     assert!(agent.is_empty());
 }
@@ -62,7 +65,7 @@ fn the_nodes_own_task_is_kept_when_it_has_ended_until_it_is_removed() {
 #[test]
 fn who_will_not_wait_ends_a_task_that_was_given_an_hour() {
     let mut agent = agent_that_runs_its_own();
-    let stop = |grace| Event::Wished(Wish::Stop { task: id(1), grace: Some(grace) });
+    let stop = |grace| Event::Wished(LocalCommand::Stop { task: id(1), grace: Some(grace) });
     assert_eq!(done(agent.handle(stop(Duration::from_secs(3600)), at(10))), [Action::Stop(id(1))]);
     assert_eq!(done(agent.handle(Event::Tick, at(20))), vec![]);
     assert_eq!(done(agent.handle(stop(Duration::ZERO), at(30))), [Action::Kill(id(1))]);
@@ -70,7 +73,7 @@ fn who_will_not_wait_ends_a_task_that_was_given_an_hour() {
 
 #[test]
 fn a_restarted_agent_still_knows_what_is_the_nodes_own() {
-    let found = BTreeMap::from([(id(1), Found::Running { pid: 7, has_probes: false })]);
+    let found = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 7, has_probes: false })]);
     let (mut agent, _) =
         Agent::recover(vec![kept(TaskState::Running)], &BTreeSet::from([id(1)]), found, at(0));
     agent.handle(Event::SessionUp, at(1));
@@ -95,7 +98,7 @@ fn the_nodes_own_task_is_connected_anew_each_time_that_is_wished() {
     let mut agent = agent_that_runs_its_own();
     let network = NetworkId::from_bits(5);
     let connection = TaskConnection { network, aliases: Default::default(), version: 0, leaving: false };
-    let wish = Wish::Connect {
+    let wish = LocalCommand::Connect {
         task: id(1),
         addresses: vec![NetworkAddress { network, number: 9 }],
         connections: vec![connection].into(),
@@ -116,7 +119,7 @@ fn a_network_that_the_nodes_own_task_was_to_leave_is_forgotten_once_it_has_left(
         let (aliases, version) = Default::default();
         TaskConnection { network, aliases, version, leaving: network == left }
     };
-    let wish = Wish::Connect {
+    let wish = LocalCommand::Connect {
         task: id(1),
         addresses: [left, kept].map(|network| NetworkAddress { network, number: 9 }).into(),
         connections: [left, kept].into_iter().map(connection).collect(),
@@ -135,7 +138,7 @@ fn a_network_that_the_nodes_own_task_was_to_leave_is_forgotten_once_it_has_left(
 #[test]
 fn people_do_not_change_the_managers_tasks_this_way() {
     let mut agent = agent_that_runs_one();
-    for wish in [Wish::Remove(id(1)), Wish::Stop { task: id(1), grace: None }] {
+    for wish in [LocalCommand::Remove(id(1)), LocalCommand::Stop { task: id(1), grace: None }] {
         assert_eq!(done(agent.handle(Event::Wished(wish), at(50))), vec![]);
     }
     assert_eq!(status(&agent, 1).state, TaskState::Running);
@@ -153,7 +156,7 @@ fn the_nodes_own_task_runs_on_when_its_probes_fail_since_nobody_would_replace_it
 #[test]
 fn a_program_that_can_not_be_run_leaves_the_code_that_a_shell_would_exit_with() {
     let mut agent = Agent::new();
-    agent.handle(Event::Wished(Wish::Hold(Box::new(task(1, DesiredState::Running)))), at(0));
+    agent.handle(Event::Wished(LocalCommand::Hold(Box::new(task(1, DesiredState::Running)))), at(0));
     agent.handle(step(1, Outcome::Prepared), at(1));
     agent.handle(step(1, Outcome::NotStarted { error: "no such program".into(), code: 127 }), at(2));
     let status = status(&agent, 1);
@@ -163,7 +166,10 @@ fn a_program_that_can_not_be_run_leaves_the_code_that_a_shell_would_exit_with() 
 #[test]
 fn a_service_does_not_wait_for_a_port_that_the_nodes_own_task_has() {
     let mut agent = Agent::new();
-    agent.handle(Event::Wished(Wish::Hold(Box::new(on_port_80(task(1, DesiredState::Running))))), at(0));
+    agent.handle(
+        Event::Wished(LocalCommand::Hold(Box::new(on_port_80(task(1, DesiredState::Running))))),
+        at(0),
+    );
     agent.handle(step(1, Outcome::Prepared), at(1));
     agent.handle(step(1, Outcome::Started { pid: 9, has_probes: false }), at(2));
     agent.handle(Event::SessionUp, at(3));

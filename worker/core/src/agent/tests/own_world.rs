@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 #[derive(Debug, Clone)]
 enum Happening {
     /// People want something of it.
-    Wish(Wish),
+    Wish(LocalCommand),
     /// The next outcome arrives.
     Arrive,
     /// A preparation that is under way goes wrong.
@@ -24,9 +24,9 @@ enum Happening {
 
 fn happening() -> impl Strategy<Value = Happening> {
     prop_oneof![
-        3 => Just(Happening::Wish(Wish::Start(id(1)))),
-        1 => Just(Happening::Wish(Wish::Stop { task: id(1), grace: None })),
-        1 => Just(Happening::Wish(Wish::Remove(id(1)))),
+        3 => Just(Happening::Wish(LocalCommand::Start(id(1)))),
+        1 => Just(Happening::Wish(LocalCommand::Stop { task: id(1), grace: None })),
+        1 => Just(Happening::Wish(LocalCommand::Remove(id(1)))),
         6 => Just(Happening::Arrive),
         1 => Just(Happening::Fault),
         2 => Just(Happening::Exit),
@@ -43,7 +43,7 @@ struct World {
     /// What the ledger has of it, and what of that is on the disk.
     noted: Option<Task>,
     durable: Option<Task>,
-    container: Option<Found>,
+    container: Option<RecoveredContainer>,
     starts: u32,
     /// How people were first shown that it has ended.
     shown_end: Option<(TaskState, Option<ExitStatus>)>,
@@ -79,7 +79,7 @@ impl World {
             "it had ended as {first:?}, now as {end:?}"
         );
         if self.is_passing && task.desired != DesiredState::Remove {
-            self.tell(Event::Wished(Wish::Remove(id(1))));
+            self.tell(Event::Wished(LocalCommand::Remove(id(1))));
         }
     }
 
@@ -96,14 +96,14 @@ impl World {
             Action::Prepare(_) => self.under_way.push_back(Outcome::Prepared),
             Action::Start(_) => {
                 self.starts += 1;
-                self.container = Some(Found::Running { pid: 1, has_probes: false });
+                self.container = Some(RecoveredContainer::Running { pid: 1, has_probes: false });
                 self.under_way.push_back(Outcome::Started { pid: 1, has_probes: false });
             }
             Action::Stop(_) if self.container.is_none() => self.under_way.push_back(Outcome::Stopped),
             Action::Stop(_) => self.end(143),
             Action::Remove(_) => {
                 assert!(
-                    !matches!(self.container.take(), Some(Found::Running { .. })),
+                    !matches!(self.container.take(), Some(RecoveredContainer::Running { .. })),
                     "removed while it runs"
                 );
                 self.under_way.push_back(Outcome::Removed);
@@ -113,8 +113,8 @@ impl World {
     }
 
     fn end(&mut self, code: i32) {
-        if let Some(container @ Found::Running { .. }) = &mut self.container {
-            *container = Found::Exited(ExitStatus { code, oom_killed: false });
+        if let Some(container @ RecoveredContainer::Running { .. }) = &mut self.container {
+            *container = RecoveredContainer::Exited(ExitStatus { code, oom_killed: false });
             self.under_way.push_back(exited(code));
         }
     }
@@ -158,7 +158,7 @@ proptest! {
         history in prop::collection::vec(happening(), 1..30),
     ) {
         let mut world = World { is_passing, ..World::default() };
-        world.tell(Event::Wished(Wish::Hold(Box::new(task(1, DesiredState::Ready)))));
+        world.tell(Event::Wished(LocalCommand::Hold(Box::new(task(1, DesiredState::Ready)))));
         history.into_iter().for_each(|happening| world.happen(happening));
         world.restart();
         while !world.under_way.is_empty() {
@@ -168,7 +168,7 @@ proptest! {
         if world.is_going || (is_passing && world.shown_end.is_some()) {
             prop_assert!(world.agent.is_empty() && world.noted.is_none() && world.container.is_none());
         }
-        let runs = matches!(world.container, Some(Found::Running { .. }));
+        let runs = matches!(world.container, Some(RecoveredContainer::Running { .. }));
         prop_assert_eq!(world.agent.running(), usize::from(runs));
     }
 }

@@ -74,7 +74,7 @@ fn after_a_restart_it_is_probed_again_and_runs_on_meanwhile() {
     agent.handle(step(1, found(true, None)), at(1000));
     agent.handle(step(1, found(false, None)), at(2000));
     let known = agent.task(id(1)).unwrap().clone();
-    let there = BTreeMap::from([(id(1), Found::Running { pid: 99, has_probes: true })]);
+    let there = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 99, has_probes: true })]);
     let (agent, actions) = Agent::recover(vec![known], &BTreeSet::new(), there, at(3000));
     let actions = done(actions);
     assert!(matches!(&actions[..], [Action::Probe(task)] if !task.status.is_ready()), "{actions:?}");

@@ -221,8 +221,10 @@ impl World {
         self.ledger = self.durable.clone();
         self.session = false;
         let found = |container: &Container| match container {
-            Container::Running => Found::Running { pid: 1, has_probes: false },
-            Container::Ended(code) => Found::Exited(ExitStatus { code: *code, oom_killed: false }),
+            Container::Running => RecoveredContainer::Running { pid: 1, has_probes: false },
+            Container::Ended(code) => {
+                RecoveredContainer::Exited(ExitStatus { code: *code, oom_killed: false })
+            }
         };
         let found = self.containers.iter().map(|(id, container)| (*id, found(container))).collect();
         let (agent, actions) =

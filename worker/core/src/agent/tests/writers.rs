@@ -109,7 +109,7 @@ fn a_task_that_a_cluster_founded_anew_does_not_know_ends_before_the_next_one_of_
 fn a_restarted_agent_asks_the_managers_before_a_second_task_of_a_slot_writes() {
     let running = writing(kept(TaskState::Running));
     let ledger = vec![running.clone(), writing(task(2, DesiredState::Running))];
-    let found = BTreeMap::from([(id(1), Found::Running { pid: 7, has_probes: false })]);
+    let found = BTreeMap::from([(id(1), RecoveredContainer::Running { pid: 7, has_probes: false })]);
     let (mut agent, _) = Agent::recover(ledger, &BTreeSet::new(), found, at(0));
     assert_eq!(done(agent.handle(step(2, Outcome::Prepared), at(10))), []);
     agent.handle(Event::SessionUp, at(20));

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use proto::model::{EndpointState, NodeId, PortProtocol, PublishedPort, SlotKey};
 
 use super::world::{NODE, addresses, ask, front, names, network, question, service, task, with};
-use crate::dns::{Answer, Kind, Names, Question, Record, Zone};
+use crate::dns::{DnsResponse, Kind, Names, Question, Record, Zone};
 
 #[test]
 fn every_name_of_a_service_is_answered() {
@@ -30,7 +30,7 @@ fn every_name_of_a_service_is_answered() {
         let ipv6: Vec<String> = expected.iter().map(|a| ipv6_of(a)).collect();
         let ipv6: Vec<&str> = ipv6.iter().map(String::as_str).collect();
         assert_eq!(ask(&names, name, Kind::Ipv6), addresses(&ipv6), "{name}");
-        assert_eq!(ask(&names, name, Kind::Other), Answer::NoData, "{name}");
+        assert_eq!(ask(&names, name, Kind::Other), DnsResponse::NoData, "{name}");
     }
 }
 
@@ -59,7 +59,7 @@ fn what_would_be_ours_and_is_not_there_does_not_exist() {
         "_80._sctp.web".to_owned(),
     ];
     for name in strangers {
-        assert_eq!(ask(&names, &name, Kind::Ipv4), Answer::NoSuchName, "{name}");
+        assert_eq!(ask(&names, &name, Kind::Ipv4), DnsResponse::NoSuchName, "{name}");
     }
 }
 
@@ -78,10 +78,10 @@ fn what_is_none_of_ours_is_forwarded() {
         "+1.web",
         "x.web",
     ] {
-        assert_eq!(ask(&names, name, Kind::Ipv4), Answer::Forward, "{name}");
+        assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::Forward, "{name}");
     }
-    assert_eq!(names.answer(&Question::new([], Kind::Other).unwrap(), 0), Answer::Forward, "the root");
-    assert_eq!(ask(&Names::default(), "web", Kind::Ipv4), Answer::Forward);
+    assert_eq!(names.answer(&Question::new([], Kind::Other).unwrap(), 0), DnsResponse::Forward, "the root");
+    assert_eq!(ask(&Names::default(), "web", Kind::Ipv4), DnsResponse::Forward);
 }
 
 #[test]
@@ -103,8 +103,11 @@ fn an_alias_with_dots_is_answered_unless_the_name_is_one_of_a_service_or_task() 
     }
     assert_eq!(ask(&names, "tasks.static.example.com", Kind::Ipv4), addresses(&["10.0.2.50"]));
     let target = Record::Service { port: 80, target: "1.shop.back".into() };
-    assert_eq!(ask(&names, "_http._tcp.static.example.com", Kind::Service), Answer::Records(vec![target]));
-    assert_eq!(ask(&names, "_https._tcp.static.example.com", Kind::Service), Answer::NoSuchName);
+    assert_eq!(
+        ask(&names, "_http._tcp.static.example.com", Kind::Service),
+        DnsResponse::Records(vec![target])
+    );
+    assert_eq!(ask(&names, "_https._tcp.static.example.com", Kind::Service), DnsResponse::NoSuchName);
     for (name, theirs) in [
         ("web.front", vec!["10.0.1.100"]),
         ("2.web", vec!["10.0.1.21"]),
@@ -120,7 +123,7 @@ fn an_alias_with_dots_is_answered_unless_the_name_is_one_of_a_service_or_task() 
         "static.example.com.front",
         "1.static.example.com",
     ] {
-        assert_eq!(ask(&names, name, Kind::Ipv4), Answer::Forward, "{name}");
+        assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::Forward, "{name}");
     }
 }
 
@@ -134,7 +137,7 @@ fn a_label_with_a_dot_in_it_is_not_two_labels() {
 fn a_network_without_ipv6_has_the_name_but_no_such_address() {
     let table = with(network(2, "back", false), vec![service(1, "web", Some(100), &[20])]);
     let names = names(&[table]);
-    assert_eq!(ask(&names, "web", Kind::Ipv6), Answer::NoData);
+    assert_eq!(ask(&names, "web", Kind::Ipv6), DnsResponse::NoData);
     assert_eq!(ask(&names, "web", Kind::Any), addresses(&["10.0.2.100"]));
 }
 
@@ -148,13 +151,13 @@ fn the_first_network_that_knows_a_name_is_asked_and_no_network_beside_them() {
     assert_eq!(ask(&both, "web", Kind::Ipv4), addresses(&["10.0.1.100"]));
     assert_eq!(ask(&both, "web.back", Kind::Ipv4), addresses(&["10.0.2.100"]));
     assert_eq!(ask(&both, "cache", Kind::Ipv4), addresses(&["10.0.2.109"]));
-    assert_eq!(ask(&both, "cache.front", Kind::Ipv4), Answer::NoSuchName);
+    assert_eq!(ask(&both, "cache.front", Kind::Ipv4), DnsResponse::NoSuchName);
     let turned = names(&[back, front()]);
     assert_eq!(ask(&turned, "web", Kind::Ipv4), addresses(&["10.0.2.100"]));
     let alone = names(&[front()]);
-    assert_eq!(ask(&alone, "cache", Kind::Ipv4), Answer::Forward);
-    assert_eq!(ask(&alone, "web.back", Kind::Ipv4), Answer::Forward);
-    assert_eq!(ask(&alone, "100.2.0.10.in-addr.arpa", Kind::Pointer), Answer::Forward);
+    assert_eq!(ask(&alone, "cache", Kind::Ipv4), DnsResponse::Forward);
+    assert_eq!(ask(&alone, "web.back", Kind::Ipv4), DnsResponse::Forward);
+    assert_eq!(ask(&alone, "100.2.0.10.in-addr.arpa", Kind::Pointer), DnsResponse::Forward);
 }
 
 #[test]
@@ -164,11 +167,11 @@ fn a_container_of_somebody_on_one_node_gets_nothing_that_is_meant_for_a_service_
     let back = with(network(2, "back", false), vec![service(1, "db", Some(100), &[30])]);
     let both = names(&[shared.clone(), back]);
     assert_eq!(ask(&both, "db", Kind::Ipv4), addresses(&["10.0.2.100"]));
-    assert_eq!(ask(&both, "2.db", Kind::Ipv4), Answer::NoSuchName);
+    assert_eq!(ask(&both, "2.db", Kind::Ipv4), DnsResponse::NoSuchName);
     assert_eq!(ask(&both, "db.shared", Kind::Ipv4), addresses(&["10.0.1.20"]));
     assert_eq!(ask(&names(std::slice::from_ref(&shared)), "db", Kind::Ipv4), addresses(&["10.0.1.20"]));
     let partial = Names::partial(vec![Arc::new(Zone::new(&shared))]);
-    assert_eq!(ask(&partial, "db", Kind::Ipv4), Answer::NotYet);
+    assert_eq!(ask(&partial, "db", Kind::Ipv4), DnsResponse::NotYet);
 }
 
 #[test]
@@ -193,9 +196,9 @@ fn tasks_that_do_not_serve_are_only_found_by_their_own_names() {
 #[test]
 fn a_service_without_tasks_exists() {
     let names = names(&[with(network(1, "front", false), vec![service(2, "db", None, &[])])]);
-    assert_eq!(ask(&names, "db", Kind::Ipv4), Answer::NoData);
-    assert_eq!(ask(&names, "tasks.db", Kind::Ipv4), Answer::NoData);
-    assert_eq!(ask(&names, "1.db", Kind::Ipv4), Answer::NoSuchName);
+    assert_eq!(ask(&names, "db", Kind::Ipv4), DnsResponse::NoData);
+    assert_eq!(ask(&names, "tasks.db", Kind::Ipv4), DnsResponse::NoData);
+    assert_eq!(ask(&names, "1.db", Kind::Ipv4), DnsResponse::NoSuchName);
 }
 
 #[test]
@@ -219,26 +222,26 @@ fn an_alias_of_two_services_stands_for_both() {
 #[test]
 fn addresses_of_the_networks_have_the_names_of_who_has_them() {
     let names = names(&[front()]);
-    let pointer = |name: String| Answer::Records(vec![Record::Pointer(name)]);
+    let pointer = |name: String| DnsResponse::Records(vec![Record::Pointer(name)]);
     let ptr = |address: &str| ask(&names, address, Kind::Pointer);
     assert_eq!(ptr("100.1.0.10.in-addr.arpa"), pointer("web.front".to_owned()));
     let task_name = format!("web.2.{}.front", task(21));
     assert_eq!(ptr("21.1.0.10.IN-ADDR.ARPA"), pointer(task_name.clone()));
     let ipv6 = format!("5.1.{}1.0.0.0.0.0.d.f.ip6.arpa", "0.".repeat(22));
     assert_eq!(ptr(&ipv6), pointer(task_name));
-    assert_eq!(ptr("77.1.0.10.in-addr.arpa"), Answer::NoSuchName);
-    assert_eq!(ptr("8.8.8.8.in-addr.arpa"), Answer::Forward);
-    assert_eq!(ask(&names, "100.1.0.10.in-addr.arpa", Kind::Ipv4), Answer::NoData);
+    assert_eq!(ptr("77.1.0.10.in-addr.arpa"), DnsResponse::NoSuchName);
+    assert_eq!(ptr("8.8.8.8.in-addr.arpa"), DnsResponse::Forward);
+    assert_eq!(ask(&names, "100.1.0.10.in-addr.arpa", Kind::Ipv4), DnsResponse::NoData);
 }
 
 #[test]
 fn a_published_port_tells_the_port_and_the_tasks_behind_it() {
     let names = names(&[front()]);
     let service = |slot| Record::Service { port: 80, target: format!("{slot}.web.front") };
-    let both = Answer::Records(vec![service(1), service(2)]);
+    let both = DnsResponse::Records(vec![service(1), service(2)]);
     for name in ["_8080._tcp.web", "_80._TCP.www.front", "_http._tcp.web", "_HTTP-alt._tcp.web.front"] {
         assert_eq!(ask(&names, name, Kind::Service), both, "{name}");
-        assert_eq!(ask(&names, name, Kind::Ipv4), Answer::NoData, "{name}");
+        assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::NoData, "{name}");
     }
     assert_eq!(ask(&names, "1.web.front", Kind::Ipv4), addresses(&["10.0.1.20"]), "targets can be asked for");
 }
@@ -249,7 +252,7 @@ fn a_very_large_service_is_cut_to_what_a_message_can_hold() {
     let mut table = network(1, "front", false);
     table.info.ipv4.subnet = "10.0.0.0/16".parse().unwrap();
     let names = names(&[with(table, vec![service(1, "web", None, &numbers)])]);
-    let Answer::Records(records) = ask(&names, "web", Kind::Ipv4) else { panic!("no records") };
+    let DnsResponse::Records(records) = ask(&names, "web", Kind::Ipv4) else { panic!("no records") };
     assert_eq!(records.len(), 2048);
 }
 
@@ -260,7 +263,7 @@ fn a_task_that_was_connected_alone_is_found_by_its_own_names_and_not_by_its_serv
     let net = names(&[with(network(1, "front", true), vec![web.clone()])]);
     for name in ["web", "web.front", "tasks.web"] {
         let answer = ask(&net, name, Kind::Ipv4);
-        assert!(matches!(answer, Answer::Forward | Answer::NoSuchName), "{name}: {answer:?}");
+        assert!(matches!(answer, DnsResponse::Forward | DnsResponse::NoSuchName), "{name}: {answer:?}");
     }
     for (name, address) in [
         ("blue", "10.0.1.21"),

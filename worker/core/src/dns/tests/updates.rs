@@ -5,7 +5,7 @@ use proto::model::{Id, NetworkService, NetworkUpdate};
 
 use super::world::{ask, names, network, service};
 use crate::dns::{Kind, Zones};
-use crate::tables::{Tables, Told};
+use crate::tables::{Tables, TablesUpdate};
 
 /// A service with a small choice of names and numbers, so that updates collide.
 fn any_service() -> impl Strategy<Value = NetworkService> {
@@ -44,7 +44,7 @@ proptest! {
                 remove_services,
                 change_services: Vec::new(),
             };
-            let rows = tables.take(Told { updates: vec![update], ..Told::default() }).unwrap();
+            let rows = tables.take(TablesUpdate { updates: vec![update], ..TablesUpdate::default() }).unwrap();
             zones.update(&tables, &rows);
         }
         let updated = zones.of_container(&[table.info.id], true);
@@ -80,11 +80,15 @@ fn a_change_concerns_the_containers_of_its_network_only() {
         remove_services: Vec::new(),
         change_services: Vec::new(),
     };
-    let rows = tables.take(Told { updates: vec![update], ..Told::default() }).unwrap();
+    let rows = tables.take(TablesUpdate { updates: vec![update], ..TablesUpdate::default() }).unwrap();
     zones.update(&tables, &rows);
     assert!(of(&zones, &[1]).are(&front) && !of(&zones, &[2]).are(&back) && !of(&zones, &[1, 2]).are(&both));
     assert!(of(&zones, &[2]).are(&of(&zones, &[2])), "containers share the names of a network");
-    assert_eq!(ask(&both, "web", Kind::Ipv4), crate::dns::Answer::Forward, "who asks now is not disturbed");
+    assert_eq!(
+        ask(&both, "web", Kind::Ipv4),
+        crate::dns::DnsResponse::Forward,
+        "who asks now is not disturbed"
+    );
 }
 
 #[test]
@@ -94,8 +98,8 @@ fn a_container_of_a_network_that_is_still_to_be_told_asks_nobody_else() {
     let networks = [Id::from_bits(1), Id::from_bits(9)];
     let (partial, whole) = (zones.of_container(&networks, false), zones.of_container(&networks, true));
     for name in ["db2", "example.com", "8.8.8.8.in-addr.arpa"] {
-        assert_eq!(ask(&partial, name, Kind::Ipv4), crate::dns::Answer::NotYet, "{name}");
-        assert_eq!(ask(&whole, name, Kind::Ipv4), crate::dns::Answer::Forward, "{name}");
+        assert_eq!(ask(&partial, name, Kind::Ipv4), crate::dns::DnsResponse::NotYet, "{name}");
+        assert_eq!(ask(&whole, name, Kind::Ipv4), crate::dns::DnsResponse::Forward, "{name}");
     }
     assert_eq!(ask(&partial, "web", Kind::Ipv4), ask(&whole, "web", Kind::Ipv4));
 }

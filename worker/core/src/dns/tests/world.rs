@@ -9,7 +9,7 @@ use proto::model::{
     NodeId, PortProtocol, PublishedPort, SlotKey, TaskId,
 };
 
-use crate::dns::{Answer, Kind, Names, Question, Record, Zone};
+use crate::dns::{DnsResponse, Kind, Names, Question, Record, Zone};
 
 pub(super) const NODE: NodeId = Id::from_bits(u128::MAX / 3);
 
@@ -67,12 +67,12 @@ pub(super) fn question(name: &str, kind: Kind) -> Question {
     Question::new(name.split('.').map(str::as_bytes), kind).unwrap()
 }
 
-pub(super) fn ask(names: &Names, name: &str, kind: Kind) -> Answer {
+pub(super) fn ask(names: &Names, name: &str, kind: Kind) -> DnsResponse {
     names.answer(&question(name, kind), 0)
 }
 
-pub(super) fn addresses(of: &[&str]) -> Answer {
-    Answer::Records(of.iter().map(|address| Record::Address(address.parse().unwrap())).collect())
+pub(super) fn addresses(of: &[&str]) -> DnsResponse {
+    DnsResponse::Records(of.iter().map(|address| Record::Address(address.parse().unwrap())).collect())
 }
 
 /// `front` (IPv4 and IPv6): `Web` with a virtual address, `db` without one, a global `agent`.
