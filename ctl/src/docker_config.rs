@@ -89,7 +89,7 @@ impl std::fmt::Debug for Entry {
 /// What a helper answers.
 #[derive(Deserialize)]
 #[serde(rename_all = "PascalCase")]
-struct Answer {
+struct HelperResponse {
     username: String,
     secret: String,
 }
@@ -191,7 +191,7 @@ fn ask(helper: &str, key: &str, registry: &str) -> Result<Option<(String, String
             Err(LoginError::Helper { helper, registry, said })
         };
     }
-    match serde_json::from_slice::<Answer>(&output.stdout) {
+    match serde_json::from_slice::<HelperResponse>(&output.stdout) {
         Ok(answer) => Ok(Some((answer.username, answer.secret))),
         Err(_) => Err(LoginError::Helper { helper, registry, said: "its answer is not JSON".to_owned() }),
     }

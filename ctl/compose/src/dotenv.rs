@@ -2,7 +2,7 @@
 
 use crate::{
     interpolate,
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
     report::Report,
 };
 use std::collections::BTreeMap;
@@ -19,7 +19,7 @@ pub fn parse(
     let mut known: BTreeMap<String, String> = BTreeMap::new();
     let mut order = Vec::new();
     while let Some(line) = scanner.next_statement() {
-        let place = Place { file: file.into(), line, column: 1 };
+        let place = SourceLocation { file: file.into(), line, column: 1 };
         let statement = scanner.statement();
         let Some((name, value)) = report.take(&place, &KeyPath::root(), statement) else { continue };
         let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned());

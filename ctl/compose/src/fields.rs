@@ -2,7 +2,7 @@
 
 use crate::{
     node::{Map, Node, Value},
-    place::{At, KeyPath, Place},
+    place::{At, KeyPath, SourceLocation},
     report::Report,
 };
 use std::{cell::RefCell, collections::BTreeSet};
@@ -11,7 +11,7 @@ use std::{cell::RefCell, collections::BTreeSet};
 pub struct Fields<'a> {
     map: &'a Map,
     /// Where the map stands.
-    pub place: &'a Place,
+    pub place: &'a SourceLocation,
     /// The keys that lead to it.
     pub path: KeyPath,
     /// Where problems are noted.

@@ -25,7 +25,7 @@ pub mod yaml;
 pub use files::{Files, join};
 pub use load::{Source, Values, load};
 pub use node::{Key, Map, MergeTag, Node, Value};
-pub use place::{At, KeyPath, Place};
+pub use place::{At, KeyPath, SourceLocation};
 pub use report::{Finding, Report};
 
 use model::Project;
@@ -54,7 +54,7 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     let mut project = Project::read(&tree, report);
     let variable = |name: &str| (source.variable)(name).or_else(|| variables.get(name).cloned());
     if let Some(value) = variable(PROJECT_NAME).filter(|name| !name.is_empty()) {
-        project.name = Some(At { value, place: Place::outside("STACK"), path: KeyPath::root() });
+        project.name = Some(At { value, place: SourceLocation::outside("STACK"), path: KeyPath::root() });
     }
     let named = variable(PROFILES).unwrap_or_default();
     let named = named.split(',').map(str::trim).filter(|name| !name.is_empty()).map(str::to_owned);

@@ -1,6 +1,6 @@
 //! A YAML file as a tree in which every node knows its place.
 
-use crate::place::Place;
+use crate::place::SourceLocation;
 use std::{collections::HashMap, fmt};
 
 /// A value and where it stands.
@@ -9,7 +9,7 @@ pub struct Node {
     /// What it is.
     pub value: Value,
     /// Where it stands.
-    pub place: Place,
+    pub place: SourceLocation,
     /// How it is merged with the value of an earlier file, if not as usual.
     pub tag: Option<MergeTag>,
 }
@@ -62,7 +62,7 @@ pub struct Key {
     /// The key.
     pub text: String,
     /// Where it stands.
-    pub place: Place,
+    pub place: SourceLocation,
 }
 
 impl PartialEq for Key {
@@ -80,12 +80,12 @@ impl PartialEq for Node {
 
 impl Node {
     /// A node without a tag.
-    pub fn new(value: Value, place: Place) -> Self {
+    pub fn new(value: Value, place: SourceLocation) -> Self {
         Self { value, place, tag: None }
     }
 
     /// A text at the place of another node.
-    pub fn text(text: impl Into<String>, place: &Place) -> Self {
+    pub fn text(text: impl Into<String>, place: &SourceLocation) -> Self {
         Self::new(Value::Text(text.into()), place.clone())
     }
 

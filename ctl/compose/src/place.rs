@@ -4,7 +4,7 @@ use std::{fmt, sync::Arc};
 
 /// Where something stands in a file.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub struct Place {
+pub struct SourceLocation {
     /// The file, as it was named.
     pub file: Arc<str>,
     /// The line, from 1; zero if it stands in no file.
@@ -13,7 +13,7 @@ pub struct Place {
     pub column: usize,
 }
 
-impl Place {
+impl SourceLocation {
     /// Something that stands in no file, such as an argument.
     pub fn outside(name: &str) -> Self {
         Self { file: name.into(), line: 0, column: 0 }
@@ -25,7 +25,7 @@ impl Place {
     }
 }
 
-impl fmt::Display for Place {
+impl fmt::Display for SourceLocation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.line {
             0 => f.write_str(&self.file),
@@ -74,7 +74,7 @@ pub struct At<T> {
     /// The value.
     pub value: T,
     /// Where it stands.
-    pub place: Place,
+    pub place: SourceLocation,
     /// The keys that lead there.
     pub path: KeyPath,
 }

@@ -1,6 +1,6 @@
 //! What is wrong with a file, and what of it is not honoured: all of it, each with its place.
 
-use crate::place::{At, KeyPath, Place};
+use crate::place::{At, KeyPath, SourceLocation};
 use std::{
     cell::{Cell, RefCell},
     collections::BTreeSet,
@@ -11,7 +11,7 @@ use std::{
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Finding {
     /// Where.
-    pub place: Place,
+    pub place: SourceLocation,
     /// The keys that lead there; empty for a whole file.
     pub path: KeyPath,
     /// What is wrong and what would be right.
@@ -38,31 +38,36 @@ pub struct Report {
     errors: RefCell<BTreeSet<Finding>>,
     warnings: RefCell<BTreeSet<Finding>>,
     /// Where texts stand whose variables could not be filled in.
-    unfilled: RefCell<BTreeSet<Place>>,
+    unfilled: RefCell<BTreeSet<SourceLocation>>,
     values: Cell<usize>,
 }
 
 impl Report {
     /// Notes an error. Of a text whose variables are not filled in nothing else can be said.
-    pub fn error(&self, place: &Place, path: &KeyPath, message: impl fmt::Display) {
+    pub fn error(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         if !self.unfilled.borrow().contains(place) {
             self.errors.borrow_mut().insert(finding(place, path, message));
         }
     }
 
     /// Notes why the variables of a text can't be filled in.
-    pub fn unfilled(&self, place: &Place, path: &KeyPath, message: impl fmt::Display) {
+    pub fn unfilled(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         self.error(place, path, message);
         self.unfilled.borrow_mut().insert(place.clone());
     }
 
     /// Notes a warning.
-    pub fn warn(&self, place: &Place, path: &KeyPath, message: impl fmt::Display) {
+    pub fn warn(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         self.warnings.borrow_mut().insert(finding(place, path, message));
     }
 
     /// Takes the value out of a result, noting the error if it is one.
-    pub fn take<T, E: fmt::Display>(&self, place: &Place, path: &KeyPath, result: Result<T, E>) -> Option<T> {
+    pub fn take<T, E: fmt::Display>(
+        &self,
+        place: &SourceLocation,
+        path: &KeyPath,
+        result: Result<T, E>,
+    ) -> Option<T> {
         result.map_err(|error| self.error(place, path, error)).ok()
     }
 
@@ -76,7 +81,7 @@ impl Report {
     }
 
     /// Whether there is room for so many more values. That there is none is noted the first time.
-    pub fn has_room(&self, values: usize, place: &Place) -> bool {
+    pub fn has_room(&self, values: usize, place: &SourceLocation) -> bool {
         let before = self.values.get();
         self.values.set(before.saturating_add(values));
         if before <= VALUES_MAX && self.values.get() > VALUES_MAX {
@@ -94,7 +99,7 @@ impl Report {
     }
 
     /// Whether something is wrong at this very place.
-    pub fn is_wrong_at(&self, place: &Place) -> bool {
+    pub fn is_wrong_at(&self, place: &SourceLocation) -> bool {
         let first = Finding { place: place.clone(), path: KeyPath::root(), message: String::new() };
         self.errors.borrow().range(first..).next().is_some_and(|finding| finding.place == *place)
     }
@@ -110,6 +115,6 @@ impl Report {
     }
 }
 
-fn finding(place: &Place, path: &KeyPath, message: impl fmt::Display) -> Finding {
+fn finding(place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
     Finding { place: place.clone(), path: path.clone(), message: message.to_string() }
 }

@@ -1,7 +1,7 @@
 //! This node's own containers, for who is on the node: they can be reached also while no manager can.
 
 use crate::node::Node;
-use docker_api::Guest;
+use docker_api::RemoteClient;
 use futures::{Stream, StreamExt};
 use proto::{
     error_chain::full_chain,
@@ -27,14 +27,18 @@ pub async fn list(node: &Node) -> Result<ListContainersResponse, Status> {
 }
 
 /// Begins to do something with a container. No manager hears of it, so it is the node that writes down who did it.
-pub fn open(node: &Node, guest: Option<Guest>, inputs: Streaming<ContainerInput>) -> Result<Outputs, Status> {
+pub fn open(
+    node: &Node,
+    guest: Option<RemoteClient>,
+    inputs: Streaming<ContainerInput>,
+) -> Result<Outputs, Status> {
     let containers = of(node).ok_or_else(|| Status::failed_precondition("this node is in no cluster"))?;
     // A caller that is gone says no more.
     let inputs = inputs.take_while(|input| ready(input.is_ok())).filter_map(|input| ready(input.ok()));
     Ok(told(containers.open(inputs.inspect(move |input| log_deed(guest.as_ref(), input)))))
 }
 
-fn log_deed(guest: Option<&Guest>, input: &ContainerInput) {
+fn log_deed(guest: Option<&RemoteClient>, input: &ContainerInput) {
     let Some(Kind::Request(request)) = &input.kind else { return };
     let Some(did) = request.action.as_ref().and_then(Action::deed) else { return };
     let from = guest.map_or_else(|| "this node".to_owned(), |guest| guest.addr.to_string());

@@ -2,12 +2,12 @@
 
 /// Goes through the managers' addresses in their order, which may be others each time.
 #[derive(Debug, Default)]
-pub(crate) struct DialTurns {
+pub(crate) struct DialOrder {
     taken: usize,
     last: Option<String>,
 }
 
-impl DialTurns {
+impl DialOrder {
     /// The next one: another than the time before, if there is one. Who has just been lost takes seconds to be given up again.
     pub(crate) fn next<'a>(&mut self, addrs: &'a [String]) -> Option<&'a str> {
         let at = |turn: usize| addrs.get(turn % addrs.len().max(1));
@@ -25,7 +25,7 @@ impl DialTurns {
 mod tests {
     use super::*;
 
-    fn next(turns: &mut DialTurns, addrs: &str) -> Option<String> {
+    fn next(turns: &mut DialOrder, addrs: &str) -> Option<String> {
         let addrs: Vec<String> = addrs.chars().map(String::from).collect();
         turns.next(&addrs).map(str::to_owned)
     }
@@ -33,14 +33,14 @@ mod tests {
     #[test]
     fn each_has_its_turn_and_the_only_one_has_all() {
         for (addrs, expected) in [("abc", "abca"), ("a", "aaaa"), ("", "")] {
-            let mut turns = DialTurns::default();
+            let mut turns = DialOrder::default();
             assert_eq!((0..4).filter_map(|_| next(&mut turns, addrs)).collect::<String>(), expected);
         }
     }
 
     #[test]
     fn the_last_one_is_passed_over_though_the_order_is_another_now() {
-        let mut turns = DialTurns::default();
+        let mut turns = DialOrder::default();
         assert_eq!(next(&mut turns, "a").as_deref(), Some("a"));
         assert_eq!(next(&mut turns, "cab").as_deref(), Some("b"));
     }

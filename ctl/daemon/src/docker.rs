@@ -8,7 +8,7 @@ use crate::{
     socket::{self, Access, SocketError, Switch},
     systemd,
 };
-use docker_api::{Backend, Door, Listener, Place, RegistryConfig, TlsError};
+use docker_api::{Backend, ClusterMembership, Door, Listener, RegistryConfig, TlsError};
 use nix::unistd::Group;
 use proto::model::Role;
 use std::{io, net::SocketAddr, sync::Arc};
@@ -115,17 +115,17 @@ fn registries(config: &DaemonConfig) -> RegistryConfig {
     RegistryConfig::new(&config.insecure_registries, &mirrors.collect::<Vec<_>>())
 }
 
-fn place(standing: &Standing) -> Place {
+fn place(standing: &Standing) -> ClusterMembership {
     match standing {
-        Standing::Outside => Place::Outside,
-        Standing::Changing => Place::Changing,
-        Standing::Locked(_) => Place::Locked,
-        Standing::Trouble(_) => Place::Trouble,
-        Standing::Active(snapshot) if snapshot.membership.role == Role::Worker => Place::Worker,
+        Standing::Outside => ClusterMembership::Outside,
+        Standing::Changing => ClusterMembership::Changing,
+        Standing::Locked(_) => ClusterMembership::Locked,
+        Standing::Trouble(_) => ClusterMembership::Trouble,
+        Standing::Active(snapshot) if snapshot.membership.role == Role::Worker => ClusterMembership::Worker,
         Standing::Active(snapshot) if snapshot.manager.is_some() && snapshot.trouble.is_none() => {
-            Place::Manager
+            ClusterMembership::Manager
         }
         // Its manager has stopped, or is about to start.
-        Standing::Active(_) => Place::Trouble,
+        Standing::Active(_) => ClusterMembership::Trouble,
     }
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     enrol, lost,
-    managers::Told,
+    managers::DesiredNodeState,
     node::{Node, NodeError, Parts},
 };
 use manager::clock::timestamp;
@@ -108,7 +108,7 @@ struct View {
     manager: ManagerState,
     roots: Roots,
     /// What the managers say; `None` before they have said anything.
-    told: Option<Told>,
+    told: Option<DesiredNodeState>,
     renew_at: Timestamp,
     now: Timestamp,
 }
@@ -118,20 +118,24 @@ fn next_step(view: &View) -> Step {
         // First of all: a certificate by a new root is of no use to a node that does not trust the others that have one.
         _ if view.roots == Roots::OthersTrusted => Step::Trust,
         // A manager that is being demoted goes on until the group has let it go: it may be needed for that.
-        Some(Told { role: Role::Worker, in_group: false }) if view.present == Role::Manager => {
-            if view.certificate == Role::Manager { Step::Renew } else { Step::Demote }
+        Some(DesiredNodeState { role: Role::Worker, in_group: false }) if view.present == Role::Manager => {
+            if view.certificate == Role::Manager {
+                Step::Renew
+            } else {
+                Step::Demote
+            }
         }
-        Some(Told { role: Role::Manager, .. }) if view.certificate == Role::Worker => Step::Renew,
-        Some(Told { role: Role::Manager, .. }) if view.present == Role::Worker => Step::Promote,
+        Some(DesiredNodeState { role: Role::Manager, .. }) if view.certificate == Role::Worker => Step::Renew,
+        Some(DesiredNodeState { role: Role::Manager, .. }) if view.present == Role::Worker => Step::Promote,
         _ if view.present == Role::Manager && view.manager == ManagerState::Off => Step::Restart,
         // It comes with the new role, and a manager that the group has not let go yet needs the old one.
-        Some(Told { role, in_group })
+        Some(DesiredNodeState { role, in_group })
             if view.roots == Roots::OtherIssuer && (role == Role::Manager || !in_group) =>
         {
             Step::Renew
         }
         // Its join was cut short, its log was lost, or it was demoted and promoted again before it had become a worker.
-        Some(Told { role: Role::Manager, in_group })
+        Some(DesiredNodeState { role: Role::Manager, in_group })
             if !in_group
                 || view.manager == ManagerState::Outside
                 || view.manager == ManagerState::Outlived =>
@@ -145,7 +149,12 @@ fn next_step(view: &View) -> Step {
     }
 }
 
-fn view(node: &Node, parts: &Parts, renewal: &mut Renewal, told: &mut watch::Receiver<Option<Told>>) -> View {
+fn view(
+    node: &Node,
+    parts: &Parts,
+    renewal: &mut Renewal,
+    told: &mut watch::Receiver<Option<DesiredNodeState>>,
+) -> View {
     let (identity, now) = (parts.credentials.identity(), timestamp(SystemTime::now()));
     if identity != renewal.of {
         *renewal = Renewal::of(identity, Some(now));
@@ -216,7 +225,7 @@ async fn renew(node: &Node, parts: &Parts) -> Result<(), String> {
 }
 
 async fn wait(
-    told: &mut watch::Receiver<Option<Told>>,
+    told: &mut watch::Receiver<Option<DesiredNodeState>>,
     roots: &mut watch::Receiver<Option<String>>,
     (node, parts): (&Node, &Parts),
     span: Duration,
@@ -272,14 +281,14 @@ mod tests {
             present: role,
             manager: if role == Role::Manager { ManagerState::Member } else { ManagerState::Off },
             roots: Roots::AsTold,
-            told: Some(Told { role, in_group: role == Role::Manager }),
+            told: Some(DesiredNodeState { role, in_group: role == Role::Manager }),
             renew_at: NOW + Duration::from_secs(60),
             now: NOW,
         }
     }
 
-    fn told(role: Role, in_group: bool) -> Option<Told> {
-        Some(Told { role, in_group })
+    fn told(role: Role, in_group: bool) -> Option<DesiredNodeState> {
+        Some(DesiredNodeState { role, in_group })
     }
 
     #[test]

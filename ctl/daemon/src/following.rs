@@ -14,7 +14,7 @@ pub const HOLD_TIME: Duration = Duration::from_secs(600);
 /// Which founding of its cluster a node follows.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
-pub struct Following {
+pub struct ClusterGeneration {
     /// The latest that it has heard of.
     pub generation: u64,
     /// Since when it follows that; `None` if it has followed no other.
@@ -34,7 +34,7 @@ pub struct Outdated {
     theirs: u64,
 }
 
-impl Following {
+impl ClusterGeneration {
     /// Meets managers of a generation: follows them if it is not older than the one known. Answers how much longer containers
     /// run on that they do not know.
     pub fn meet(&mut self, generation: u64, now: Timestamp) -> Result<Duration, Outdated> {
@@ -57,7 +57,7 @@ mod tests {
 
     #[test]
     fn a_node_follows_the_latest_generation_and_never_goes_back() {
-        let mut following = Following::default();
+        let mut following = ClusterGeneration::default();
         assert_eq!(following.meet(0, NOW), Ok(Duration::ZERO), "nothing was ever founded anew");
         assert_eq!(following.meet(2, NOW), Ok(HOLD_TIME));
         assert_eq!(following.meet(1, NOW), Err(Outdated { ours: 2, theirs: 1 }));

@@ -1,6 +1,6 @@
 //! What a node remembers of its membership: who it is, where the managers are, its certificate.
 
-use crate::{following::Following, moving::Given, sealed_pem};
+use crate::{following::ClusterGeneration, moving::Given, sealed_pem};
 use manager::lock::{Vault, VaultError};
 use pki::Material;
 use proto::model::{ClusterId, NodeId, Role};
@@ -41,7 +41,7 @@ pub struct Membership {
     pub managers: Vec<String>,
     /// Which founding of the cluster it follows.
     #[serde(default)]
-    pub following: Following,
+    pub following: ClusterGeneration,
     /// Its addresses as people gave them; `None` if an earlier program wrote this.
     #[serde(default)]
     pub given: Option<Given>,
@@ -236,7 +236,7 @@ pub(crate) mod tests {
             listen_addr: "0.0.0.0:2377".into(),
             data_path_addr: None,
             managers: vec!["10.0.0.1:2377".into()],
-            following: Following { generation: 1, ..Following::default() },
+            following: ClusterGeneration { generation: 1, ..ClusterGeneration::default() },
             given: Some(Given::new(["", "eth0", ""], "")),
             former: vec!["10.0.0.2:2377".into()],
         }

@@ -2,9 +2,9 @@
 
 use crate::{
     config::DEFAULT_PORT,
-    dial_turns::DialTurns,
+    dial_turns::DialOrder,
     identity::{IdentityStore, Membership},
-    silence::Silence,
+    silence::ContactFailures,
 };
 use futures::{FutureExt, future::BoxFuture};
 use pki::{Credentials, Peer};
@@ -26,7 +26,7 @@ const OWN_PROBE_PERIOD: Duration = Duration::from_secs(10);
 
 /// What people decided this node is to be, as the managers last told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Told {
+pub struct DesiredNodeState {
     /// The role.
     pub role: Role,
     /// Whether the consensus group has this node as a member.
@@ -54,14 +54,14 @@ struct Inner {
     membership: Mutex<Membership>,
     /// Where managers may be besides.
     further: Vec<String>,
-    told: watch::Sender<Option<Told>>,
+    told: watch::Sender<Option<DesiredNodeState>>,
     /// The root certificates to trust (PEM), as the managers last told; `None` before that.
     roots: watch::Sender<Option<String>>,
-    turns: Mutex<DialTurns>,
+    turns: Mutex<DialOrder>,
     /// How often managers want to hear this node, as they last told.
     heartbeat_period: Mutex<Duration>,
     /// The agent's calls since it last had a session.
-    silence: watch::Sender<Silence>,
+    silence: watch::Sender<ContactFailures>,
     /// Why managers do not take this node as what it is to be, in their own words.
     refusals: Mutex<Refusals>,
     /// Whether this node is leaving the cluster, so that its agent opens no session any more.
@@ -98,7 +98,7 @@ impl Managers {
     }
 
     /// What the managers say this node is to be.
-    pub fn told(&self) -> watch::Receiver<Option<Told>> {
+    pub fn told(&self) -> watch::Receiver<Option<DesiredNodeState>> {
         self.inner.told.subscribe()
     }
 
@@ -212,12 +212,12 @@ impl Managers {
     pub fn go_by(&self, manager: String) -> Result<(), crate::identity::IdentityError> {
         self.change(|membership| remember(membership, vec![manager]))?;
         // It is the next to be dialled.
-        *self.turns() = DialTurns::default();
-        self.inner.silence.send_modify(Silence::begin_anew);
+        *self.turns() = DialOrder::default();
+        self.inner.silence.send_modify(ContactFailures::begin_anew);
         Ok(())
     }
 
-    fn silence(&self) -> Silence {
+    fn silence(&self) -> ContactFailures {
         *self.inner.silence.borrow()
     }
 
@@ -226,7 +226,7 @@ impl Managers {
         self.inner.leaving.store(leaving, Ordering::Relaxed);
     }
 
-    fn turns(&self) -> MutexGuard<'_, DialTurns> {
+    fn turns(&self) -> MutexGuard<'_, DialOrder> {
         self.inner.turns.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -261,7 +261,7 @@ pub(crate) fn remember(membership: &mut Membership, managers: Vec<String>) {
 }
 
 /// The addresses of a node's managers, the first to be dialled first.
-fn in_order(membership: Membership, told: Option<Told>) -> Vec<String> {
+fn in_order(membership: Membership, told: Option<DesiredNodeState>) -> Vec<String> {
     let Membership { node, role, advertise_addr: own, managers, following, .. } = membership;
     let mut others: Vec<String> = managers.into_iter().filter(|addr| *addr != own).collect();
     let outside = following.has_outlived_manager
@@ -328,7 +328,7 @@ impl Connector for Managers {
 
     fn on_managers(&self, managers: Vec<ManagerPeer>, role: Role) {
         let node = self.membership().node;
-        self.inner.silence.send_modify(Silence::end);
+        self.inner.silence.send_modify(ContactFailures::end);
         let in_group = managers.iter().any(|peer| peer.node == node);
         {
             let mut refusals = self.refusals();
@@ -346,9 +346,9 @@ impl Connector for Managers {
         }
         if self.membership().role == Role::Manager {
             // What was dialled last works; the next time the own listener is the first again.
-            *self.turns() = DialTurns::default();
+            *self.turns() = DialOrder::default();
         }
-        let told = Told { role, in_group };
+        let told = DesiredNodeState { role, in_group };
         if self.inner.told.send_replace(Some(told)) != Some(told) {
             info!(%role, in_group, "the managers say what this node is to be");
         }
@@ -383,7 +383,10 @@ mod tests {
         let mut manager = membership(0, Role::Manager, &["a:1", OWN]);
         manager.following.has_outlived_manager = true;
         // As its own group had told last.
-        assert_eq!(in_order(manager, Some(Told { role: Role::Manager, in_group: true })), ["a:1"]);
+        assert_eq!(
+            in_order(manager, Some(DesiredNodeState { role: Role::Manager, in_group: true })),
+            ["a:1"]
+        );
     }
 
     #[test]
@@ -404,7 +407,7 @@ mod tests {
     fn a_manager_asks_itself_first_and_then_the_others() {
         let manager = membership(1, Role::Manager, &["a:1", OWN, "b:1"]);
         assert_eq!(
-            in_order(manager, Some(Told { role: Role::Manager, in_group: true })),
+            in_order(manager, Some(DesiredNodeState { role: Role::Manager, in_group: true })),
             [OWN, "a:1", "b:1"]
         );
     }
@@ -412,19 +415,25 @@ mod tests {
     #[test]
     fn a_manager_that_was_let_go_asks_only_the_others() {
         let demoted = membership(0, Role::Manager, &[OWN, "a:1"]);
-        assert_eq!(in_order(demoted, Some(Told { role: Role::Worker, in_group: false })), ["a:1"]);
+        assert_eq!(
+            in_order(demoted, Some(DesiredNodeState { role: Role::Worker, in_group: false })),
+            ["a:1"]
+        );
     }
 
     #[test]
     fn a_manager_that_is_not_in_the_group_yet_does_not_wait_for_itself() {
         let newcomer = membership(0, Role::Manager, &["a:1"]);
-        assert_eq!(in_order(newcomer, Some(Told { role: Role::Manager, in_group: false })), ["a:1"]);
+        assert_eq!(
+            in_order(newcomer, Some(DesiredNodeState { role: Role::Manager, in_group: false })),
+            ["a:1"]
+        );
     }
 
     #[test]
     fn a_manager_that_knows_nobody_else_still_asks_itself() {
         let alone = membership(1, Role::Manager, &[OWN]);
-        assert_eq!(in_order(alone, Some(Told { role: Role::Worker, in_group: true })), [OWN]);
+        assert_eq!(in_order(alone, Some(DesiredNodeState { role: Role::Worker, in_group: true })), [OWN]);
     }
 
     #[test]

@@ -10,7 +10,7 @@ const STARTING_MAX: Duration = Duration::from_secs(30);
 
 /// Calls to managers since one last took this node in.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Silence {
+pub(crate) struct ContactFailures {
     calls: usize,
     /// When the first of them was made.
     since: Option<Instant>,
@@ -18,7 +18,7 @@ pub(crate) struct Silence {
     was_heard: bool,
 }
 
-impl Silence {
+impl ContactFailures {
     /// Notes that a manager is called.
     pub fn call(&mut self, now: Instant) {
         self.calls += 1;
@@ -59,8 +59,8 @@ mod tests {
     #[test]
     fn managers_that_start_again_keep_their_nodes_and_those_of_another_time_do_not() {
         let start = Instant::now();
-        let mut silence = Silence::default();
-        let called = |silence: &mut Silence, after: Duration| {
+        let mut silence = ContactFailures::default();
+        let called = |silence: &mut ContactFailures, after: Duration| {
             silence.call(start + after);
             silence.is_for_good(2, start + after)
         };

@@ -5,7 +5,7 @@ use crate::{
     local_service::LocalService,
     node::{Node, Standing},
 };
-use docker_api::Guest;
+use docker_api::RemoteClient;
 use http::{Request, Response};
 use manager::{
     access::caller::{Caller, Shown},
@@ -136,7 +136,7 @@ impl Service<Request<Body>> for Switch {
         }
         let node = self.node.clone();
         let mut caller = Caller::LOCAL;
-        if let Some(Guest { addr, certificate }) = request.extensions_mut().remove::<Guest>() {
+        if let Some(RemoteClient { addr, certificate }) = request.extensions_mut().remove::<RemoteClient>() {
             caller.addr = Some(addr);
             if let Some(certificate) = certificate {
                 request.extensions_mut().insert(Shown(certificate));

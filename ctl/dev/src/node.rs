@@ -50,7 +50,7 @@ impl Node {
         let fabric = Fabric::new(roots.clone(), record.subnet);
         let launch = Launch { program: record.program.clone(), args: record.daemon_args.clone() };
         let places = crate::place::places(record.managers, record.workers).into_iter();
-        let node = |place: crate::place::Place| Node {
+        let node = |place: crate::place::DevNode| Node {
             addr: record.subnet.host(place.number),
             addr_v6: record.subnet.host_v6(place.number),
             name: place.name,

@@ -14,20 +14,20 @@ const FIRST_WORKER: u8 = FIRST_MANAGER + MANAGERS_MAX;
 
 /// One node's name, role and last number of its address.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct DevNode {
     pub name: String,
     pub role: Role,
     pub number: u8,
 }
 
 /// The places of so many nodes: `m1`, `m2`, ..., then `w1`, `w2`, ...
-pub(crate) fn places(managers: u8, workers: u8) -> Vec<Place> {
-    let managers = (0..managers.min(MANAGERS_MAX)).map(|nth| Place {
+pub(crate) fn places(managers: u8, workers: u8) -> Vec<DevNode> {
+    let managers = (0..managers.min(MANAGERS_MAX)).map(|nth| DevNode {
         name: format!("m{}", nth + 1),
         role: Role::Manager,
         number: FIRST_MANAGER + nth,
     });
-    let workers = (0..workers.min(WORKERS_MAX)).map(|nth| Place {
+    let workers = (0..workers.min(WORKERS_MAX)).map(|nth| DevNode {
         name: format!("w{}", nth + 1),
         role: Role::Worker,
         number: FIRST_WORKER + nth,

@@ -1,8 +1,8 @@
 //! Files copied out of containers and into them, as tar archives: what `docker cp` does.
 
 use crate::{
-    Answer, Backend, BoxError, Call, Refusal,
-    conversation::{self, Conversation, Found, find_container},
+    ApiError, ApiResponse, Backend, BoxError, Call,
+    conversation::{self, Conversation, ResolvedContainer, find_container},
 };
 use bytes::Bytes;
 use docker_core::container_file::{base, path_stat};
@@ -23,14 +23,14 @@ const PIECE: usize = 1 << 20;
 const DISCARD_MAX: Duration = Duration::from_secs(10);
 
 /// Tells what is at a path.
-pub async fn look(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn look(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (found, path) = (find_container(backend, &call.name).await?, path(&call)?);
     let file = file(backend, &found, &call.name, &path).await?;
-    with_stat(Answer::empty(StatusCode::OK), &path, &file)
+    with_stat(ApiResponse::empty(StatusCode::OK), &path, &file)
 }
 
 /// Sends what is at a path.
-pub async fn read(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn read(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (found, path) = (find_container(backend, &call.name).await?, path(&call)?);
     let file = file(backend, &found, &call.name, &path).await?;
     let name = base(&path).to_owned();
@@ -58,11 +58,11 @@ pub async fn read(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
             _ => None,
         })
     });
-    with_stat(Answer::stream("application/x-tar", pieces), &path, &file)
+    with_stat(ApiResponse::stream("application/x-tar", pieces), &path, &file)
 }
 
 /// Takes an archive into a folder.
-pub async fn write(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn write(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (found, path) = (find_container(backend, &call.name).await?, path(&call)?);
     // Of a folder only there is such a path.
     let folder = format!("{path}/.");
@@ -74,8 +74,8 @@ pub async fn write(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
         broken = send_on(&mut pieces, inputs) => Err(broken),
     };
     match answer {
-        Ok(Some(Kind::Ended(_))) => Ok(Answer::empty(StatusCode::OK)),
-        Ok(_) => Err(Refusal::internal("the connection to the container's node was lost")),
+        Ok(Some(Kind::Ended(_))) => Ok(ApiResponse::empty(StatusCode::OK)),
+        Ok(_) => Err(ApiError::internal("the connection to the container's node was lost")),
         Err(refusal) => {
             // A client that can't finish does not listen to the answer.
             let _ = timeout(DISCARD_MAX, async { while let Some(Ok(_)) = pieces.next().await {} }).await;
@@ -84,18 +84,22 @@ pub async fn write(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     }
 }
 
-async fn open(backend: &Backend, found: &Found, action: Action) -> Result<Conversation, Refusal> {
+async fn open(
+    backend: &Backend,
+    found: &ResolvedContainer,
+    action: Action,
+) -> Result<Conversation, ApiError> {
     conversation::open(backend, found, action).await.map_err(documented)
 }
 
-async fn heard(conversation: &mut Conversation) -> Result<Option<Kind>, Refusal> {
+async fn heard(conversation: &mut Conversation) -> Result<Option<Kind>, ApiError> {
     conversation::first(conversation).await.map_err(documented)
 }
 
 /// The same with a status that docker's description has here: it knows no conflicts, as its containers need not run.
-fn documented(refusal: Refusal) -> Refusal {
+fn documented(refusal: ApiError) -> ApiError {
     match refusal.status {
-        StatusCode::CONFLICT => Refusal::bad_request(refusal.message),
+        StatusCode::CONFLICT => ApiError::bad_request(refusal.message),
         _ => refusal,
     }
 }
@@ -104,7 +108,7 @@ fn documented(refusal: Refusal) -> Refusal {
 async fn send_on(
     pieces: &mut (impl Stream<Item = Result<Bytes, BoxError>> + Unpin),
     inputs: mpsc::Sender<ContainerInput>,
-) -> Refusal {
+) -> ApiError {
     let say = async |kind| {
         // Fails only if the conversation is over, which is heard as well.
         let _ = inputs.send(ContainerInput { kind: Some(kind) }).await;
@@ -116,33 +120,38 @@ async fn send_on(
                     say(container_input::Kind::Stdin(part.to_vec())).await;
                 }
             }
-            Err(error) => return Refusal::bad_request(format!("the archive did not arrive whole: {error}")),
+            Err(error) => return ApiError::bad_request(format!("the archive did not arrive whole: {error}")),
         }
     }
     say(container_input::Kind::StdinEnd(StdinEnd {})).await;
     pending().await
 }
 
-fn path(call: &Call) -> Result<String, Refusal> {
+fn path(call: &Call) -> Result<String, ApiError> {
     let path = call.query.get("path").filter(|path| !path.is_empty());
-    let path = path.ok_or_else(|| Refusal::bad_request("bad parameter: path: add ?path=PATH"))?;
+    let path = path.ok_or_else(|| ApiError::bad_request("bad parameter: path: add ?path=PATH"))?;
     Ok(format!("/{}", path.trim_start_matches('/')))
 }
 
-async fn file(backend: &Backend, found: &Found, name: &str, path: &str) -> Result<FoundFile, Refusal> {
+async fn file(
+    backend: &Backend,
+    found: &ResolvedContainer,
+    name: &str,
+    path: &str,
+) -> Result<FoundFile, ApiError> {
     let look = Action::Look(LookRequest { path: path.to_owned() });
     match heard(&mut open(backend, found, look).await?).await? {
         Some(Kind::File(file)) if file.mode != 0 => Ok(file),
-        Some(Kind::File(_)) => Err(Refusal::new(
+        Some(Kind::File(_)) => Err(ApiError::new(
             StatusCode::NOT_FOUND,
             format!("Could not find the file {path} in container {name}"),
         )),
-        _ => Err(Refusal::internal("the container's node did not say what is there")),
+        _ => Err(ApiError::internal("the container's node did not say what is there")),
     }
 }
 
-fn with_stat(mut answer: Answer, path: &str, file: &FoundFile) -> Result<Answer, Refusal> {
+fn with_stat(mut answer: ApiResponse, path: &str, file: &FoundFile) -> Result<ApiResponse, ApiError> {
     let stat = HeaderValue::try_from(path_stat(base(path), file));
-    answer.0.headers_mut().insert(PATH_STAT, stat.map_err(|error| Refusal::internal(error.to_string()))?);
+    answer.0.headers_mut().insert(PATH_STAT, stat.map_err(|error| ApiError::internal(error.to_string()))?);
     Ok(answer)
 }

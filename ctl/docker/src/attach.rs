@@ -1,8 +1,8 @@
 //! Joining a client with a container's main process.
 
 use crate::{
-    Answer, Backend, Call, Refusal,
-    conversation::{Conversation, Found, find_container, first, open},
+    ApiError, ApiResponse, Backend, Call,
+    conversation::{Conversation, ResolvedContainer, find_container, first, open},
     exec::hear,
     logs::{has_terminal, media_type, pieces},
     take_over::take_over,
@@ -22,14 +22,14 @@ use proto::wire::{
 use std::future::ready;
 
 /// Joins a client with a container's main process, or tells it what that has written.
-pub async fn attach(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn attach(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = find_container(backend, &call.name).await?;
     let (is_followed, is_past_wanted) = (call.query.flag("stream"), call.query.flag("logs"));
     let task = found.known.task();
     // Clients join one that they have made before they start it.
     let is_to_come = is_own(&task) && !has_container(&task);
     if is_followed && !runs(&task) && !is_to_come {
-        return Err(Refusal::conflict(format!("Container {} is not running", call.name)));
+        return Err(ApiError::conflict(format!("Container {} is not running", call.name)));
     }
     match is_followed && !is_past_wanted {
         true => join(backend, call, &found).await,
@@ -37,15 +37,15 @@ pub async fn attach(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     }
 }
 
-async fn join(backend: &Backend, mut call: Call, found: &Found) -> Result<Answer, Refusal> {
+async fn join(backend: &Backend, mut call: Call, found: &ResolvedContainer) -> Result<ApiResponse, ApiError> {
     let keys = DetachKeys::parse(call.query.get("detachKeys").unwrap_or_default());
-    let keys = keys.map_err(|error| Refusal::bad_request(error.to_string()))?;
+    let keys = keys.map_err(|error| ApiError::bad_request(error.to_string()))?;
     // Others have no way to say anything.
     let stdin = call.query.flag("stdin") && call.headers.contains_key(header::UPGRADE);
     let wanted = AttachRequest { stdin, terminal: None };
     let mut joined = open(backend, found, Action::Attach(wanted)).await?;
     let Some(Kind::Attached(attached)) = first(&mut joined).await? else {
-        return Err(Refusal::internal("the container's node did not say whether it can be attached to"));
+        return Err(ApiError::internal("the container's node did not say whether it can be attached to"));
     };
     let Conversation { inputs, outputs } = joined;
     let (stdout, stderr) = (call.query.flag("stdout"), call.query.flag("stderr"));
@@ -72,7 +72,12 @@ pub fn piece(has_headers: bool, stream: Stream, bytes: &[u8]) -> Bytes {
     piece.into()
 }
 
-async fn log(backend: &Backend, mut call: Call, found: &Found, is_followed: bool) -> Result<Answer, Refusal> {
+async fn log(
+    backend: &Backend,
+    mut call: Call,
+    found: &ResolvedContainer,
+    is_followed: bool,
+) -> Result<ApiResponse, ApiError> {
     let options = LogOptions {
         follow: is_followed,
         tail: (!call.query.flag("logs")).then_some(0),
@@ -87,18 +92,18 @@ async fn log(backend: &Backend, mut call: Call, found: &Found, is_followed: bool
 }
 
 /// Makes the terminal of a container's main process as large as the client's.
-pub async fn resize(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn resize(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let size = size(&call)?;
     let found = find_container(backend, &call.name).await?;
     if !runs(&found.known.task()) {
-        return Err(Refusal::conflict(format!("Container {} is not running", call.name)));
+        return Err(ApiError::conflict(format!("Container {} is not running", call.name)));
     }
     first(&mut open(backend, &found, Action::Resize(size)).await?).await?;
-    Ok(Answer::empty(StatusCode::OK))
+    Ok(ApiResponse::empty(StatusCode::OK))
 }
 
 /// The size that a client tells.
-pub fn size(call: &Call) -> Result<TerminalSize, Refusal> {
-    let number = |name| Ok::<_, Refusal>(call.query.value::<u32>(name)?.unwrap_or_default());
+pub fn size(call: &Call) -> Result<TerminalSize, ApiError> {
+    let number = |name| Ok::<_, ApiError>(call.query.value::<u32>(name)?.unwrap_or_default());
     Ok(TerminalSize { columns: number("w")?, rows: number("h")? })
 }

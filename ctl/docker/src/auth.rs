@@ -1,6 +1,6 @@
 //! Logging in at registries: the client keeps the login, so all that is to be done here is to try it.
 
-use crate::{Answer, Backend, Call, Refusal};
+use crate::{ApiError, ApiResponse, Backend, Call};
 use docker_core::registry_auth::LoginBody;
 use http::StatusCode;
 use proto::wire::CheckLoginRequest;
@@ -15,12 +15,12 @@ struct LoggedIn {
 }
 
 /// Asks a registry whether it takes a login.
-pub async fn log_in(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn log_in(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let registry_login = Some(call.json::<LoginBody>().await?.read());
     let checked = backend.node().check_login(CheckLoginRequest { registry_login }).await;
     checked.map_err(|status| match status.code() {
-        Code::Unauthenticated => Refusal::new(StatusCode::UNAUTHORIZED, status.message()),
+        Code::Unauthenticated => ApiError::new(StatusCode::UNAUTHORIZED, status.message()),
         _ => status.into(),
     })?;
-    Ok(Answer::ok(&LoggedIn { status: "Login Succeeded", identity_token: "" }))
+    Ok(ApiResponse::ok(&LoggedIn { status: "Login Succeeded", identity_token: "" }))
 }

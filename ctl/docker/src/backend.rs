@@ -1,6 +1,6 @@
 //! What the API stands on: the daemon's own door to the node and the cluster, called without a socket.
 
-use crate::{Guest, Refusal, execs::Execs};
+use crate::{ApiError, RemoteClient, execs::Execs};
 use docker_core::registry_config::RegistryConfig;
 use http::{Request, Response, StatusCode};
 use proto::{
@@ -24,7 +24,7 @@ pub(crate) const LOCKED: &str = "Swarm is encrypted and needs to be unlocked bef
 
 /// How this node stands to its cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Place {
+pub enum ClusterMembership {
     /// It is in none.
     Outside,
     /// It is on the way into one or out of one.
@@ -45,7 +45,7 @@ pub struct Backend {
     /// Its door.
     pub door: Door,
     /// Tells how the node stands to its cluster, at once.
-    pub place: Arc<dyn Fn() -> Place + Send + Sync>,
+    pub place: Arc<dyn Fn() -> ClusterMembership + Send + Sync>,
     /// Programs that clients run in containers.
     pub execs: Arc<Execs>,
     /// The daemon's version.
@@ -59,8 +59,8 @@ pub struct Backend {
 }
 
 impl Backend {
-    /// The same for calls of a client that came over a network: each says who makes it, by a [`Guest`] among its extensions.
-    pub(crate) fn called_by(self, guest: Guest) -> Self {
+    /// The same for calls of a client that came over a network: each says who makes it, by a [`RemoteClient`] among its extensions.
+    pub(crate) fn called_by(self, guest: RemoteClient) -> Self {
         let named = move |mut request: Request<tonic::body::Body>| {
             request.extensions_mut().insert(guest.clone());
             request
@@ -69,38 +69,38 @@ impl Backend {
     }
 
     /// Calls to the cluster; refused unless this node is a manager.
-    pub fn control(&self) -> Result<ControlClient<Door>, Refusal> {
+    pub fn control(&self) -> Result<ControlClient<Door>, ApiError> {
         self.check_manager()?;
         Ok(ControlClient::new(self.door.clone()).max_decoding_message_size(ANSWER_BYTES_MAX))
     }
 
     /// Calls about the unlock key; refused unless this node is a manager.
-    pub fn locks(&self) -> Result<LocksClient<Door>, Refusal> {
+    pub fn locks(&self) -> Result<LocksClient<Door>, ApiError> {
         self.check_manager()?;
         Ok(LocksClient::new(self.door.clone()))
     }
 
     /// Calls about the root certificate; refused unless this node is a manager.
-    pub fn trust(&self) -> Result<TrustClient<Door>, Refusal> {
+    pub fn trust(&self) -> Result<TrustClient<Door>, ApiError> {
         self.check_manager()?;
         Ok(TrustClient::new(self.door.clone()))
     }
 
-    fn check_manager(&self) -> Result<(), Refusal> {
-        let unavailable = |message: &str| Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message));
+    fn check_manager(&self) -> Result<(), ApiError> {
+        let unavailable = |message: &str| Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, message));
         match (self.place)() {
-            Place::Manager => Ok(()),
-            Place::Worker => unavailable(
+            ClusterMembership::Manager => Ok(()),
+            ClusterMembership::Worker => unavailable(
                 "This node is not a swarm manager. Worker nodes can't be used to view or modify cluster state. Please run this command on a manager node or promote the current node to a manager.",
             ),
-            Place::Outside => unavailable(
+            ClusterMembership::Outside => unavailable(
                 "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.",
             ),
-            Place::Changing => {
+            ClusterMembership::Changing => {
                 unavailable("This node is about to join or to leave a swarm. Try again in a moment.")
             }
-            Place::Locked => unavailable(LOCKED),
-            Place::Trouble => {
+            ClusterMembership::Locked => unavailable(LOCKED),
+            ClusterMembership::Trouble => {
                 unavailable("This node can't take up its place in the swarm. \"docker info\" says why.")
             }
         }

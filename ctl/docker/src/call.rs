@@ -1,6 +1,6 @@
 //! What a client asks for.
 
-use crate::{Body, BoxError, Refusal};
+use crate::{ApiError, Body, BoxError};
 use bytes::Bytes;
 use docker_core::{
     endpoints::Row,
@@ -58,18 +58,18 @@ impl Call {
     }
 
     /// The login for an image's registry that the client sent along.
-    pub fn registry_login(&self, image: &str) -> Result<Option<RegistryLogin>, Refusal> {
+    pub fn registry_login(&self, image: &str) -> Result<Option<RegistryLogin>, ApiError> {
         let header = self.headers.get("x-registry-auth").map(|value| value.to_str().unwrap_or("?"));
         header
             .map_or(Ok(None), |header| registry_auth::login(header, image))
-            .map_err(|error| Refusal::bad_request(error.to_string()))
+            .map_err(|error| ApiError::bad_request(error.to_string()))
     }
 
     /// The version that the client last saw of the object it changes; docker asks for one each time.
-    pub fn version_seen(&self, kind: &str) -> Result<u64, Refusal> {
+    pub fn version_seen(&self, kind: &str) -> Result<u64, ApiError> {
         self.query.value("version")?.ok_or_else(|| {
             let name = &self.name;
-            Refusal::bad_request(format!(
+            ApiError::bad_request(format!(
                 "invalid {kind} version: add ?version=N with the Version.Index that {kind} {name} has now"
             ))
         })
@@ -88,19 +88,19 @@ impl Call {
 
     /// Reads the object that the client sent; fields that are not known are passed over. It has to be sent as JSON: browsers
     /// let pages of any origin send other types to ports of the same machine.
-    pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, Refusal> {
+    pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
         let sent = self.headers.get(header::CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
         let media_type = sent.unwrap_or_default().split(';').next().unwrap_or_default().trim();
         if !media_type.eq_ignore_ascii_case("application/json") {
-            return Err(Refusal::bad_request(format!(
+            return Err(ApiError::bad_request(format!(
                 "unsupported Content-Type header ({media_type}): must be 'application/json'"
             )));
         }
         // Boxed, since the compiler can't see otherwise that what comes out can be sent between threads.
         let body = Limited::new(&mut self.body, OBJECT_BYTES_MAX).collect().boxed().await;
         let bytes =
-            body.map_err(|error| Refusal::bad_request(format!("failed to read the request body: {error}")))?;
+            body.map_err(|error| ApiError::bad_request(format!("failed to read the request body: {error}")))?;
         serde_json::from_slice(&bytes.to_bytes())
-            .map_err(|error| Refusal::bad_request(format!("invalid JSON: {error}")))
+            .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))
     }
 }

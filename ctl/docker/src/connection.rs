@@ -1,8 +1,8 @@
 //! The server: connections, and what every answer has in common.
 
 use crate::{
-    Answer, Backend, Body, BoxError, Call, Refusal,
-    guests::Guests,
+    ApiError, ApiResponse, Backend, Body, BoxError, Call,
+    guests::RemoteClients,
     handlers,
     listener::{Caller, Listener},
 };
@@ -31,7 +31,7 @@ const SMALL_BYTES: u64 = 64 << 10;
 pub async fn serve(listener: Listener, backend: Backend, stop: impl Future<Output = ()>) {
     let mut stop = pin!(stop);
     let (stopping, stopped) = watch::channel(());
-    let guests = Guests::default();
+    let guests = RemoteClients::default();
     let mut connections = JoinSet::new();
     loop {
         tokio::select! {
@@ -53,7 +53,12 @@ pub async fn serve(listener: Listener, backend: Backend, stop: impl Future<Outpu
     while connections.join_next().await.is_some() {}
 }
 
-async fn answer_all(caller: Caller, backend: Backend, guests: Guests, mut stopped: watch::Receiver<()>) {
+async fn answer_all(
+    caller: Caller,
+    backend: Backend,
+    guests: RemoteClients,
+    mut stopped: watch::Receiver<()>,
+) {
     let (stream, guest) = match guests.receive(caller).await {
         Ok(received) => received,
         Err(error) => return debug!(%error, "a client was not let in"),
@@ -73,7 +78,7 @@ async fn answer_all(caller: Caller, backend: Backend, guests: Guests, mut stoppe
                 }
                 (_, Ok(())) => Ok(answer(&backend, request).await),
                 (_, Err(error)) => {
-                    let refusal = Refusal::new(StatusCode::TOO_MANY_REQUESTS, error.to_string());
+                    let refusal = ApiError::new(StatusCode::TOO_MANY_REQUESTS, error.to_string());
                     Ok(with_engine(refusal.answer(), &backend.version))
                 }
             }
@@ -109,7 +114,7 @@ where
     let request = arrived(request.map(|body| body.map_err(Into::into).boxed_unsync())).await;
     let answered = match Call::read(request) {
         Ok(call) => handlers::answer(backend, call).await,
-        Err(error) => Err(Refusal::from(error)),
+        Err(error) => Err(ApiError::from(error)),
     };
     let answer = answered.unwrap_or_else(|refusal| refusal.answer());
     debug!(%method, path, status = answer.0.status().as_u16(), "docker call answered");
@@ -133,7 +138,7 @@ async fn arrived(request: Request<Body>) -> Request<Body> {
 }
 
 /// Adds what clients look for in every answer.
-fn with_engine(answer: Answer, version: &str) -> Response<Body> {
+fn with_engine(answer: ApiResponse, version: &str) -> Response<Body> {
     let mut response = answer.with_header("ostype", "linux").with_header("docker-experimental", "false").0;
     let texts =
         [("api-version", ApiVersion::NEWEST.to_string()), ("server", format!("Docker/{version} (linux)"))];

@@ -1,8 +1,8 @@
 //! Containers: those of this node in the list, each of the cluster by its name.
 
 use crate::{
-    Answer, Backend, BoxError, Call, Refusal,
-    conversation::{Conversation, Found, ended, find_container, first, gone, open, own},
+    ApiError, ApiResponse, Backend, BoxError, Call,
+    conversation::{Conversation, ResolvedContainer, ended, find_container, first, gone, open, own},
     system::now_ms,
 };
 use bytes::Bytes;
@@ -32,36 +32,36 @@ const GRACE_MS: u64 = 10_000;
 const ENDED_MAX: Duration = Duration::from_secs(2);
 
 /// The containers of this node that match.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let limit = call.query.value::<i64>("limit")?.and_then(|limit| usize::try_from(limit).ok());
     let limit = limit.filter(|&limit| limit > 0);
-    Ok(Answer::ok(&listed(own(backend).await?, &filters, call.query.flag("all"), limit, now_ms())))
+    Ok(ApiResponse::ok(&listed(own(backend).await?, &filters, call.query.flag("all"), limit, now_ms())))
 }
 
 /// One container.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = find_container(backend, &call.name).await?;
-    Ok(Answer::ok(&InspectedContainer::from(&found.known)))
+    Ok(ApiResponse::ok(&InspectedContainer::from(&found.known)))
 }
 
 /// What runs in a container.
-pub async fn top(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn top(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     if call.query.get("ps_args").is_some_and(|args| args != "-ef") {
-        return Err(Refusal::bad_request(
+        return Err(ApiError::bad_request(
             "processes are shown as by `ps -ef` only: leave the options of ps out",
         ));
     }
     let found = find_container(backend, &call.name).await?;
     let mut asked = open(backend, &found, Action::Processes(ProcessesRequest {})).await?;
     match first(&mut asked).await? {
-        Some(Kind::Processes(table)) => Ok(Answer::ok(&Top::new(table, now_ms()))),
-        _ => Err(Refusal::internal("the container's node did not say what runs in it")),
+        Some(Kind::Processes(table)) => Ok(ApiResponse::ok(&Top::new(table, now_ms()))),
+        _ => Err(ApiError::internal("the container's node did not say what runs in it")),
     }
 }
 
 /// What a container uses: every second, or once.
-pub async fn stats(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn stats(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = find_container(backend, &call.name).await?;
     let is_wanted = |name| call.query.get(name).is_none() || call.query.flag(name);
     let follows = is_wanted("stream");
@@ -74,7 +74,7 @@ pub async fn stats(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
             let line = usages.next().await.ok()??;
             Some((Ok::<_, BoxError>(line), usages))
         });
-        return Ok(Answer::stream("application/json", lines));
+        return Ok(ApiResponse::stream("application/json", lines));
     }
     let mut last = None;
     for _ in 0..count {
@@ -82,29 +82,29 @@ pub async fn stats(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     }
     // One that has ended uses nothing.
     let last = last.map_or_else(|| usages.line(ContainerUsage::default()), Ok)?;
-    Ok(Answer::stream("application/json", stream::once(async { Ok(last) })))
+    Ok(ApiResponse::stream("application/json", stream::once(async { Ok(last) })))
 }
 
 struct Usages {
     asked: Conversation,
     before: Option<ContainerUsage>,
-    found: Found,
+    found: ResolvedContainer,
 }
 
 impl Usages {
     /// The next line; `None` when the container has ended.
-    async fn next(&mut self) -> Result<Option<Bytes>, Refusal> {
+    async fn next(&mut self) -> Result<Option<Bytes>, ApiError> {
         match first(&mut self.asked).await? {
             Some(Kind::Usage(usage)) => self.line(usage).map(Some),
             _ => Ok(None),
         }
     }
 
-    fn line(&mut self, usage: ContainerUsage) -> Result<Bytes, Refusal> {
+    fn line(&mut self, usage: ContainerUsage) -> Result<Bytes, ApiError> {
         let task = self.found.known.task();
         let stats = Stats::new(&task.id, &slashed_name(&task), self.before.as_ref(), &usage);
         self.before = Some(usage);
-        let mut line = serde_json::to_vec(&stats).map_err(|error| Refusal::internal(error.to_string()))?;
+        let mut line = serde_json::to_vec(&stats).map_err(|error| ApiError::internal(error.to_string()))?;
         line.push(b'\n');
         Ok(line.into())
     }
@@ -125,12 +125,12 @@ struct Failure {
 
 /// Tells a container's exit code once it has ended or, if that is asked for, is gone as well. The answer begins before that:
 /// clients wait for its beginning only.
-pub async fn wait(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn wait(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (is_start_awaited, is_removal_awaited) = match call.query.get("condition").unwrap_or_default() {
         "" | "not-running" => (false, false),
         "next-exit" => (true, false),
         "removed" => (true, true),
-        other => return Err(Refusal::bad_request(format!("invalid condition: {other:?}"))),
+        other => return Err(ApiError::bad_request(format!("invalid condition: {other:?}"))),
     };
     let (found, backend) = (find_container(backend, &call.name).await?, backend.clone());
     let ended = async move {
@@ -143,20 +143,20 @@ pub async fn wait(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
         }
         serde_json::to_vec(&ended).map(Bytes::from).map_err(BoxError::from)
     };
-    Ok(Answer::stream("application/json", ended.into_stream()))
+    Ok(ApiResponse::stream("application/json", ended.into_stream()))
 }
 
 /// Sends a signal to a container's main process. What its service does when it ends is the service's matter.
-pub async fn kill(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn kill(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     call.query.value::<Signal>("signal")?;
     let found = find_container(backend, &call.name).await?;
     let signal = call.query.get("signal").unwrap_or("KILL").to_owned();
     send(backend, &found, signal).await?;
-    Ok(Answer::empty(StatusCode::NO_CONTENT))
+    Ok(ApiResponse::empty(StatusCode::NO_CONTENT))
 }
 
 /// Asks a container to end, and ends it if it does not.
-pub async fn stop(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn stop(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     call.query.value::<Signal>("signal")?;
     let found = find_container(backend, &call.name).await?;
     let asked = call.query.value::<i64>("t")?;
@@ -165,23 +165,27 @@ pub async fn stop(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
         let is_running = runs(&found.known.task());
         let request = StopContainerRequest { container: found.known.task().id, grace_ms: asked };
         backend.node().stop_container(request).await?;
-        return Ok(Answer::empty(if is_running { StatusCode::NO_CONTENT } else { StatusCode::NOT_MODIFIED }));
+        return Ok(ApiResponse::empty(if is_running {
+            StatusCode::NO_CONTENT
+        } else {
+            StatusCode::NOT_MODIFIED
+        }));
     }
     let grace = Duration::from_millis(asked.unwrap_or_else(|| grace_ms(&found.known)));
     let signal = call.query.get("signal").unwrap_or_default();
     if !runs(&found.known.task()) || !reached(backend, &found, signal).await? {
-        return Ok(Answer::empty(StatusCode::NOT_MODIFIED));
+        return Ok(ApiResponse::empty(StatusCode::NOT_MODIFIED));
     }
     match timeout(grace, ended(backend, &found, true)).await {
         Ok(ended) => drop(ended?),
         Err(_) if reached(backend, &found, "KILL").await? => drop(ended(backend, &found, true).await?),
         Err(_) => {}
     }
-    Ok(Answer::empty(StatusCode::NO_CONTENT))
+    Ok(ApiResponse::empty(StatusCode::NO_CONTENT))
 }
 
 /// Sends a signal to a container that is to end; `false` if it has ended by itself.
-async fn reached(backend: &Backend, found: &Found, signal: &str) -> Result<bool, Refusal> {
+async fn reached(backend: &Backend, found: &ResolvedContainer, signal: &str) -> Result<bool, ApiError> {
     let Err(refusal) = send(backend, found, signal.to_owned()).await else { return Ok(true) };
     match timeout(ENDED_MAX, ended(backend, found, true)).await {
         Ok(Ok(_)) => Ok(false),
@@ -189,7 +193,7 @@ async fn reached(backend: &Backend, found: &Found, signal: &str) -> Result<bool,
     }
 }
 
-async fn send(backend: &Backend, found: &Found, signal: String) -> Result<(), Refusal> {
+async fn send(backend: &Backend, found: &ResolvedContainer, signal: String) -> Result<(), ApiError> {
     first(&mut open(backend, found, Action::Signal(SignalRequest { signal })).await?).await.map(drop)
 }
 

@@ -1,6 +1,6 @@
 //! The way to a container, wherever it is: through the managers, or where they need not or can't be asked to this node's own.
 
-use crate::{Backend, Door, Place, Refusal, absent};
+use crate::{ApiError, Backend, ClusterMembership, Door, absent};
 use docker_core::{
     container_names::{find, has_container, is_own, is_prefix, runs},
     container_parts::KnownContainer,
@@ -26,7 +26,7 @@ const WRITTEN_DOWN: Duration = Duration::from_secs(10);
 
 /// A container that was found.
 #[derive(Debug, Clone)]
-pub struct Found {
+pub struct ResolvedContainer {
     /// What is known of it.
     pub known: KnownContainer,
     /// Whether this node has it.
@@ -42,7 +42,7 @@ pub struct Conversation {
 }
 
 /// The containers of this node, and tasks of it that have none.
-pub async fn own(backend: &Backend) -> Result<Vec<KnownContainer>, Refusal> {
+pub async fn own(backend: &Backend) -> Result<Vec<KnownContainer>, ApiError> {
     let own = backend.node().list_containers(ListContainersRequest {}).await?.into_inner();
     let ListContainersResponse { containers, network_names } = own;
     let known = |container| KnownContainer { container, network_names: network_names.clone() };
@@ -50,15 +50,18 @@ pub async fn own(backend: &Backend) -> Result<Vec<KnownContainer>, Refusal> {
 }
 
 /// Finds a container by its id, the beginning of it, or its name.
-pub async fn find_container(backend: &Backend, name: &str) -> Result<Found, Refusal> {
+pub async fn find_container(backend: &Backend, name: &str) -> Result<ResolvedContainer, ApiError> {
     let mut own = own(backend).await?;
     let tasks: Vec<Task> = own.iter().map(KnownContainer::task).collect();
     if let Some(task) = find(&tasks, name).filter(|task| has_container(task) || is_own(task)) {
         own.retain(|known| known.task().id == task.id);
-        return own.pop().map(|known| Found { known, is_here: true }).ok_or_else(|| absent::container(name));
+        return own
+            .pop()
+            .map(|known| ResolvedContainer { known, is_here: true })
+            .ok_or_else(|| absent::container(name));
     }
     let wanted = name.strip_prefix('/').unwrap_or(name);
-    if (backend.place)() != Place::Manager || !(is_prefix(wanted) || wanted.contains('.')) {
+    if (backend.place)() != ClusterMembership::Manager || !(is_prefix(wanted) || wanted.contains('.')) {
         return Err(absent::container(name));
     }
     let mut control = backend.control()?;
@@ -73,16 +76,23 @@ pub async fn find_container(backend: &Backend, name: &str) -> Result<Found, Refu
     let networks = control.list_networks(ListNetworksRequest {}).await?.into_inner().networks;
     let named = networks.into_iter().map(|network| (network.id, network.spec.unwrap_or_default().name));
     let container = LocalContainer { task: Some(task), ..Default::default() };
-    Ok(Found { known: KnownContainer { container, network_names: named.collect() }, is_here: false })
+    Ok(ResolvedContainer {
+        known: KnownContainer { container, network_names: named.collect() },
+        is_here: false,
+    })
 }
 
 /// Begins to do something with a container. Where the managers can be asked they write down who does something to one of a
 /// service, and say whether a privileged program is allowed.
-pub async fn open(backend: &Backend, found: &Found, action: Action) -> Result<Conversation, Refusal> {
+pub async fn open(
+    backend: &Backend,
+    found: &ResolvedContainer,
+    action: Action,
+) -> Result<Conversation, ApiError> {
     let task = found.known.task();
     let is_privileged = matches!(&action, Action::Exec(exec) if exec.privileged);
     let is_theirs = is_privileged || (action.deed().is_some() && !is_own(&task));
-    if !found.is_here || (is_theirs && (backend.place)() == Place::Manager) {
+    if !found.is_here || (is_theirs && (backend.place)() == ClusterMembership::Manager) {
         let (inputs, to_send) = begin(&task.id, action.clone());
         match ContainersClient::<Door>::new(backend.door.clone()).open(to_send).await {
             Ok(opened) => return Ok(Conversation { inputs, outputs: opened.into_inner() }),
@@ -109,15 +119,15 @@ fn begin(task: &str, action: Action) -> (mpsc::Sender<ContainerInput>, ReceiverS
 }
 
 /// The first thing that comes back; `None` if there is nothing to be said.
-pub async fn first(conversation: &mut Conversation) -> Result<Option<Kind>, Refusal> {
+pub async fn first(conversation: &mut Conversation) -> Result<Option<Kind>, ApiError> {
     match conversation.outputs.message().await?.and_then(|output| output.kind) {
-        Some(Kind::Refused(refused)) => Err(Refusal::conflict(refused.reason)),
+        Some(Kind::Refused(refused)) => Err(ApiError::conflict(refused.reason)),
         kind => Ok(kind),
     }
 }
 
 /// Waits until a container that was run on this node by itself is gone, and others can have its name and its ports.
-pub async fn gone(backend: &Backend, found: &Found) {
+pub async fn gone(backend: &Backend, found: &ResolvedContainer) {
     let request = WaitContainerRequest { container: found.known.task().id, next_end: true, removed: true };
     // One that can't be asked for any more is gone.
     let _ = backend.node().wait_container(request).await;
@@ -125,7 +135,11 @@ pub async fn gone(backend: &Backend, found: &Found) {
 
 /// Waits until a container has ended, and says its exit code. One that was not started yet is waited for if `is_start_awaited`;
 /// else its code is 0.
-pub async fn ended(backend: &Backend, found: &Found, is_start_awaited: bool) -> Result<i32, Refusal> {
+pub async fn ended(
+    backend: &Backend,
+    found: &ResolvedContainer,
+    is_start_awaited: bool,
+) -> Result<i32, ApiError> {
     let id = found.known.task().id;
     if is_own(&found.known.task()) {
         let request = WaitContainerRequest { container: id, next_end: is_start_awaited, removed: false };
@@ -145,7 +159,7 @@ pub async fn ended(backend: &Backend, found: &Found, is_start_awaited: bool) -> 
             // It may run for long yet: its log is not kept.
             (pause, ran_at) = ((pause * 2).min(LOOK_MAX), Instant::now());
         } else if ran_at.elapsed() >= WRITTEN_DOWN {
-            return Err(Refusal::internal(format!("the exit code of container {id} is not known")));
+            return Err(ApiError::internal(format!("the exit code of container {id} is not known")));
         }
         sleep(pause).await;
     }

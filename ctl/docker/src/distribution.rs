@@ -1,19 +1,19 @@
 //! Images at their registries.
 
-use crate::{Answer, Backend, Call, Refusal};
+use crate::{ApiError, ApiResponse, Backend, Call};
 use docker_core::distribution::DistributionInspect;
 use http::StatusCode;
 use proto::wire::ResolveImageRequest;
 
 /// What a name stands for now. Clients that are told nothing go on with the name.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let registry_login = call.registry_login(&call.name)?;
     let request = ResolveImageRequest { reference: call.name.clone(), registry_login };
     let resolved = backend.node().resolve_image(request).await?.into_inner();
     let warning = resolved.warning.clone();
     let image = DistributionInspect::new(resolved).ok_or_else(|| {
         let why = if warning.is_empty() { "its digest is not known".to_owned() } else { warning };
-        Refusal::new(StatusCode::NOT_FOUND, format!("image {} not found at its registry: {why}", call.name))
+        ApiError::new(StatusCode::NOT_FOUND, format!("image {} not found at its registry: {why}", call.name))
     })?;
-    Ok(Answer::ok(&image))
+    Ok(ApiResponse::ok(&image))
 }

@@ -1,6 +1,6 @@
 //! Events of the cluster and of the node's own containers, as they happen.
 
-use crate::{Answer, Backend, BoxError, Call, Door, Place, Refusal};
+use crate::{ApiError, ApiResponse, Backend, BoxError, Call, ClusterMembership, Door};
 use bytes::Bytes;
 use docker_core::{
     event::{self, Event, FILTERS},
@@ -24,11 +24,11 @@ const TRIES: usize = 20;
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Follows the events that match.
-pub async fn follow(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn follow(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let mut control = match backend.control() {
         // It knows of its own containers.
-        Err(_) if (backend.place)() == Place::Worker => None,
+        Err(_) if (backend.place)() == ClusterMembership::Worker => None,
         control => Some(control?),
     };
     let request = WatchEventsRequest {
@@ -49,13 +49,13 @@ pub async fn follow(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
         call.headers.get_all("accept").iter().filter_map(|value| value.to_str().ok()).collect();
     let framing = Framing::of(&accept.join(","));
     let watch = Watch { control, request, events, filters, version: call.version, framing };
-    Ok(Answer::stream(framing.media_type(), stream::try_unfold(watch, next)))
+    Ok(ApiResponse::stream(framing.media_type(), stream::try_unfold(watch, next)))
 }
 
-fn time(query: &Query, name: &'static str) -> Result<Option<i64>, Refusal> {
+fn time(query: &Query, name: &'static str) -> Result<Option<i64>, ApiError> {
     let Some(text) = query.get(name).filter(|text| *text != "0") else { return Ok(None) };
     let refuse =
-        || Refusal::bad_request(format!("invalid value for the parameter `{name}`: use seconds since 1970"));
+        || ApiError::bad_request(format!("invalid value for the parameter `{name}`: use seconds since 1970"));
     times::read_ms(text).map(Some).ok_or_else(refuse)
 }
 

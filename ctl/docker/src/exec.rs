@@ -1,7 +1,7 @@
 //! Programs that clients run in containers.
 
 use crate::{
-    Answer, Backend, Call, Refusal,
+    ApiError, ApiResponse, Backend, Call,
     attach::{piece, size},
     conversation::{Conversation, find_container, first, open},
     execs::{Exec, Execs},
@@ -37,27 +37,27 @@ struct Created {
 }
 
 /// Notes what is to be run in a container that runs.
-pub async fn create(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let config: ExecConfig = call.json().await?;
     if let Some(problem) = config.problem() {
-        return Err(Refusal::bad_request(problem));
+        return Err(ApiError::bad_request(problem));
     }
-    DetachKeys::parse(&config.detach_keys).map_err(|error| Refusal::bad_request(error.to_string()))?;
+    DetachKeys::parse(&config.detach_keys).map_err(|error| ApiError::bad_request(error.to_string()))?;
     let container = find_container(backend, &call.name).await?;
     if !runs(&container.known.task()) {
-        return Err(Refusal::conflict(format!("Container {} is not running", call.name)));
+        return Err(ApiError::conflict(format!("Container {} is not running", call.name)));
     }
     let id = backend.execs.add(Exec { container, config, progress: Progress::Created, inputs: None })?;
-    Ok(Answer::json(StatusCode::CREATED, &Created { id }))
+    Ok(ApiResponse::json(StatusCode::CREATED, &Created { id }))
 }
 
 /// Runs it, and joins it with the client.
-pub async fn start(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn start(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let start: ExecStart = call.json().await?;
     let Exec { container, config, .. } = backend.execs.begin(&call.name)?;
     let (pieces, to_send) = mpsc::channel(PIECES_MAX);
     let run = Run { execs: backend.execs.clone(), id: call.name.clone(), config: config.clone(), pieces };
-    let not_run = |_: &Refusal| backend.execs.progressed(&call.name, Progress::Ended(NOT_RUN));
+    let not_run = |_: &ApiError| backend.execs.progressed(&call.name, Progress::Ended(NOT_RUN));
     let opened = open(backend, &container, Action::Exec(config.request(&start))).await.inspect_err(not_run);
     let mut conversation = match opened {
         Err(refusal) if !start.detach && call.headers.contains_key(header::UPGRADE) => {
@@ -75,7 +75,7 @@ pub async fn start(backend: &Backend, mut call: Call) -> Result<Answer, Refusal>
         let begun = first(&mut conversation).await.inspect_err(not_run)?;
         run.note(begun.as_ref());
         tokio::spawn(run.until_over(conversation));
-        return Ok(Answer::empty(StatusCode::OK));
+        return Ok(ApiResponse::empty(StatusCode::OK));
     }
     let inputs = conversation.inputs.clone();
     tokio::spawn(run.until_over(conversation));
@@ -175,21 +175,21 @@ async fn say(inputs: &mpsc::Sender<ContainerInput>, kind: container_input::Kind)
 }
 
 /// Says how far a program has come.
-pub fn inspect(backend: &Backend, call: &Call) -> Result<Answer, Refusal> {
+pub fn inspect(backend: &Backend, call: &Call) -> Result<ApiResponse, ApiError> {
     let Exec { container, config, progress, .. } = backend.execs.get(&call.name)?;
     let container = container.known.task().id;
-    Ok(Answer::ok(&InspectedExec::new(call.name.clone(), container, &config, progress)))
+    Ok(ApiResponse::ok(&InspectedExec::new(call.name.clone(), container, &config, progress)))
 }
 
 /// Makes a program's terminal as large as the client's.
-pub async fn resize(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn resize(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let size = size(&call)?;
     let Exec { inputs, progress, .. } = backend.execs.get(&call.name)?;
     match inputs {
         Some(inputs) if matches!(progress, Progress::Running(_)) => {
             say(&inputs, container_input::Kind::Resize(size)).await;
-            Ok(Answer::empty(StatusCode::OK))
+            Ok(ApiResponse::empty(StatusCode::OK))
         }
-        _ => Err(Refusal::conflict(format!("exec {} does not run", call.name))),
+        _ => Err(ApiError::conflict(format!("exec {} does not run", call.name))),
     }
 }

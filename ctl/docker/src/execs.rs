@@ -1,6 +1,6 @@
 //! The programs that clients run in containers, by the ids under which they ask for them.
 
-use crate::{Refusal, conversation::Found};
+use crate::{ApiError, conversation::ResolvedContainer};
 use docker_core::exec_config::{ExecConfig, Progress};
 use http::StatusCode;
 use proto::wire::ContainerInput;
@@ -20,7 +20,7 @@ const KNOWN_MAX: usize = 10_000;
 #[derive(Debug, Clone)]
 pub struct Exec {
     /// Where it runs.
-    pub container: Found,
+    pub container: ResolvedContainer,
     /// What it is.
     pub config: ExecConfig,
     /// How far it has come.
@@ -37,28 +37,28 @@ pub struct Execs {
 
 impl Execs {
     /// Takes one in, and says its id.
-    pub fn add(&self, exec: Exec) -> Result<String, Refusal> {
+    pub fn add(&self, exec: Exec) -> Result<String, ApiError> {
         let mut known = self.known();
         known.retain(|_, (exec, since)| {
             matches!(exec.progress, Progress::Running(_)) || since.elapsed() < KEPT
         });
         if known.len() >= KNOWN_MAX {
             let reason = format!("{KNOWN_MAX} exec instances are known already: try again later");
-            return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, reason));
+            return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason));
         }
-        let id = docker_core::names::random_id().map_err(|error| Refusal::internal(error.to_string()))?;
+        let id = docker_core::names::random_id().map_err(|error| ApiError::internal(error.to_string()))?;
         known.insert(id.clone(), (exec, Instant::now()));
         Ok(id)
     }
 
     /// What is known of one.
-    pub fn get(&self, id: &str) -> Result<Exec, Refusal> {
+    pub fn get(&self, id: &str) -> Result<Exec, ApiError> {
         let known = self.known().get(id).map(|(exec, _)| exec.clone());
         known.ok_or_else(|| missing(id))
     }
 
     /// Notes that one is started, which can be done once.
-    pub fn begin(&self, id: &str) -> Result<Exec, Refusal> {
+    pub fn begin(&self, id: &str) -> Result<Exec, ApiError> {
         let mut known = self.known();
         let (exec, since) = known.get_mut(id).ok_or_else(|| missing(id))?;
         match exec.progress {
@@ -66,8 +66,8 @@ impl Execs {
                 (exec.progress, *since) = (Progress::Running(0), Instant::now());
                 Ok(exec.clone())
             }
-            Progress::Running(_) => Err(Refusal::conflict(format!("exec {id} is already running"))),
-            Progress::Ended(_) => Err(Refusal::conflict(format!("exec {id} has already run"))),
+            Progress::Running(_) => Err(ApiError::conflict(format!("exec {id} is already running"))),
+            Progress::Ended(_) => Err(ApiError::conflict(format!("exec {id} has already run"))),
         }
     }
 
@@ -103,6 +103,6 @@ impl Execs {
     }
 }
 
-fn missing(id: &str) -> Refusal {
-    Refusal::new(StatusCode::NOT_FOUND, format!("No such exec instance: {id}"))
+fn missing(id: &str) -> ApiError {
+    ApiError::new(StatusCode::NOT_FOUND, format!("No such exec instance: {id}"))
 }

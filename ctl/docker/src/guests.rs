@@ -24,7 +24,7 @@ const CALLS: Rate = Rate { per_second: 200, at_once: 1_000 };
 
 /// A client that came over a network.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Guest {
+pub struct RemoteClient {
     /// The address it calls from.
     pub addr: IpAddr,
     /// The certificate that it showed, in words.
@@ -33,7 +33,7 @@ pub struct Guest {
 
 /// What the clients of one port have in common. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Guests(Arc<Shared>);
+pub(crate) struct RemoteClients(Arc<Shared>);
 
 struct Shared {
     since: Instant,
@@ -42,7 +42,7 @@ struct Shared {
     calls: Mutex<Rates<IpAddr>>,
 }
 
-impl Guests {
+impl RemoteClients {
     /// A port at which one address may have so many connections.
     fn new(connections_max: usize) -> Self {
         Self(Arc::new(Shared {
@@ -54,7 +54,7 @@ impl Guests {
     }
 
     /// Lets a caller in who shows what it has to, if there is room. `None` says that it came by a unix socket.
-    pub async fn receive(&self, caller: Caller) -> io::Result<(Box<dyn Stream>, Option<Guest>)> {
+    pub async fn receive(&self, caller: Caller) -> io::Result<(Box<dyn Stream>, Option<RemoteClient>)> {
         let Some(addr) = caller.addr() else { return Ok((caller.admit().await?.0, None)) };
         let (handle, ended) = AbortHandle::new_pair();
         let number = lock(&self.0.handshakes).begin(site(addr), handle);
@@ -64,16 +64,16 @@ impl Guests {
             admitted.map_err(|_| io::Error::other("it took long, and others waited"))??;
         let seat = self.0.crowd.enter(addr);
         let seat = seat.ok_or_else(|| io::Error::other("there are too many connections from its address"))?;
-        Ok((Box::new(Seated { stream, _seat: seat }), Some(Guest { addr, certificate })))
+        Ok((Box::new(Seated { stream, _seat: seat }), Some(RemoteClient { addr, certificate })))
     }
 
     /// Counts a call, or says that there were too many.
-    pub fn count(&self, guest: &Guest) -> Result<(), TooOften> {
+    pub fn count(&self, guest: &RemoteClient) -> Result<(), TooOften> {
         lock(&self.0.calls).count(site(guest.addr), self.0.since.elapsed())
     }
 }
 
-impl Default for Guests {
+impl Default for RemoteClients {
     fn default() -> Self {
         Self::new(CONNECTIONS_MAX)
     }
@@ -120,7 +120,7 @@ mod tests {
 
     #[tokio::test]
     async fn an_address_has_its_connections_and_its_calls_and_no_more() {
-        let guests = Guests::new(2);
+        let guests = RemoteClients::new(2);
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let addr = listener.local_addr().unwrap();
         let mut callers = Vec::new();
@@ -136,10 +136,10 @@ mod tests {
         assert!(come().await.is_ok());
 
         let guest = guest.unwrap();
-        assert_eq!(guest, Guest { addr: addr.ip(), certificate: None });
+        assert_eq!(guest, RemoteClient { addr: addr.ip(), certificate: None });
         let answered = (0..5_000).take_while(|_| guests.count(&guest).is_ok()).count();
         assert!((1_000..5_000).contains(&answered), "{answered}");
-        let other = Guest { addr: [192, 0, 2, 1].into(), ..guest };
+        let other = RemoteClient { addr: [192, 0, 2, 1].into(), ..guest };
         assert!(guests.count(&other).is_ok());
     }
 }

@@ -1,7 +1,7 @@
 //! Which function answers which endpoint.
 
 use crate::{
-    Answer, Backend, Call, Refusal, archive, attach, auth, connections, containers,
+    ApiError, ApiResponse, Backend, Call, archive, attach, auth, connections, containers,
     conversation::find_container, distribution, events, exec, image_transfers, images, logs, networks, nodes,
     own_containers, payloads, plugins, service_changes, services, swarm, system, tasks, volumes,
 };
@@ -11,11 +11,11 @@ use http::StatusCode;
 use proto::wire::PayloadKind;
 
 /// Answers a call.
-pub fn answer(backend: &Backend, call: Call) -> BoxFuture<'_, Result<Answer, Refusal>> {
+pub fn answer(backend: &Backend, call: Call) -> BoxFuture<'_, Result<ApiResponse, ApiError>> {
     Box::pin(answered(backend, call))
 }
 
-async fn answered(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+async fn answered(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     match call.row.endpoint {
         Endpoint::SystemPing | Endpoint::SystemPingHead => Ok(system::ping(backend, &call)),
         Endpoint::SystemVersion => Ok(system::version(backend)),
@@ -118,11 +118,11 @@ async fn answered(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
 }
 
 /// Says that an endpoint is missing, and what to do instead.
-fn unsupported(row: &Row) -> Refusal {
+fn unsupported(row: &Row) -> ApiError {
     let instead = match row.support {
         Support::No(instead) => format!(": {instead}"),
         Support::Yes | Support::Partly(_) => String::new(),
     };
     let message = format!("{} {} is not supported by Shoal{instead}", row.method, row.path);
-    Refusal::new(StatusCode::NOT_IMPLEMENTED, message)
+    ApiError::new(StatusCode::NOT_IMPLEMENTED, message)
 }

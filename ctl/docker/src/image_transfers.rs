@@ -1,6 +1,6 @@
 //! Images that come to this node and leave it: from registries, and as archives.
 
-use crate::{Answer, Backend, BoxError, Call, Refusal, absent, images::about};
+use crate::{ApiError, ApiResponse, Backend, BoxError, Call, absent, images::about};
 use bytes::Bytes;
 use docker_core::{
     engine::is_own_platform,
@@ -20,17 +20,17 @@ const PIECES_WAITING: usize = 4;
 const PIECE_BYTES: usize = 1 << 20;
 
 /// Pulls an image, telling each step.
-pub async fn pull(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn pull(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(image) = call.query.get("fromImage") else {
         let message =
             "images are pulled or loaded here, not made from file systems: use fromImage, or /images/load";
-        return Err(Refusal::bad_request(message));
+        return Err(ApiError::bad_request(message));
     };
     let image = reference(image, call.query.get("tag"));
     if let Some(platform) = call.query.get("platform").filter(|platform| !is_own_platform(platform)) {
         let message =
             format!("image {image} is pulled for this node only, not for {platform}: leave --platform out");
-        return Err(Refusal::bad_request(message));
+        return Err(ApiError::bad_request(message));
     }
     let registry_login = call.registry_login(&image)?;
     let request = PullImageRequest { reference: image.clone(), registry_login };
@@ -38,11 +38,11 @@ pub async fn pull(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
 }
 
 /// Tells the steps of a pull.
-pub async fn pulling_in(image: String, mut steps: Streaming<PullProgress>) -> Result<Answer, Refusal> {
+pub async fn pulling_in(image: String, mut steps: Streaming<PullProgress>) -> Result<ApiResponse, ApiError> {
     // A registry that refuses does so before anything is told.
     let first = steps.message().await.map_err(|status| of_registry(&image, status))?;
     let steps = stream::iter(first.map(Ok)).chain(steps);
-    Ok(Answer::stream("application/json", steps.map(move |step| lines(&image, step))))
+    Ok(ApiResponse::stream("application/json", steps.map(move |step| lines(&image, step))))
 }
 
 fn lines(image: &str, step: Result<PullProgress, Status>) -> Result<Bytes, BoxError> {
@@ -59,7 +59,7 @@ fn lines(image: &str, step: Result<PullProgress, Status>) -> Result<Bytes, BoxEr
 }
 
 /// Sends an image to the registry of its name, telling of each of its parts: the one with a tag, else all of the repository.
-pub async fn push(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn push(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (repository, _) = split_tag(&call.name);
     let repository = repository.to_owned();
     let images = match call.query.get("tag").filter(|tag| !tag.is_empty()) {
@@ -88,19 +88,19 @@ pub async fn push(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
         }
     });
     let begun = written(&[StreamLine::status(format!("The push refers to repository [{repository}]"))]);
-    Ok(Answer::stream("application/json", stream::iter([begun]).chain(first).chain(others.flatten())))
+    Ok(ApiResponse::stream("application/json", stream::iter([begun]).chain(first).chain(others.flatten())))
 }
 
 /// Why a registry did not do it: docker has no status of its own for that.
-fn of_registry(image: &str, status: Status) -> Refusal {
+fn of_registry(image: &str, status: Status) -> ApiError {
     match status.code() {
-        Code::FailedPrecondition => Refusal::internal(status.message()),
+        Code::FailedPrecondition => ApiError::internal(status.message()),
         _ => about(image, status),
     }
 }
 
 /// The names of a repository's images.
-async fn tagged(backend: &Backend, repository: &str) -> Result<Vec<String>, Refusal> {
+async fn tagged(backend: &Backend, repository: &str) -> Result<Vec<String>, ApiError> {
     let images = backend.node().list_images(ListImagesRequest {}).await?.into_inner().images;
     let names = images.into_iter().flat_map(|image| image.references);
     let is_meant = |name: &String| !name.contains('@') && familiar(split_tag(name).0) == familiar(repository);
@@ -128,11 +128,11 @@ fn written(lines: &[StreamLine]) -> Result<Bytes, BoxError> {
 }
 
 /// Takes in an archive while it arrives.
-pub async fn load(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn load(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (sender, receiver) = mpsc::channel(PIECES_WAITING);
     let requests = stream::unfold(receiver, async |mut receiver| Some((receiver.recv().await?, receiver)));
     let mut node = backend.node();
-    let loading = async { node.load_image(requests).await.map_err(Refusal::from) };
+    let loading = async { node.load_image(requests).await.map_err(ApiError::from) };
     // If the client breaks off the sender stays open until the call is given up: closed, it would tell the store that a part
     // is the whole.
     let ((), loaded) = tokio::try_join!(send_on(call.into_pieces(), sender), loading)?;
@@ -140,15 +140,15 @@ pub async fn load(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     let named = loaded.references.iter().map(|name| format!("Loaded image: {}\n", familiar(name)));
     let nameless = loaded.ids.iter().map(|id| format!("Loaded image ID: {id}\n"));
     let lines: Vec<StreamLine> = named.chain(nameless).map(StreamLine::text).collect();
-    Ok(Answer::stream("application/json", stream::iter([written(&lines)])))
+    Ok(ApiResponse::stream("application/json", stream::iter([written(&lines)])))
 }
 
 async fn send_on(
     pieces: impl Stream<Item = Result<Bytes, BoxError>>,
     sender: mpsc::Sender<LoadImageRequest>,
-) -> Result<(), Refusal> {
+) -> Result<(), ApiError> {
     let mut pieces = std::pin::pin!(pieces);
-    let broken = |error| Refusal::bad_request(format!("the image archive did not arrive whole: {error}"));
+    let broken = |error| ApiError::bad_request(format!("the image archive did not arrive whole: {error}"));
     loop {
         let Some(piece) = pieces.try_next().await.map_err(broken)? else { return Ok(()) };
         for part in piece.chunks(PIECE_BYTES) {
@@ -160,7 +160,7 @@ async fn send_on(
 }
 
 /// Writes images to an archive: the one in the path, or all that are named behind the `?`.
-pub async fn save(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn save(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let images = match call.name.is_empty() {
         true => call.query.all("names").map(ToOwned::to_owned).collect(),
         false => vec![call.name.clone()],
@@ -169,5 +169,5 @@ pub async fn save(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     let saved = backend.node().save_images(SaveImagesRequest { images }).await;
     let pieces: Streaming<_> = saved.map_err(|status| about(&name, status))?.into_inner();
     let pieces = pieces.map_ok(|piece| Bytes::from(piece.data)).map_err(Into::into);
-    Ok(Answer::stream("application/x-tar", pieces))
+    Ok(ApiResponse::stream("application/x-tar", pieces))
 }

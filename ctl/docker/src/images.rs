@@ -1,6 +1,6 @@
 //! The images of this node: what there is, and what becomes of it.
 
-use crate::{Answer, Backend, Call, Refusal, absent, conversation::own, volumes};
+use crate::{ApiError, ApiResponse, Backend, Call, absent, conversation::own, volumes};
 use docker_core::{
     disk_usage::DiskUsage,
     image::{self, ListedImage},
@@ -18,54 +18,54 @@ const FILTERS: &[&str] = &["dangling", "reference"];
 const PRUNE_FILTERS: &[&str] = &["dangling"];
 
 /// The images that match.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let images = image::matching(all(backend).await?, &filters);
     let listed = |image| ListedImage::new(image, call.version);
-    Ok(Answer::ok(&images.into_iter().map(listed).collect::<Vec<_>>()))
+    Ok(ApiResponse::ok(&images.into_iter().map(listed).collect::<Vec<_>>()))
 }
 
 /// How much room they take, and volumes, and how much of it is for nothing.
-pub async fn disk_usage(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn disk_usage(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (images, containers, volumes) =
         (all(backend).await?, own(backend).await?, volumes::all(backend).await?);
     let is_verbose = call.query.flag("verbose");
-    Ok(Answer::ok(&DiskUsage::new(images, &containers, volumes, call.version, is_verbose)))
+    Ok(ApiResponse::ok(&DiskUsage::new(images, &containers, volumes, call.version, is_verbose)))
 }
 
-async fn all(backend: &Backend) -> Result<Vec<ImageSummary>, Refusal> {
+async fn all(backend: &Backend) -> Result<Vec<ImageSummary>, ApiError> {
     Ok(backend.node().list_images(ListImagesRequest {}).await?.into_inner().images)
 }
 
 /// One image.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let image = get(backend, &call.name).await?;
-    Ok(Answer::ok(&InspectedImage::new(image, call.version).map_err(unreadable)?))
+    Ok(ApiResponse::ok(&InspectedImage::new(image, call.version).map_err(unreadable)?))
 }
 
 /// How an image came about.
-pub async fn history(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
-    Ok(Answer::ok(&steps(get(backend, &call.name).await?).map_err(unreadable)?))
+pub async fn history(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
+    Ok(ApiResponse::ok(&steps(get(backend, &call.name).await?).map_err(unreadable)?))
 }
 
-async fn get(backend: &Backend, name: &str) -> Result<InspectImageResponse, Refusal> {
+async fn get(backend: &Backend, name: &str) -> Result<InspectImageResponse, ApiError> {
     let found = backend.node().inspect_image(InspectImageRequest { image: name.to_owned() }).await;
     Ok(found.map_err(|status| about(name, status))?.into_inner())
 }
 
-fn unreadable(error: serde_json::Error) -> Refusal {
-    Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the image's config can't be read: {error}"))
+fn unreadable(error: serde_json::Error) -> ApiError {
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the image's config can't be read: {error}"))
 }
 
 /// Gives an image a further name.
-pub async fn tag(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn tag(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(repository) = call.query.get("repo") else {
-        return Err(Refusal::bad_request("no name is given: add ?repo=NAME"));
+        return Err(ApiError::bad_request("no name is given: add ?repo=NAME"));
     };
     let reference = image::reference(repository, call.query.get("tag"));
     let tagged = backend.node().tag_image(TagImageRequest { image: call.name.clone(), reference }).await;
     tagged.map_err(|status| about(&call.name, status))?;
-    Ok(Answer::empty(StatusCode::CREATED))
+    Ok(ApiResponse::empty(StatusCode::CREATED))
 }
 
 /// What was taken away; each has one of the two.
@@ -81,10 +81,10 @@ fn gone(removed: RemoveImageResponse) -> impl Iterator<Item = Gone> {
 }
 
 /// Removes a name, and the image with its last one.
-pub async fn remove(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let request = RemoveImageRequest { image: call.name.clone(), force: call.query.flag("force") };
     let removed = backend.node().remove_image(request).await.map_err(|status| about(&call.name, status))?;
-    Ok(Answer::ok(&gone(removed.into_inner()).collect::<Vec<_>>()))
+    Ok(ApiResponse::ok(&gone(removed.into_inner()).collect::<Vec<_>>()))
 }
 
 #[derive(Serialize)]
@@ -95,20 +95,20 @@ struct Pruned {
 }
 
 /// Removes the images that no container uses: those without a name, unless `dangling=false` asks for all.
-pub async fn prune(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(PRUNE_FILTERS)?;
     let all = filters.values("dangling").iter().any(|word| matches!(word.as_str(), "false" | "0"));
     let pruned = backend.node().prune_images(PruneImagesRequest { all }).await?.into_inner();
     let images_deleted = pruned.images.into_iter().flat_map(gone).collect();
-    Ok(Answer::ok(&Pruned { images_deleted, space_reclaimed: pruned.freed_bytes }))
+    Ok(ApiResponse::ok(&Pruned { images_deleted, space_reclaimed: pruned.freed_bytes }))
 }
 
 /// What the node says about one image, in docker's words and codes.
-pub fn about(name: &str, status: Status) -> Refusal {
+pub fn about(name: &str, status: Status) -> ApiError {
     match status.code() {
         Code::NotFound => absent::image(name),
         // It is used, or has several names.
-        Code::FailedPrecondition => Refusal::new(StatusCode::CONFLICT, status.message()),
+        Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message()),
         _ => status.into(),
     }
 }

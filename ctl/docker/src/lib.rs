@@ -41,13 +41,13 @@ mod volumes;
 #[cfg(test)]
 mod tests;
 
-pub use answer::{Answer, Body, BoxError};
-pub use backend::{Backend, Door, Place};
+pub use answer::{ApiResponse, Body, BoxError};
+pub use backend::{Backend, ClusterMembership, Door};
 pub use call::Call;
 pub use connection::serve;
 pub use docker_core::registry_config::RegistryConfig;
 pub use execs::Execs;
-pub use guests::Guest;
+pub use guests::RemoteClient;
 pub use listener::Listener;
-pub use refusal::Refusal;
+pub use refusal::ApiError;
 pub use tls::{TlsError, TlsFiles, acceptor};

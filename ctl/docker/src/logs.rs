@@ -1,8 +1,8 @@
 //! Logs of services and tasks.
 
 use crate::{
-    Answer, Backend, BoxError, Call, Door, Refusal,
-    conversation::{Conversation, Found, find_container, open},
+    ApiError, ApiResponse, Backend, BoxError, Call, Door,
+    conversation::{Conversation, ResolvedContainer, find_container, open},
     system::now_ms,
 };
 use bytes::Bytes;
@@ -28,29 +28,29 @@ use tonic::Status;
 const MULTIPLEXED_SINCE: ApiVersion = ApiVersion(1, 42);
 
 /// What the tasks of a service write.
-pub async fn of_service(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn of_service(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let request = GetServiceRequest { service: call.name.clone() };
     let service = backend.control()?.get_service(request).await;
-    let service = service.map_err(|status| Refusal::about("service", &call.name, status))?.into_inner();
+    let service = service.map_err(|status| ApiError::about("service", &call.name, status))?.into_inner();
     answer(backend, call, service.id, service.spec, false).await
 }
 
 /// What a container writes, on whichever node.
-pub async fn of_container(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn of_container(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = find_container(backend, &call.name).await?;
     let has_headers = !has_terminal(&found);
     let style = Style { timestamps: call.query.flag("timestamps"), details: false, headers: has_headers };
     let pieces = pieces(backend, &found, options(&call.query)?, style).await?;
-    Ok(Answer::stream(media_type(has_headers, call.version), pieces))
+    Ok(ApiResponse::stream(media_type(has_headers, call.version), pieces))
 }
 
 /// What a container writes, as it comes from its node.
 pub async fn pieces(
     backend: &Backend,
-    found: &Found,
+    found: &ResolvedContainer,
     options: LogOptions,
     style: Style,
-) -> Result<impl FutureStream<Item = Result<Bytes, BoxError>> + Send + use<>, Refusal> {
+) -> Result<impl FutureStream<Item = Result<Bytes, BoxError>> + Send + use<>, ApiError> {
     let Conversation { outputs, .. } = open(backend, found, Action::Logs(options)).await?;
     let chunks = outputs.filter_map(async |output| match output.map(|output| output.kind) {
         Ok(Some(Kind::Log(chunk))) => Some(Ok(chunk)),
@@ -63,7 +63,7 @@ pub async fn pieces(
 }
 
 /// Whether a container's program has a terminal, and so one stream only.
-pub fn has_terminal(found: &Found) -> bool {
+pub fn has_terminal(found: &ResolvedContainer) -> bool {
     let spec = found.known.task().spec.and_then(|spec| spec.task?.container);
     spec.is_some_and(|container| container.tty)
 }
@@ -77,9 +77,9 @@ pub fn media_type(has_headers: bool, version: ApiVersion) -> &'static str {
 }
 
 /// What one task writes.
-pub async fn of_task(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn of_task(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let task = backend.control()?.get_task(GetTaskRequest { task: call.name.clone() }).await;
-    let task = task.map_err(|status| Refusal::about("task", &call.name, status))?.into_inner();
+    let task = task.map_err(|status| ApiError::about("task", &call.name, status))?.into_inner();
     answer(backend, call, task.id, task.spec, true).await
 }
 
@@ -89,7 +89,7 @@ async fn answer(
     target: String,
     spec: Option<ServiceSpec>,
     is_task: bool,
-) -> Result<Answer, Refusal> {
+) -> Result<ApiResponse, ApiError> {
     let options = options(&call.query)?;
     let container = spec.and_then(|spec| spec.task).and_then(|task| task.container);
     let style = Style {
@@ -101,7 +101,7 @@ async fn answer(
     let chunks = control.logs(LogsRequest { target, options: Some(options) }).await?.into_inner();
     let chunks = in_order(chunks, LogOrder::new(options.follow || is_task)).boxed();
     let log = Log { control: Some(control), chunks, frames: LogFrames::new(style) };
-    Ok(Answer::stream(media_type(style.headers, call.version), stream::try_unfold(Some(log), next)))
+    Ok(ApiResponse::stream(media_type(style.headers, call.version), stream::try_unfold(Some(log), next)))
 }
 
 /// The same chunks with the lines of all tasks in order, as far as they come without a pause.
@@ -122,15 +122,15 @@ fn in_order(
     })
 }
 
-fn options(query: &Query) -> Result<LogOptions, Refusal> {
+fn options(query: &Query) -> Result<LogOptions, ApiError> {
     let (stdout, stderr) = (query.flag("stdout"), query.flag("stderr"));
     if !stdout && !stderr {
-        return Err(Refusal::bad_request("Bad parameters: you must choose at least one stream"));
+        return Err(ApiError::bad_request("Bad parameters: you must choose at least one stream"));
     }
     let time = |name| match query.get(name) {
         None | Some("0") => Ok(None),
         Some(text) => times::read_ms(text).map(Some).ok_or_else(|| {
-            Refusal::bad_request(format!("invalid value for the parameter `{name}`: use seconds since 1970"))
+            ApiError::bad_request(format!("invalid value for the parameter `{name}`: use seconds since 1970"))
         }),
     };
     // Whatever is no number means all, as in docker.

@@ -1,6 +1,6 @@
 //! Networks.
 
-use crate::{Answer, Backend, Call, Place, Refusal, settling};
+use crate::{ApiError, ApiResponse, Backend, Call, ClusterMembership, settling};
 use docker_core::{
     matching,
     network::{InspectedNetwork, Surroundings},
@@ -19,31 +19,31 @@ const FILTERS: &[&str] = &["dangling", "driver", "id", "label", "name", "scope",
 const PRUNE_FILTERS: &[&str] = &["label", "label!"];
 
 /// The networks that match, without those who use them. Nodes that are no managers know only their own.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let mut networks: Vec<Network> = predefined::networks().collect();
-    if (backend.place)() == Place::Manager {
+    if (backend.place)() == ClusterMembership::Manager {
         networks.extend(all(backend).await?);
     }
     networks.retain(|network| matching::network(network, &filters));
     let alone = Surroundings::default();
     let describe = |network| InspectedNetwork::new(network, &alone, false);
-    Ok(Answer::ok(&networks.into_iter().map(describe).collect::<Vec<_>>()))
+    Ok(ApiResponse::ok(&networks.into_iter().map(describe).collect::<Vec<_>>()))
 }
 
 /// One network.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     if let Some(own) = predefined::networks().find(|network| network.id == call.name) {
-        return Ok(Answer::ok(&InspectedNetwork::new(own, &Surroundings::default(), false)));
+        return Ok(ApiResponse::ok(&InspectedNetwork::new(own, &Surroundings::default(), false)));
     }
     // Clients that look for a name among all kinds of objects give up at any other refusal.
-    if (backend.place)() != Place::Manager {
-        return Err(Refusal::not_found("network", &call.name));
+    if (backend.place)() != ClusterMembership::Manager {
+        return Err(ApiError::not_found("network", &call.name));
     }
     let network = backend.control()?.get_network(GetNetworkRequest { network: call.name.clone() }).await;
-    let network = network.map_err(|status| Refusal::about("network", &call.name, status))?.into_inner();
+    let network = network.map_err(|status| ApiError::about("network", &call.name, status))?.into_inner();
     let around = surroundings(backend, vec![network.id.clone()]).await?;
-    Ok(Answer::ok(&InspectedNetwork::new(network, &around, call.query.flag("verbose"))))
+    Ok(ApiResponse::ok(&InspectedNetwork::new(network, &around, call.query.flag("verbose"))))
 }
 
 #[derive(Serialize)]
@@ -54,30 +54,30 @@ struct Created {
 }
 
 /// Makes a network.
-pub async fn create(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let body: NetworkBody = call.json().await?;
     if is_predefined(body.name()) {
         let message = format!("operation is not permitted on predefined {} network", body.name());
-        return Err(Refusal::new(StatusCode::FORBIDDEN, message));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, message));
     }
     let spec = body.read()?;
     let exists = format!("network with name {} already exists", spec.name);
     let made = backend.control()?.create_network(CreateNetworkRequest { spec: Some(spec) }).await;
-    let made = made.map_err(|status| Refusal::creating(exists, status))?.into_inner();
-    Ok(Answer::json(StatusCode::CREATED, &Created { id: made.id, warning: "" }))
+    let made = made.map_err(|status| ApiError::creating(exists, status))?.into_inner();
+    Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: made.id, warning: "" }))
 }
 
 /// Removes a network. Services are removed at once for docker's clients, who remove their networks right after them: those
 /// that are still on their way out are waited for.
-pub async fn remove(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let name = &call.name;
     if is_predefined(name) {
         let message = format!("{name} is a pre-defined network and cannot be removed");
-        return Err(Refusal::new(StatusCode::FORBIDDEN, message));
+        return Err(ApiError::new(StatusCode::FORBIDDEN, message));
     }
     let removed = settling::remove_network(backend.control()?, name).await;
-    removed.map_err(|status| Refusal::about("network", name, status))?;
-    Ok(Answer::empty(StatusCode::NO_CONTENT))
+    removed.map_err(|status| ApiError::about("network", name, status))?;
+    Ok(ApiResponse::empty(StatusCode::NO_CONTENT))
 }
 
 #[derive(Serialize)]
@@ -87,7 +87,7 @@ struct Pruned {
 }
 
 /// Removes the networks that nobody uses.
-pub async fn prune(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(PRUNE_FILTERS)?;
     let mut networks_deleted = Vec::new();
     for Network { id, spec, .. } in matching::unused(all(backend).await?, &filters) {
@@ -99,14 +99,14 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
             Err(status) => return Err(status.into()),
         }
     }
-    Ok(Answer::ok(&Pruned { networks_deleted }))
+    Ok(ApiResponse::ok(&Pruned { networks_deleted }))
 }
 
-async fn all(backend: &Backend) -> Result<Vec<Network>, Refusal> {
+async fn all(backend: &Backend) -> Result<Vec<Network>, ApiError> {
     Ok(backend.control()?.list_networks(ListNetworksRequest {}).await?.into_inner().networks)
 }
 
-async fn surroundings(backend: &Backend, networks: Vec<String>) -> Result<Surroundings, Refusal> {
+async fn surroundings(backend: &Backend, networks: Vec<String>) -> Result<Surroundings, ApiError> {
     let (mut for_services, mut for_nodes, mut for_tasks, mut local) =
         (backend.control()?, backend.control()?, backend.control()?, backend.node());
     let (services, nodes, tasks, info) = tokio::try_join!(

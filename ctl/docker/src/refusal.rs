@@ -1,6 +1,6 @@
 //! What a client is told when it does not get what it asked for: docker's status codes, and the words clients look for.
 
-use crate::Answer;
+use crate::ApiResponse;
 use docker_core::{query::QueryError, routing::RouteError};
 use http::StatusCode;
 use proto::model::Problems;
@@ -10,7 +10,7 @@ use tonic::{Code, Status};
 /// Why a call is refused.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("{message}")]
-pub struct Refusal {
+pub struct ApiError {
     /// The status of HTTP.
     pub status: StatusCode,
     /// The reason, which clients print.
@@ -22,36 +22,36 @@ struct Body<'a> {
     message: &'a str,
 }
 
-impl Refusal {
+impl ApiError {
     /// Refuses with a reason.
     pub fn new(status: StatusCode, message: impl Into<String>) -> Self {
-        Refusal { status, message: message.into() }
+        ApiError { status, message: message.into() }
     }
 
     /// Something in the call is wrong.
     pub fn bad_request(message: impl Into<String>) -> Self {
-        Refusal::new(StatusCode::BAD_REQUEST, message)
+        ApiError::new(StatusCode::BAD_REQUEST, message)
     }
 
     /// What is asked for does not go with how things are.
     pub fn conflict(message: impl Into<String>) -> Self {
-        Refusal::new(StatusCode::CONFLICT, message)
+        ApiError::new(StatusCode::CONFLICT, message)
     }
 
     /// Something failed that is not the caller's fault.
     pub fn internal(message: impl Into<String>) -> Self {
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
 
     /// There is no such object: `service web not found`.
     pub fn not_found(kind: &str, name: &str) -> Self {
-        Refusal::new(StatusCode::NOT_FOUND, format!("{kind} {name} not found"))
+        ApiError::new(StatusCode::NOT_FOUND, format!("{kind} {name} not found"))
     }
 
     /// What the cluster says to a call about one object; that it is missing in docker's words.
     pub fn about(kind: &str, name: &str, status: Status) -> Self {
         match status.code() {
-            Code::NotFound => Refusal::not_found(kind, name),
+            Code::NotFound => ApiError::not_found(kind, name),
             _ => status.into(),
         }
     }
@@ -60,7 +60,7 @@ impl Refusal {
     pub fn creating(exists: impl Into<String>, status: Status) -> Self {
         match status.code() {
             Code::AlreadyExists => {
-                Refusal::new(StatusCode::CONFLICT, format!("{}: {}", exists.into(), status.message()))
+                ApiError::new(StatusCode::CONFLICT, format!("{}: {}", exists.into(), status.message()))
             }
             _ => status.into(),
         }
@@ -70,16 +70,16 @@ impl Refusal {
     pub fn out_of_sequence(what: &str) -> Self {
         let message =
             format!("update out of sequence: {what} has changed meanwhile; look at it again and repeat");
-        Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, message)
+        ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
 
     /// The answer that says so.
-    pub fn answer(&self) -> Answer {
-        Answer::json(self.status, &Body { message: &self.message })
+    pub fn answer(&self) -> ApiResponse {
+        ApiResponse::json(self.status, &Body { message: &self.message })
     }
 }
 
-impl From<Status> for Refusal {
+impl From<Status> for ApiError {
     fn from(status: Status) -> Self {
         let code = match status.code() {
             Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => StatusCode::BAD_REQUEST,
@@ -90,27 +90,27 @@ impl From<Status> for Refusal {
             Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        Refusal::new(code, status.message())
+        ApiError::new(code, status.message())
     }
 }
 
-impl From<Problems> for Refusal {
+impl From<Problems> for ApiError {
     fn from(problems: Problems) -> Self {
-        Refusal::bad_request(problems.to_string())
+        ApiError::bad_request(problems.to_string())
     }
 }
 
-impl From<QueryError> for Refusal {
+impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
-        Refusal::bad_request(error.to_string())
+        ApiError::bad_request(error.to_string())
     }
 }
 
-impl From<RouteError> for Refusal {
+impl From<RouteError> for ApiError {
     fn from(error: RouteError) -> Self {
         match error {
-            RouteError::NoPage => Refusal::new(StatusCode::NOT_FOUND, error.to_string()),
-            RouteError::Version(_) => Refusal::bad_request(error.to_string()),
+            RouteError::NoPage => ApiError::new(StatusCode::NOT_FOUND, error.to_string()),
+            RouteError::Version(_) => ApiError::bad_request(error.to_string()),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Creating, updating and removing services.
 
-use crate::{Answer, Backend, Call, Refusal, settling::create_service};
+use crate::{ApiError, ApiResponse, Backend, Call, settling::create_service};
 use docker_core::{names, service};
 use http::StatusCode;
 use proto::wire::{
@@ -26,23 +26,23 @@ struct Updated {
 }
 
 /// Creates a service, with a name that is made up if there is none.
-pub async fn create(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let sent: Value = call.json().await?;
     let mut spec = service::read(sent, None, call.version)?;
     if spec.name.is_empty() {
         spec.name = names::random()
-            .map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+            .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     }
     let exists = format!("name conflicts with an existing object: service {} already exists", spec.name);
     let registry_login = call.registry_login(image(&spec))?;
     let request = CreateServiceRequest { spec: Some(spec), registry_login };
     let created = create_service(backend.control()?, request).await;
-    let created = created.map_err(|status| Refusal::creating(exists, status))?;
-    Ok(Answer::json(StatusCode::CREATED, &Created { id: created.id, warnings: () }))
+    let created = created.map_err(|status| ApiError::creating(exists, status))?;
+    Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings: () }))
 }
 
 /// Updates a service, or rolls it back.
-pub async fn update(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let version = call.version_seen("service")?;
     let present = present(backend, &call.name).await?;
     let mut control = backend.control()?;
@@ -64,26 +64,26 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<Answer, Refusal
         }
         Some(other) => {
             let other: String = other.chars().take(40).collect();
-            return Err(Refusal::bad_request(format!("unrecognized rollback option {other}: use previous")));
+            return Err(ApiError::bad_request(format!("unrecognized rollback option {other}: use previous")));
         }
     }
-    Ok(Answer::ok(&Updated { warnings: () }))
+    Ok(ApiResponse::ok(&Updated { warnings: () }))
 }
 
 /// Removes a service; its tasks stop meanwhile.
-pub async fn remove(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let service = present(backend, &call.name).await?.id;
     let removed = backend.control()?.remove_service(RemoveServiceRequest { service }).await;
-    removed.map_err(|status| Refusal::about("service", &call.name, status))?;
-    Ok(Answer::empty(StatusCode::OK))
+    removed.map_err(|status| ApiError::about("service", &call.name, status))?;
+    Ok(ApiResponse::empty(StatusCode::OK))
 }
 
 /// A service that is there for docker's clients: one that is being removed is gone.
-pub async fn present(backend: &Backend, name: &str) -> Result<Service, Refusal> {
+pub async fn present(backend: &Backend, name: &str) -> Result<Service, ApiError> {
     let service = backend.control()?.get_service(GetServiceRequest { service: name.to_owned() }).await;
-    let service = service.map_err(|status| Refusal::about("service", name, status))?.into_inner();
+    let service = service.map_err(|status| ApiError::about("service", name, status))?.into_inner();
     match service.removing {
-        true => Err(Refusal::not_found("service", name)),
+        true => Err(ApiError::not_found("service", name)),
         false => Ok(service),
     }
 }

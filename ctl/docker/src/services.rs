@@ -1,6 +1,6 @@
 //! Services.
 
-use crate::{Answer, Backend, Call, Refusal, service_changes::present};
+use crate::{ApiError, ApiResponse, Backend, Call, service_changes::present};
 use docker_core::{
     matching,
     service::{InspectedService, in_known_words},
@@ -13,17 +13,17 @@ const FILTERS: &[&str] = &["id", "label", "mode", "name"];
 const STATUS_SINCE: ApiVersion = ApiVersion(1, 41);
 
 /// The services that match. One that is being removed is gone for docker's clients.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let with_status = call.query.flag("status") && call.version >= STATUS_SINCE;
     let mut services = backend.control()?.list_services(ListServicesRequest {}).await?.into_inner().services;
     services.retain(|service| !service.removing && matching::service(service, &filters));
     let describe = if with_status { InspectedService::with_status } else { InspectedService::from };
-    Ok(Answer::ok(&services.into_iter().map(in_known_words).map(describe).collect::<Vec<_>>()))
+    Ok(ApiResponse::ok(&services.into_iter().map(in_known_words).map(describe).collect::<Vec<_>>()))
 }
 
 /// One service.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let service = in_known_words(present(backend, &call.name).await?);
-    Ok(Answer::ok(&InspectedService::from(service)))
+    Ok(ApiResponse::ok(&InspectedService::from(service)))
 }

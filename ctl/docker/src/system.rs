@@ -1,6 +1,6 @@
 //! What the daemon says of itself.
 
-use crate::{Answer, Backend, Call, Place, Refusal, conversation::own};
+use crate::{ApiError, ApiResponse, Backend, Call, ClusterMembership, conversation::own};
 use docker_core::{
     endpoints::Endpoint,
     engine::EngineVersion,
@@ -12,20 +12,20 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 /// Says that the daemon is there, and how it stands to its cluster. Clients ask before each command, so nobody else is
 /// asked for it.
-pub fn ping(backend: &Backend, call: &Call) -> Answer {
+pub fn ping(backend: &Backend, call: &Call) -> ApiResponse {
     let swarm = match (backend.place)() {
-        Place::Outside => "inactive",
-        Place::Changing => "pending",
-        Place::Locked => "locked",
-        Place::Trouble => "error",
-        Place::Worker => "active/worker",
-        Place::Manager => "active/manager",
+        ClusterMembership::Outside => "inactive",
+        ClusterMembership::Changing => "pending",
+        ClusterMembership::Locked => "locked",
+        ClusterMembership::Trouble => "error",
+        ClusterMembership::Worker => "active/worker",
+        ClusterMembership::Manager => "active/manager",
     };
     let answer = match call.row.endpoint {
         Endpoint::SystemPingHead => {
-            Answer::empty(StatusCode::OK).with_header("content-type", "text/plain; charset=utf-8")
+            ApiResponse::empty(StatusCode::OK).with_header("content-type", "text/plain; charset=utf-8")
         }
-        _ => Answer::text("OK"),
+        _ => ApiResponse::text("OK"),
     };
     answer
         .with_header("swarm", swarm)
@@ -36,19 +36,19 @@ pub fn ping(backend: &Backend, call: &Call) -> Answer {
 }
 
 /// Describes the program.
-pub fn version(backend: &Backend) -> Answer {
-    Answer::ok(&EngineVersion::new(&backend.version, &backend.kernel_version))
+pub fn version(backend: &Backend) -> ApiResponse {
+    ApiResponse::ok(&EngineVersion::new(&backend.version, &backend.kernel_version))
 }
 
 /// Describes the node, and on a manager its cluster. That the leader can't be reached is part of the answer.
-pub async fn info(backend: &Backend) -> Result<Answer, Refusal> {
+pub async fn info(backend: &Backend) -> Result<ApiResponse, ApiError> {
     let node = backend.node().info(InfoRequest {}).await?.into_inner();
     let cluster = match (backend.place)() {
-        Place::Manager => Some(known(backend).await.map_err(|refusal| refusal.message)),
+        ClusterMembership::Manager => Some(known(backend).await.map_err(|refusal| refusal.message)),
         _ => None,
     };
     let own = own(backend).await?;
-    Ok(Answer::ok(&Info::new(node, &own, cluster, &backend.registries, backend.log_driver, now_ms())))
+    Ok(ApiResponse::ok(&Info::new(node, &own, cluster, &backend.registries, backend.log_driver, now_ms())))
 }
 
 /// The time, in milliseconds since 1970.
@@ -57,7 +57,7 @@ pub fn now_ms() -> i64 {
     i64::try_from(now.as_millis()).unwrap_or(i64::MAX)
 }
 
-async fn known(backend: &Backend) -> Result<Known, Refusal> {
+async fn known(backend: &Backend) -> Result<Known, ApiError> {
     let (mut for_cluster, mut for_nodes) = (backend.control()?, backend.control()?);
     let (cluster, nodes) = tokio::try_join!(
         for_cluster.get_cluster(GetClusterRequest {}),

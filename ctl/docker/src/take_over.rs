@@ -1,6 +1,6 @@
 //! Connections that clients take over for a program's streams, as docker's do for `exec` and `attach`.
 
-use crate::{Answer, BoxError, Call};
+use crate::{ApiResponse, BoxError, Call};
 use bytes::Bytes;
 use futures::{Stream, StreamExt};
 use http::{HeaderValue, StatusCode, header};
@@ -20,8 +20,8 @@ pub fn take_over<F: Future<Output = ()> + Send + 'static>(
     media_type: &'static str,
     pieces: impl Stream<Item = Result<Bytes, BoxError>> + Send + 'static,
     hear: impl FnOnce(Said) -> F + Send + 'static,
-) -> Answer {
-    let Some(upgrade) = upgrade(call) else { return Answer::stream(media_type, pieces) };
+) -> ApiResponse {
+    let Some(upgrade) = upgrade(call) else { return ApiResponse::stream(media_type, pieces) };
     tokio::spawn(async move {
         match upgrade.await {
             Ok(connection) => {
@@ -34,7 +34,7 @@ pub fn take_over<F: Future<Output = ()> + Send + 'static>(
             Err(error) => debug!(%error, "a client has not taken over its connection"),
         }
     });
-    let mut answer = Answer::empty(StatusCode::SWITCHING_PROTOCOLS).with_header("upgrade", "tcp");
+    let mut answer = ApiResponse::empty(StatusCode::SWITCHING_PROTOCOLS).with_header("upgrade", "tcp");
     answer.0.headers_mut().insert(header::CONNECTION, HeaderValue::from_static("Upgrade"));
     answer.with_header(header::CONTENT_TYPE.as_str(), media_type)
 }

@@ -1,6 +1,6 @@
 //! Tasks.
 
-use crate::{Answer, Backend, Call, Refusal};
+use crate::{ApiError, ApiResponse, Backend, Call};
 use docker_core::{matching, node::hostname, task::InspectedTask};
 use proto::wire::{GetTaskRequest, ListNodesRequest, ListTasksRequest};
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ const FILTERS: &[&str] =
     &["_up-to-date", "desired-state", "id", "label", "name", "node", "runtime", "service"];
 
 /// The tasks that match. Services and nodes among the filters are ids or names, and have to be there.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let request = ListTasksRequest {
         services: filters.values("service").to_vec(),
@@ -24,12 +24,12 @@ pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
     let hostnames: BTreeMap<&str, &str> =
         nodes.iter().map(|node| (node.id.as_str(), hostname(node))).collect();
     tasks.retain(|task| matching::task(task, &hostnames, &filters));
-    Ok(Answer::ok(&tasks.into_iter().map(InspectedTask::from).collect::<Vec<_>>()))
+    Ok(ApiResponse::ok(&tasks.into_iter().map(InspectedTask::from).collect::<Vec<_>>()))
 }
 
 /// One task.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let task = backend.control()?.get_task(GetTaskRequest { task: call.name.clone() }).await;
-    let task = task.map_err(|status| Refusal::about("task", &call.name, status))?;
-    Ok(Answer::ok(&InspectedTask::from(task.into_inner())))
+    let task = task.map_err(|status| ApiError::about("task", &call.name, status))?;
+    Ok(ApiResponse::ok(&InspectedTask::from(task.into_inner())))
 }

@@ -1,6 +1,6 @@
 //! Calls over HTTP against a daemon that answers as a test tells it to.
 
-use crate::{Backend, Door, Place, connection::answer};
+use crate::{Backend, ClusterMembership, Door, connection::answer};
 use bytes::Bytes;
 use docker_core::endpoints::{ENDPOINTS, Support};
 use http::{Request, Response, StatusCode};
@@ -15,7 +15,7 @@ use std::{convert::Infallible, sync::Arc};
 use tonic::Status;
 
 /// A daemon in this place, whose cluster gives one answer to the call of this name and nothing to others.
-fn backend(place: Place, call: &'static str, message: &impl Message) -> Backend {
+fn backend(place: ClusterMembership, call: &'static str, message: &impl Message) -> Backend {
     // Not compressed, and its length.
     let mut frame = vec![0];
     frame.extend((message.encoded_len() as u32).to_be_bytes());
@@ -46,7 +46,7 @@ fn backend(place: Place, call: &'static str, message: &impl Message) -> Backend 
     }
 }
 
-fn nobody(place: Place) -> Backend {
+fn nobody(place: ClusterMembership) -> Backend {
     backend(place, "Nothing", &())
 }
 
@@ -61,7 +61,7 @@ async fn ask(backend: &Backend, method: &str, path: &str) -> (StatusCode, Value)
 
 #[tokio::test]
 async fn endpoints_answer_501_if_and_only_if_the_table_says_that_they_are_missing() {
-    let backend = nobody(Place::Manager);
+    let backend = nobody(ClusterMembership::Manager);
     for row in ENDPOINTS.iter().filter(|row| row.path != "/_ping") {
         let path = row.path.replace("{id}", "x").replace("{name}", "x");
         let (status, body) = ask(&backend, row.method, &path).await;
@@ -75,13 +75,15 @@ async fn endpoints_answer_501_if_and_only_if_the_table_says_that_they_are_missin
 async fn a_page_of_another_origin_can_not_make_services() {
     let body = http_body_util::Full::new(Bytes::from_static(b"{}"));
     let request = Request::post("/services/create").header("content-type", "text/plain").body(body).unwrap();
-    assert_eq!(answer(&nobody(Place::Manager), request).await.status(), StatusCode::BAD_REQUEST);
+    assert_eq!(answer(&nobody(ClusterMembership::Manager), request).await.status(), StatusCode::BAD_REQUEST);
 }
 
 #[tokio::test]
 async fn a_ping_tells_the_nodes_place_and_the_newest_version() {
     let request = || Request::builder().method("HEAD").uri("/_ping").body(Empty::<Bytes>::new()).unwrap();
-    for (place, word) in [(Place::Worker, "active/worker"), (Place::Outside, "inactive")] {
+    for (place, word) in
+        [(ClusterMembership::Worker, "active/worker"), (ClusterMembership::Outside, "inactive")]
+    {
         let response = answer(&nobody(place), request()).await;
         let header = |name: &str| response.headers()[name].to_str().unwrap().to_owned();
         assert_eq!([header("swarm"), header("api-version"), header("ostype")], [word, "1.55", "linux"]);
@@ -96,7 +98,7 @@ async fn a_service_that_is_being_removed_is_gone_and_the_numbers_of_tasks_are_to
         Service { spec: Some(spec), removing, running_tasks: 2, desired_tasks: 3, ..Default::default() }
     };
     let services = vec![service("web", false), service("old", true)];
-    let backend = backend(Place::Manager, "ListServices", &ListServicesResponse { services });
+    let backend = backend(ClusterMembership::Manager, "ListServices", &ListServicesResponse { services });
     let listed = async |path| {
         let (status, body) = ask(&backend, "GET", path).await;
         assert_eq!((status, body.as_array().unwrap().len()), (StatusCode::OK, 1), "{body}");
@@ -110,7 +112,7 @@ async fn a_service_that_is_being_removed_is_gone_and_the_numbers_of_tasks_are_to
 
 #[tokio::test]
 async fn refusals_have_dockers_status_and_words() {
-    let manager = backend(Place::Manager, "ListContainers", &ListContainersResponse::default());
+    let manager = backend(ClusterMembership::Manager, "ListContainers", &ListContainersResponse::default());
     for (path, status, begins) in [
         ("/services/web", 404, "service web not found"),
         ("/containers/web/json", 404, "No such container: web"),
@@ -123,7 +125,7 @@ async fn refusals_have_dockers_status_and_words() {
         assert_eq!(answered.as_u16(), status, "{path}: {message}");
         assert!(message.starts_with(begins), "{path}: {message}");
     }
-    let (status, body) = ask(&nobody(Place::Worker), "GET", "/services").await;
+    let (status, body) = ask(&nobody(ClusterMembership::Worker), "GET", "/services").await;
     assert_eq!(status, StatusCode::SERVICE_UNAVAILABLE);
     assert!(body["message"].as_str().unwrap().starts_with("This node is not a swarm manager. Worker nodes"));
 }
@@ -146,7 +148,7 @@ async fn events_are_a_line_each_and_it_is_told_that_some_are_missing() {
     };
     let events = vec![event("service", "web"), event("network", "front")];
     let moment = ClusterEvents { at: 1000, version: 7, events, missed: true };
-    let backend = backend(Place::Manager, "WatchEvents", &moment);
+    let backend = backend(ClusterMembership::Manager, "WatchEvents", &moment);
     let told = async |path| {
         let lines = lines(&backend, "GET", path).await;
         lines.iter().map(|line| format!("{} {}", line["Type"], line["Action"])).collect::<Vec<_>>()
@@ -162,7 +164,7 @@ async fn events_are_a_line_each_and_it_is_told_that_some_are_missing() {
 #[tokio::test]
 async fn a_pull_ends_with_the_digest_of_what_came() {
     let last = PullProgress { image_id: "sha256:a".into(), digest: "sha256:b".into(), ..Default::default() };
-    let backend = backend(Place::Outside, "PullImage", &last);
+    let backend = backend(ClusterMembership::Outside, "PullImage", &last);
     let told = lines(&backend, "POST", "/images/create?fromImage=nginx&tag=1").await;
     assert_eq!(told[0]["status"], "Digest: sha256:b");
     assert_eq!(told[1]["status"], "Status: Downloaded newer image for nginx:1");

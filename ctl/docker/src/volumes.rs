@@ -1,6 +1,6 @@
 //! This node's own volumes.
 
-use crate::{Answer, Backend, Call, Refusal, absent};
+use crate::{ApiError, ApiResponse, Backend, Call, absent};
 use docker_core::{
     names,
     volume::{self, InspectedVolume, VolumeBody},
@@ -21,45 +21,47 @@ struct Volumes {
 }
 
 /// The volumes that match.
-pub async fn list(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
     let mut volumes = all(backend).await?;
     volumes.retain(|volume| volume::matches(volume, &filters));
     let volumes = volumes.into_iter().map(InspectedVolume::from).collect();
-    Ok(Answer::ok(&Volumes { volumes, warnings: [] }))
+    Ok(ApiResponse::ok(&Volumes { volumes, warnings: [] }))
 }
 
 /// One volume.
-pub async fn inspect(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = all(backend).await?.into_iter().find(|volume| volume.name == call.name);
-    found.map(|volume| Answer::ok(&InspectedVolume::from(volume))).ok_or_else(|| absent::volume(&call.name))
+    found
+        .map(|volume| ApiResponse::ok(&InspectedVolume::from(volume)))
+        .ok_or_else(|| absent::volume(&call.name))
 }
 
 /// All of them.
-pub async fn all(backend: &Backend) -> Result<Vec<LocalVolume>, Refusal> {
+pub async fn all(backend: &Backend) -> Result<Vec<LocalVolume>, ApiError> {
     Ok(backend.node().list_volumes(ListVolumesRequest {}).await?.into_inner().volumes)
 }
 
 /// Makes a volume, with a name that is made up if there is none.
-pub async fn create(backend: &Backend, mut call: Call) -> Result<Answer, Refusal> {
+pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let mut request = call.json::<VolumeBody>().await?.read();
     if request.name.is_empty() {
         request.name = names::random()
-            .map_err(|error| Refusal::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+            .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
     }
     let made = backend.node().create_volume(request).await?.into_inner();
-    Ok(Answer::json(StatusCode::CREATED, &InspectedVolume::from(made)))
+    Ok(ApiResponse::json(StatusCode::CREATED, &InspectedVolume::from(made)))
 }
 
 /// Removes a volume that nobody needs.
-pub async fn remove(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let request = RemoveVolumeRequest { name: call.name.clone(), force: call.query.flag("force") };
     backend.node().remove_volume(request).await.map_err(|status| match status.code() {
         Code::NotFound => absent::volume(&call.name),
-        Code::FailedPrecondition => Refusal::new(StatusCode::CONFLICT, status.message()),
+        Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message()),
         _ => status.into(),
     })?;
-    Ok(Answer::empty(StatusCode::NO_CONTENT))
+    Ok(ApiResponse::empty(StatusCode::NO_CONTENT))
 }
 
 #[derive(Default, Serialize)]
@@ -70,7 +72,7 @@ struct Pruned {
 }
 
 /// Removes the volumes that nobody needs. Those that somebody has named go only if `all` is asked for.
-pub async fn prune(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
+pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(PRUNE_FILTERS)?;
     let mut pruned = Pruned::default();
     let mut volumes = all(backend).await?;
@@ -86,5 +88,5 @@ pub async fn prune(backend: &Backend, call: Call) -> Result<Answer, Refusal> {
             Err(status) => return Err(status.into()),
         }
     }
-    Ok(Answer::ok(&pruned))
+    Ok(ApiResponse::ok(&pruned))
 }

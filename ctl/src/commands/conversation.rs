@@ -15,45 +15,45 @@ use tonic::{Code, Request, Status, Streaming};
 const INPUTS_MAX: usize = 4;
 
 /// Both directions of a conversation with a container.
-pub struct Conversation {
+pub struct ContainerStream {
     /// What is said. Dropping it says no more.
     pub inputs: mpsc::Sender<ContainerInput>,
     /// What comes back.
     pub outputs: Streaming<ContainerOutput>,
     /// How others with the same container are begun.
-    pub way: Way,
+    pub way: ContainerRoute,
 }
 
 /// How a container is reached.
 #[derive(Debug, Clone)]
-pub enum Way {
+pub enum ContainerRoute {
     /// By way of the managers.
     Cluster(Client),
     /// On this node, without them.
     Here(Client),
 }
 
-impl Way {
+impl ContainerRoute {
     /// Does something to a container that is over at once.
     pub async fn act(&self, task: &str, action: Action) -> Result<(), CliError> {
         let mut conversation = match self {
-            Way::Cluster(client) => open(client, task, action).await?,
-            Way::Here(client) => open_here(client, task, action).await?,
+            ContainerRoute::Cluster(client) => open(client, task, action).await?,
+            ContainerRoute::Here(client) => open_here(client, task, action).await?,
         };
         conversation.next().await.map(drop)
     }
 }
 
 /// Begins one, by way of the managers. Where they can't be asked the containers of this node can still be reached.
-pub async fn open(client: &Client, target: &str, action: Action) -> Result<Conversation, CliError> {
+pub async fn open(client: &Client, target: &str, action: Action) -> Result<ContainerStream, CliError> {
     if let Some(task) = meant::called_so_here(client, target).await {
         return open_here(client, &task.id, action).await;
     }
     let (inputs, request) = begin(target, action.clone());
     let refused: Status = match client.containers().open(request).await {
         Ok(answer) => {
-            let way = Way::Cluster(client.clone());
-            return Ok(Conversation { inputs, outputs: answer.into_inner(), way });
+            let way = ContainerRoute::Cluster(client.clone());
+            return Ok(ContainerStream { inputs, outputs: answer.into_inner(), way });
         }
         Err(status) => status,
     };
@@ -69,10 +69,10 @@ pub async fn open(client: &Client, target: &str, action: Action) -> Result<Conve
 }
 
 /// Begins one with a container of this node, which is named by its id.
-pub async fn open_here(client: &Client, task: &str, action: Action) -> Result<Conversation, CliError> {
+pub async fn open_here(client: &Client, task: &str, action: Action) -> Result<ContainerStream, CliError> {
     let (inputs, request) = begin(task, action);
     let outputs = client.node().open_container(request).await.map_err(CliError::node)?.into_inner();
-    Ok(Conversation { inputs, outputs, way: Way::Here(client.clone()) })
+    Ok(ContainerStream { inputs, outputs, way: ContainerRoute::Here(client.clone()) })
 }
 
 fn begin(
@@ -92,7 +92,7 @@ pub async fn say(inputs: &mpsc::Sender<ContainerInput>, kind: container_input::K
     let _ = inputs.send(ContainerInput { kind: Some(kind) }).await;
 }
 
-impl Conversation {
+impl ContainerStream {
     /// What comes next; `None` at the end.
     pub async fn next(&mut self) -> Result<Option<Kind>, CliError> {
         heard(&mut self.outputs).await

@@ -3,7 +3,7 @@
 use super::{
     Session,
     conversation::open,
-    meant::{self, Meant},
+    meant::{self, ResolvedTarget},
     service::logs::{Wanted, options, show},
 };
 use crate::{
@@ -25,14 +25,16 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let style = Style { raw: false, timestamps, resolve: true, task_ids: false, shorten: true };
     let task = match meant::by(&client, &target).await? {
-        Meant::Task(task) => task.id,
-        Meant::Service(tasks) => match show(session, &client, target.clone(), options, style).await {
-            // Where managers can't be asked, a container of this node's own stands for its service.
-            Err(error) if error.may_be_about_this_node() => {
-                find_or_first(&tasks, &target).ok_or(error)?.id.clone()
+        ResolvedTarget::Task(task) => task.id,
+        ResolvedTarget::Service(tasks) => {
+            match show(session, &client, target.clone(), options, style).await {
+                // Where managers can't be asked, a container of this node's own stands for its service.
+                Err(error) if error.may_be_about_this_node() => {
+                    find_or_first(&tasks, &target).ok_or(error)?.id.clone()
+                }
+                shown => return shown,
             }
-            shown => return shown,
-        },
+        }
     };
     let mut composer = Composer::new(Style { raw: true, ..style });
     let mut log = open(&client, &task, Action::Logs(options)).await?;

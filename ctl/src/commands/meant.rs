@@ -13,35 +13,35 @@ use proto::{
 use tonic::{Code, Status};
 
 /// What a name stands for.
-pub enum Meant {
+pub enum ResolvedTarget {
     /// A service, which has these tasks.
     Service(Vec<Task>),
     /// One task.
     Task(Box<Task>),
 }
 
-impl Meant {
+impl ResolvedTarget {
     /// The tasks whose containers run.
     pub fn running(self) -> Vec<Task> {
         let tasks = match self {
-            Meant::Service(tasks) => tasks,
-            Meant::Task(task) => vec![*task],
+            ResolvedTarget::Service(tasks) => tasks,
+            ResolvedTarget::Task(task) => vec![*task],
         };
         tasks.into_iter().filter(runs).collect()
     }
 }
 
 /// Asks the managers what a name stands for. Where they can't be asked, the containers of this node are known.
-pub async fn by(client: &Client, name: &str) -> Result<Meant, CliError> {
+pub async fn by(client: &Client, name: &str) -> Result<ResolvedTarget, CliError> {
     if let Some(task) = called_so_here(client, name).await {
-        return Ok(Meant::Task(Box::new(task)));
+        return Ok(ResolvedTarget::Task(Box::new(task)));
     }
     let of_service = ListTasksRequest { services: vec![name.to_owned()], ..Default::default() };
     let refused = match client.control().list_tasks(of_service).await {
-        Ok(found) => return Ok(Meant::Service(found.into_inner().tasks)),
+        Ok(found) => return Ok(ResolvedTarget::Service(found.into_inner().tasks)),
         Err(status) if status.code() == Code::NotFound => {
             let unknown = match client.control().get_task(GetTaskRequest { task: name.to_owned() }).await {
-                Ok(task) => return Ok(Meant::Task(Box::new(task.into_inner()))),
+                Ok(task) => return Ok(ResolvedTarget::Task(Box::new(task.into_inner()))),
                 Err(status) if status.code() == Code::NotFound => {
                     CliError::cluster(Status::not_found(format!(
                         "there is no service, slot or task `{name}`: see 'shoal service ls' and 'shoal service ps'"
@@ -59,8 +59,8 @@ pub async fn by(client: &Client, name: &str) -> Result<Meant, CliError> {
     let own = own(client).await?;
     let of_service: Vec<Task> = own.iter().filter(|task| service_name(task) == name).cloned().collect();
     match find(&own, name) {
-        _ if !of_service.is_empty() => Ok(Meant::Service(of_service)),
-        Some(task) => Ok(Meant::Task(Box::new(task.clone()))),
+        _ if !of_service.is_empty() => Ok(ResolvedTarget::Service(of_service)),
+        Some(task) => Ok(ResolvedTarget::Task(Box::new(task.clone()))),
         None => Err(refused),
     }
 }
@@ -81,10 +81,10 @@ pub async fn called_so_here(client: &Client, name: &str) -> Option<Task> {
 }
 
 /// A container that was run on this node by itself: the managers know nothing of it.
-async fn run_here(client: &Client, name: &str) -> Option<Meant> {
+async fn run_here(client: &Client, name: &str) -> Option<ResolvedTarget> {
     // From another machine no node can be asked.
     let own = own(client).await.ok()?;
-    find_or_first(&own, name).map(|task| Meant::Task(Box::new(task.clone())))
+    find_or_first(&own, name).map(|task| ResolvedTarget::Task(Box::new(task.clone())))
 }
 
 /// All tasks whose containers run, of the cluster or, where managers can't be asked, of this node. Of their specs there may be no
@@ -108,13 +108,13 @@ pub async fn one(client: &Client, name: &str) -> Result<Task, CliError> {
         ExecFailed::Refused { reason, code: 1 }.into()
     };
     match by(client, name).await? {
-        Meant::Service(tasks) => {
+        ResolvedTarget::Service(tasks) => {
             let first = tasks.first().and_then(|task| find_or_first(&tasks, service_name(task)));
             let last = || tasks.iter().filter(|task| has_container(task)).max_by_key(|task| task.created_at);
             first.or_else(last).cloned().ok_or_else(none_runs)
         }
-        Meant::Task(task) if has_container(&task) => Ok(*task),
-        Meant::Task(_) => {
+        ResolvedTarget::Task(task) if has_container(&task) => Ok(*task),
+        ResolvedTarget::Task(_) => {
             let reason = format!("task {name} has no container yet: see 'shoal service ps'");
             Err(ExecFailed::Refused { reason, code: 1 }.into())
         }

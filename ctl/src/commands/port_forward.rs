@@ -2,7 +2,7 @@
 
 use super::{
     Session,
-    conversation::{Conversation, heard, open, say},
+    conversation::{ContainerStream, heard, open, say},
     exec::ExecFailed,
     meant,
 };
@@ -64,7 +64,7 @@ pub async fn run(session: &Session, args: PortForwardArgs) -> Result<(), CliErro
     for (listener, there) in listeners {
         let address = listener.local_addr().map_err(CliError::Program)?;
         session.printer.line(&format!("Forwarding from {address} -> {there}"))?;
-        let way = Way { host: session.host.clone(), target: args.target.clone(), port: there };
+        let way = ForwardTarget { host: session.host.clone(), target: args.target.clone(), port: there };
         tokio::spawn(accept(listener, way, troubles.clone()));
     }
     // The listeners hold the other ends, so this goes on until the process is ended.
@@ -89,13 +89,13 @@ fn parse(text: &str) -> Result<Ports, PortsError> {
 
 /// Where connections go.
 #[derive(Clone)]
-struct Way {
+struct ForwardTarget {
     host: Host,
     target: String,
     port: NonZeroU16,
 }
 
-async fn accept(listener: TcpListener, way: Way, troubles: mpsc::Sender<String>) {
+async fn accept(listener: TcpListener, way: ForwardTarget, troubles: mpsc::Sender<String>) {
     loop {
         match listener.accept().await {
             Ok((connection, _)) => {
@@ -114,13 +114,13 @@ async fn accept(listener: TcpListener, way: Way, troubles: mpsc::Sender<String>)
     }
 }
 
-impl Way {
+impl ForwardTarget {
     /// Carries what both sides say, until both have said all.
     async fn carry(&self, connection: TcpStream) -> Result<(), CliError> {
         // One of its own: a slow connection holds up no other, and a daemon that was started anew is found.
         let client = Client::connect(&self.host).await?;
         let wanted = Action::Forward(ForwardRequest { port: self.port.get().into() });
-        let Conversation { inputs, mut outputs, .. } = open(&client, &self.target, wanted).await?;
+        let ContainerStream { inputs, mut outputs, .. } = open(&client, &self.target, wanted).await?;
         let (mut said, mut hears) = connection.into_split();
         let up = async {
             let mut chunk = vec![0; CHUNK];

@@ -2,7 +2,7 @@
 
 use super::{
     Session, attach,
-    conversation::{Conversation, open_here},
+    conversation::{ContainerStream, open_here},
     exec::ExecFailed,
     image::pull,
     streams::{Joining, Parting, size},
@@ -74,7 +74,7 @@ struct Made {
     client: Client,
     id: String,
     /// With its main process, if it runs in the foreground.
-    joined: Option<Conversation>,
+    joined: Option<ContainerStream>,
 }
 
 async fn make(session: &Session, args: &RunArgs) -> Result<Made, CliError> {

@@ -38,7 +38,7 @@ enum News {
 }
 
 /// Services by name, slots by number.
-type Place = (String, u64, String, String);
+type RowKey = (String, u64, String, String);
 
 struct Watched {
     used: Used,
@@ -50,8 +50,8 @@ struct Watched {
 struct Watch {
     client: Client,
     targets: Vec<String>,
-    containers: BTreeMap<Place, Watched>,
-    news: mpsc::Sender<(Place, News)>,
+    containers: BTreeMap<RowKey, Watched>,
+    news: mpsc::Sender<(RowKey, News)>,
 }
 
 /// Shows what containers use, every second or once.
@@ -117,7 +117,7 @@ impl Watch {
         Ok(())
     }
 
-    fn take(&mut self, place: Place, news: News) {
+    fn take(&mut self, place: RowKey, news: News) {
         match news {
             News::Ended => drop(self.containers.remove(&place)),
             News::Used(usage) => {
@@ -164,13 +164,13 @@ impl Watch {
     }
 }
 
-fn place(task: &Task) -> Place {
+fn place(task: &Task) -> RowKey {
     let (number, slot) = slot_order(&task.slot);
     (service_name(task).to_owned(), number, slot.to_owned(), task.id.clone())
 }
 
 /// Tells what a container uses until it ends.
-async fn follow(client: Client, place: Place, news: mpsc::Sender<(Place, News)>) {
+async fn follow(client: Client, place: RowKey, news: mpsc::Sender<(RowKey, News)>) {
     let told = async {
         let mut asked = open(&client, &place.3, Action::Usage(UsageRequest { follow: true })).await?;
         while let Some(kind) = asked.next().await? {

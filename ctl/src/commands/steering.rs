@@ -1,7 +1,7 @@
 //! What a program in a container is told beside its input: signals, and the size of the terminal.
 
 use super::{
-    conversation::{Way, say},
+    conversation::{ContainerRoute, say},
     streams::size,
 };
 use proto::wire::{ContainerInput, SignalRequest, container_input::Kind, container_request::Action};
@@ -28,19 +28,19 @@ const GRACE: Duration = Duration::from_secs(10);
 const INTERRUPTS_MAX: usize = 3;
 
 /// Tells a program what happens to this one.
-pub(super) struct Steering {
+pub(super) struct SignalProxy {
     /// The way to its container, if it is the main process. In the conversation a signal waits behind all the input that
     /// the program has not read.
-    way: Option<Way>,
+    way: Option<ContainerRoute>,
     inputs: mpsc::Sender<ContainerInput>,
     resized: Option<Signal>,
     signals: mpsc::Receiver<&'static str>,
 }
 
-impl Steering {
+impl SignalProxy {
     /// Listens from now on. Signals that are not handed on do to this process what they always do.
     pub fn begin(
-        way: Option<Way>,
+        way: Option<ContainerRoute>,
         inputs: mpsc::Sender<ContainerInput>,
         has_terminal: bool,
         hands_on_signals: bool,

@@ -2,9 +2,9 @@
 
 use super::{
     Session,
-    conversation::{Conversation, say},
+    conversation::{ContainerStream, say},
     exec::ExecFailed,
-    steering::Steering,
+    steering::SignalProxy,
 };
 use crate::{
     error::CliError,
@@ -55,13 +55,14 @@ pub enum Parting {
 
 impl Joining {
     /// Hands on input, output, signals and the size of the terminal until the program has ended or is left.
-    pub async fn join(self, session: &Session, conversation: Conversation) -> Result<Parting, CliError> {
-        let Conversation { inputs, mut outputs, way } = conversation;
+    pub async fn join(self, session: &Session, conversation: ContainerStream) -> Result<Parting, CliError> {
+        let ContainerStream { inputs, mut outputs, way } = conversation;
         let is_typed = self.tty && self.stdin;
         let raw = is_typed.then(RawInput::begin).transpose().map_err(ExecFailed::Terminal)?;
         let (started, task) = oneshot::channel();
         let mut started = Some(started);
-        let steering = Steering::begin(self.is_main.then_some(way), inputs.clone(), self.tty, self.signals);
+        let steering =
+            SignalProxy::begin(self.is_main.then_some(way), inputs.clone(), self.tty, self.signals);
         let steering = steering.map_err(CliError::Signal)?;
         let mut steering = pin!(steering.run(task));
         // A task of its own: what is typed must not hold up what is to be shown.

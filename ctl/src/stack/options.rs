@@ -7,14 +7,14 @@ use crate::{
     spec::{self, Surroundings},
 };
 use clap::Parser;
-use compose::{At, KeyPath, Place, Report};
+use compose::{At, KeyPath, Report, SourceLocation};
 use proto::{model::Problem, wire};
 use std::io;
 
 /// The options of one service.
 pub struct Options<'a> {
     words: Vec<String>,
-    made_of: Vec<(String, String, Place, KeyPath)>,
+    made_of: Vec<(String, String, SourceLocation, KeyPath)>,
     /// Where the service itself stands.
     key: &'a At<String>,
 }
@@ -110,7 +110,7 @@ impl<'a> Options<'a> {
     }
 
     /// Where the value stands that a problem is about: the one that it names, or the first one of its option.
-    fn place_of<'b>(&'b self, problem: &Problem, image: &'b At<String>) -> (&'b Place, &'b KeyPath) {
+    fn place_of<'b>(&'b self, problem: &Problem, image: &'b At<String>) -> (&'b SourceLocation, &'b KeyPath) {
         if problem.field == "IMAGE" {
             return (&image.place, &image.path);
         }

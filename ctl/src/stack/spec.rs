@@ -21,7 +21,8 @@ pub const NAMESPACE: &str = "com.docker.stack.namespace";
 pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::StackSpec {
     if let Err(error) = stack.parse::<Name>() {
         let place = project.name.as_ref().map(|name| (name.place.clone(), name.path.clone()));
-        let (place, path) = place.unwrap_or_else(|| (compose::Place::outside("STACK"), Default::default()));
+        let (place, path) =
+            place.unwrap_or_else(|| (compose::SourceLocation::outside("STACK"), Default::default()));
         report.error(&place, &path, error);
     }
     let networks = Networks::of_project(project, stack);

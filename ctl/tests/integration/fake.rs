@@ -144,7 +144,7 @@ impl Daemon {
     }
 }
 
-type Answer<T> = Result<Response<T>, Status>;
+type RpcResult<T> = Result<Response<T>, Status>;
 type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Calls that no test makes, in the form `async_trait` gives to methods: it does not look into macros.
@@ -153,7 +153,7 @@ macro_rules! not_scripted {
         fn $name<'a, 'out>(
             &'a self,
             _: Request<$request>,
-        ) -> Pin<Box<dyn Future<Output = Answer<$response>> + Send + 'out>>
+        ) -> Pin<Box<dyn Future<Output = RpcResult<$response>> + Send + 'out>>
         where
             'a: 'out,
             Self: 'out,
@@ -169,12 +169,12 @@ impl Control for Daemon {
     type LogsStream = Answers<LogChunk>;
     type WatchEventsStream = Answers<ClusterEvents>;
 
-    async fn list_services(&self, _: Request<ListServicesRequest>) -> Answer<ListServicesResponse> {
+    async fn list_services(&self, _: Request<ListServicesRequest>) -> RpcResult<ListServicesResponse> {
         let services = vec![self.called("list_services")?.service.clone()];
         Ok(Response::new(ListServicesResponse { services }))
     }
 
-    async fn get_service(&self, request: Request<GetServiceRequest>) -> Answer<Service> {
+    async fn get_service(&self, request: Request<GetServiceRequest>) -> RpcResult<Service> {
         let service = self.called("get_service")?.service.clone();
         let name = request.into_inner().service;
         let found = name == service.id || service.spec.as_ref().is_some_and(|spec| spec.name == name);
@@ -183,7 +183,7 @@ impl Control for Daemon {
             .ok_or_else(|| Status::not_found(format!("service `{name}` was not found")))
     }
 
-    async fn create_service(&self, request: Request<CreateServiceRequest>) -> Answer<Service> {
+    async fn create_service(&self, request: Request<CreateServiceRequest>) -> RpcResult<Service> {
         let mut script = self.called("create_service")?;
         let CreateServiceRequest { spec, registry_login } = request.into_inner();
         script.service.spec = spec;
@@ -191,7 +191,7 @@ impl Control for Daemon {
         Ok(Response::new(script.service.clone()))
     }
 
-    async fn update_service(&self, request: Request<UpdateServiceRequest>) -> Answer<Service> {
+    async fn update_service(&self, request: Request<UpdateServiceRequest>) -> RpcResult<Service> {
         let mut script = self.called("update_service")?;
         let request = request.into_inner();
         if script.meddling > 0 {
@@ -206,12 +206,12 @@ impl Control for Daemon {
         Ok(Response::new(script.service.clone()))
     }
 
-    async fn watch_service(&self, _: Request<WatchServiceRequest>) -> Answer<Self::WatchServiceStream> {
+    async fn watch_service(&self, _: Request<WatchServiceRequest>) -> RpcResult<Self::WatchServiceStream> {
         let views: Vec<_> = self.called("watch_service")?.views.drain(..).map(Ok).collect();
         Ok(Response::new(Box::pin(tokio_stream::iter(views).chain(tokio_stream::pending()))))
     }
 
-    async fn logs(&self, request: Request<LogsRequest>) -> Answer<Self::LogsStream> {
+    async fn logs(&self, request: Request<LogsRequest>) -> RpcResult<Self::LogsStream> {
         let task_id = request.into_inner().target;
         let line = |text: &String| LogLine { data: format!("{text}\n").into_bytes(), ..Default::default() };
         let script = self.called("logs")?;
@@ -224,19 +224,22 @@ impl Control for Daemon {
         Ok(Response::new(Box::pin(ReceiverStream::new(chunks))))
     }
 
-    async fn create_network(&self, request: Request<CreateNetworkRequest>) -> Answer<Network> {
+    async fn create_network(&self, request: Request<CreateNetworkRequest>) -> RpcResult<Network> {
         let mut script = self.called("create_network")?;
         let network = Network { id: "n".repeat(25), spec: request.into_inner().spec, ..Default::default() };
         script.networks.push(network.clone());
         Ok(Response::new(network))
     }
 
-    async fn list_networks(&self, _: Request<ListNetworksRequest>) -> Answer<ListNetworksResponse> {
+    async fn list_networks(&self, _: Request<ListNetworksRequest>) -> RpcResult<ListNetworksResponse> {
         let networks = self.called("list_networks")?.networks.clone();
         Ok(Response::new(ListNetworksResponse { networks }))
     }
 
-    async fn check_networks(&self, request: Request<CheckNetworksRequest>) -> Answer<CheckNetworksResponse> {
+    async fn check_networks(
+        &self,
+        request: Request<CheckNetworksRequest>,
+    ) -> RpcResult<CheckNetworksResponse> {
         let script = self.called("check_networks")?;
         let name = request.into_inner().network;
         if !name.is_empty() {
@@ -245,13 +248,16 @@ impl Control for Daemon {
         Ok(Response::new(CheckNetworksResponse { nodes: script.checked.clone() }))
     }
 
-    async fn get_network(&self, request: Request<GetNetworkRequest>) -> Answer<Network> {
+    async fn get_network(&self, request: Request<GetNetworkRequest>) -> RpcResult<Network> {
         let script = self.called("get_network")?;
         let nth = script.network(&request.into_inner().network)?;
         Ok(Response::new(script.networks[nth].clone()))
     }
 
-    async fn remove_network(&self, request: Request<RemoveNetworkRequest>) -> Answer<RemoveNetworkResponse> {
+    async fn remove_network(
+        &self,
+        request: Request<RemoveNetworkRequest>,
+    ) -> RpcResult<RemoveNetworkResponse> {
         let mut script = self.called("remove_network")?;
         let nth = script.network(&request.into_inner().network)?;
         if !script.networks[nth].service_ids.is_empty() {
@@ -260,7 +266,7 @@ impl Control for Daemon {
         Ok(Response::new(RemoveNetworkResponse { id: script.networks.remove(nth).id }))
     }
 
-    async fn apply_stack(&self, request: Request<ApplyStackRequest>) -> Answer<ApplyStackResponse> {
+    async fn apply_stack(&self, request: Request<ApplyStackRequest>) -> RpcResult<ApplyStackResponse> {
         let mut script = self.called("apply_stack")?;
         let request = request.into_inner();
         let spec = request.spec.clone().unwrap_or_default();
@@ -323,11 +329,14 @@ impl NodeLocal for Daemon {
     type StartContainerStream = Answers<ContainerOutput>;
     type WatchContainersStream = Answers<ClusterEvents>;
 
-    async fn info(&self, _: Request<InfoRequest>) -> Answer<InfoResponse> {
+    async fn info(&self, _: Request<InfoRequest>) -> RpcResult<InfoResponse> {
         Ok(Response::new(self.0.lock().unwrap_or_else(PoisonError::into_inner).info.clone()))
     }
 
-    async fn load_image(&self, request: Request<Streaming<LoadImageRequest>>) -> Answer<LoadImageResponse> {
+    async fn load_image(
+        &self,
+        request: Request<Streaming<LoadImageRequest>>,
+    ) -> RpcResult<LoadImageResponse> {
         let mut pieces = request.into_inner();
         while let Some(piece) = pieces.message().await? {
             self.called("load_image")?.loaded.extend(piece.data);
@@ -336,7 +345,7 @@ impl NodeLocal for Daemon {
         Ok(Response::new(LoadImageResponse { references, ids: Vec::new() }))
     }
 
-    async fn resolve_image(&self, request: Request<ResolveImageRequest>) -> Answer<ResolveImageResponse> {
+    async fn resolve_image(&self, request: Request<ResolveImageRequest>) -> RpcResult<ResolveImageResponse> {
         let reference = request.into_inner().reference;
         let resolved = self.0.lock().unwrap_or_else(PoisonError::into_inner).resolved.clone();
         Ok(Response::new(resolved.unwrap_or(ResolveImageResponse { reference, ..Default::default() })))

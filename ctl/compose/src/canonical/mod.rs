@@ -8,7 +8,7 @@ mod volumes;
 use crate::{
     files::join,
     node::{Key, Map, Node, Value},
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
     report::Report,
 };
 
@@ -182,7 +182,7 @@ fn list(map: &mut Map, key: &str) {
 }
 
 /// A list of names as a map with the same value for each.
-fn names_to_map(map: &mut Map, key: &str, value: impl Fn(&Place) -> Value) {
+fn names_to_map(map: &mut Map, key: &str, value: impl Fn(&SourceLocation) -> Value) {
     let Some(node) = map.get_mut(key) else { return };
     let Value::List(list) = &node.value else { return };
     let entry = |one: &Node| {

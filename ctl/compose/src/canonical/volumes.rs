@@ -3,7 +3,7 @@
 use super::Home;
 use crate::{
     node::{Key, Map, Node, Value},
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
     report::Report,
 };
 
@@ -36,7 +36,7 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
     }
 }
 
-fn short(text: &str, at: &Place, home: &Home) -> Result<Map, VolumeError> {
+fn short(text: &str, at: &SourceLocation, home: &Home) -> Result<Map, VolumeError> {
     let key = |text: &str| Key { text: text.to_owned(), place: at.clone() };
     let node = |value| Node::new(value, at.clone());
     let form = || VolumeError::Form(text.chars().take(80).collect());
@@ -75,7 +75,7 @@ fn short(text: &str, at: &Place, home: &Home) -> Result<Map, VolumeError> {
 }
 
 /// Sets a key of a map within the map.
-fn put_in(map: &mut Map, outer: &str, inner: &str, value: Node, at: &Place) {
+fn put_in(map: &mut Map, outer: &str, inner: &str, value: Node, at: &SourceLocation) {
     let key = |text: &str| Key { text: text.to_owned(), place: at.clone() };
     if map.get(outer).is_none() {
         map.set(key(outer), Node::new(Value::Map(Map::default()), at.clone()));

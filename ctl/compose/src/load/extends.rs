@@ -5,7 +5,7 @@ use crate::{
     files::{join, parent},
     merge::merge_service,
     node::{Map, Node, Value},
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
 };
 use std::{collections::BTreeMap, rc::Rc};
 
@@ -53,7 +53,7 @@ impl Loader<'_> {
         name: &str,
         file: &str,
         services: &Map,
-        (asked_at, scope): (&Place, &Scope),
+        (asked_at, scope): (&SourceLocation, &Scope),
         trail: &mut Trail,
     ) -> Option<Node> {
         let chain = &mut trail.chain;
@@ -120,7 +120,7 @@ impl Loader<'_> {
         Some(merge_service(base?, own, self.report))
     }
 
-    fn services_of(&self, file: &str, place: &Place, scope: &Scope) -> Option<Map> {
+    fn services_of(&self, file: &str, place: &SourceLocation, scope: &Scope) -> Option<Map> {
         let document = self.file(file, place, scope).into_iter().next()?;
         let Value::Map(mut root) = document.value else { return None };
         match root.remove("services").map(|services| services.value) {

@@ -15,7 +15,7 @@ use crate::{
     interpolate,
     merge::{merge, without_reset},
     node::{Node, Value},
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
     report::Report,
     variables::Variables,
     yaml,
@@ -53,14 +53,14 @@ pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<
         values: RefCell::default(),
         keeps_variables: source.keeps_variables,
     };
-    let place = Place::outside("");
+    let place = SourceLocation::outside("");
     let own = loader.variables(source.env_files, &directory, &place, source.variable);
     let variables = Variables { outer: source.variable, own };
     let scope = Scope { directory: &directory, variables: &variables };
     let Some(mut tree) = loader.project(source.paths, &place, &scope, &mut Vec::new()) else {
         if !report.has_errors() {
             let message = "there is nothing in it: a Compose file is a map with `services:`";
-            report.error(&Place::start_of(first), &KeyPath::root(), message);
+            report.error(&SourceLocation::start_of(first), &KeyPath::root(), message);
         }
         return None;
     };
@@ -99,7 +99,7 @@ impl Loader<'_> {
         &self,
         env_files: &[String],
         directory: &str,
-        place: &Place,
+        place: &SourceLocation,
         outer: &dyn Fn(&str) -> Option<String>,
     ) -> BTreeMap<String, String> {
         if env_files.is_empty() {
@@ -122,9 +122,9 @@ impl Loader<'_> {
         all
     }
 
-    fn text(&self, path: &str, place: &Place, at: &KeyPath) -> Option<String> {
+    fn text(&self, path: &str, place: &SourceLocation, at: &KeyPath) -> Option<String> {
         // Where no file names it, it was given as an argument.
-        let itself = Place::outside(path);
+        let itself = SourceLocation::outside(path);
         let (place, what) = match place.line {
             0 => (&itself, "cannot be read".to_owned()),
             _ => (place, format!("cannot read {path}")),
@@ -139,7 +139,13 @@ impl Loader<'_> {
     }
 
     /// Several files as one tree.
-    fn project(&self, paths: &[String], place: &Place, scope: &Scope, chain: &mut Chain) -> Option<Node> {
+    fn project(
+        &self,
+        paths: &[String],
+        place: &SourceLocation,
+        scope: &Scope,
+        chain: &mut Chain,
+    ) -> Option<Node> {
         let mut merged: Option<Node> = None;
         for path in paths {
             if chain.len() > INCLUDES_MAX {
@@ -175,7 +181,7 @@ impl Loader<'_> {
     }
 
     /// The documents of one file, filled in and in their long form.
-    fn file(&self, path: &str, place: &Place, scope: &Scope) -> Vec<Node> {
+    fn file(&self, path: &str, place: &SourceLocation, scope: &Scope) -> Vec<Node> {
         let Some(text) = self.text(path, place, &KeyPath::root()) else { return Vec::new() };
         let mut documents = yaml::documents(path, &text, self.report);
         documents.retain(|document| {

@@ -3,13 +3,13 @@
 use super::{Loader, Scope};
 use crate::{
     node::Node,
-    place::{At, Place},
+    place::{At, SourceLocation},
 };
 use std::{collections::BTreeMap, fmt};
 
 /// The values of the variables that `environment:` of secrets and configs names, by where that stands.
 #[derive(Clone, Default)]
-pub struct Values(pub(super) BTreeMap<Place, String>);
+pub struct Values(pub(super) BTreeMap<SourceLocation, String>);
 
 impl Values {
     /// The value of the variable that is named there, if it is set.

@@ -3,7 +3,7 @@
 use super::scalar;
 use crate::{
     node::{Key, Map, MergeTag, Node, Value, weight_of_text},
-    place::{KeyPath, Place},
+    place::{KeyPath, SourceLocation},
     report::Report,
 };
 use granit_parser::{Event, Marker, Parser, ScalarStyle, Span, StrInput, Tag};
@@ -43,7 +43,7 @@ struct Reader<'a> {
 /// Why the rest of the file can't be read.
 enum Stop {
     /// This is wrong there.
-    At(Place, String),
+    At(SourceLocation, String),
     /// There is too much of it, which is noted.
     NoRoom,
 }
@@ -51,8 +51,8 @@ enum Stop {
 type Read<T> = Result<T, Stop>;
 
 impl<'a> Reader<'a> {
-    fn place(&self, mark: &Marker) -> Place {
-        Place { file: self.file.clone(), line: mark.line().max(1), column: mark.col() + 1 }
+    fn place(&self, mark: &Marker) -> SourceLocation {
+        SourceLocation { file: self.file.clone(), line: mark.line().max(1), column: mark.col() + 1 }
     }
 
     fn next(&mut self) -> Read<Option<(Event<'a>, Span)>> {
@@ -77,7 +77,7 @@ impl<'a> Reader<'a> {
         Ok(documents)
     }
 
-    fn has_room(&self, values: usize, place: &Place) -> Read<()> {
+    fn has_room(&self, values: usize, place: &SourceLocation) -> Read<()> {
         if self.report.has_room(values, place) { Ok(()) } else { Err(Stop::NoRoom) }
     }
 

@@ -125,14 +125,14 @@ mod tests {
     use super::*;
     use crate::{
         node::{Key, Map},
-        place::Place,
+        place::SourceLocation,
         report::Report,
         yaml,
     };
     use proptest::prelude::*;
 
     fn arbitrary() -> impl Strategy<Value = Node> {
-        let node = |value| Node::new(value, Place::start_of("f"));
+        let node = |value| Node::new(value, SourceLocation::start_of("f"));
         let scalar = prop_oneof![
             Just(Value::Null),
             any::<bool>().prop_map(Value::Bool),
@@ -143,7 +143,7 @@ mod tests {
             "[a-z0-9.:\\n\\t#-]{0,8}".prop_map(Value::Text),
         ];
         scalar.prop_map(node).prop_recursive(4, 40, 5, move |inner| {
-            let key = "[ -~]{1,8}".prop_map(|text| Key { text, place: Place::start_of("f") });
+            let key = "[ -~]{1,8}".prop_map(|text| Key { text, place: SourceLocation::start_of("f") });
             prop_oneof![
                 prop::collection::vec(inner.clone(), 0..5).prop_map(Value::List),
                 prop::collection::vec((key, inner), 0..5)

@@ -9,7 +9,7 @@ use super::{
 };
 use crate::{
     address,
-    following::Following,
+    following::ClusterGeneration,
     identity::Membership,
     managers::{Managers, remember},
     moving::Given,
@@ -117,7 +117,8 @@ impl Node {
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
             let cluster = refounding::restore(&config, state, node, Clock::start().now()).await?;
-            let following = Following { generation: cluster.generation.number, ..Following::default() };
+            let following =
+                ClusterGeneration { generation: cluster.generation.number, ..ClusterGeneration::default() };
             let membership = Membership { following, ..membership };
             self.identity.save(&membership, &material)?;
             let manager = self.lead_alone(&membership, &credentials).await?;

@@ -2,7 +2,7 @@
 
 use super::CopyFailed;
 use crate::{
-    commands::conversation::{Conversation, heard},
+    commands::conversation::{ContainerStream, heard},
     error::CliError,
 };
 use proto::wire::{ContainerInput, StdinEnd, container_input, container_output::Kind};
@@ -22,7 +22,7 @@ const READ_ON: Duration = Duration::from_secs(1);
 pub type Archive = Pieces<Box<dyn FnMut() -> Option<Vec<u8>>>>;
 
 /// Takes what a container sends; says how many bytes it were.
-pub async fn receive<F>(mut sent: Conversation, unpack: F) -> Result<u64, CliError>
+pub async fn receive<F>(mut sent: ContainerStream, unpack: F) -> Result<u64, CliError>
 where
     F: FnOnce(Archive) -> Result<(), FilesError> + Send + 'static,
 {
@@ -53,10 +53,10 @@ where
 
 /// Sends what is packed to a container; says how many bytes it were.
 pub async fn send(
-    taken: Conversation,
+    taken: ContainerStream,
     pack: impl FnOnce(&mut dyn Write) -> Result<(), CopyFailed> + Send + 'static,
 ) -> Result<u64, CliError> {
-    let Conversation { inputs, mut outputs, .. } = taken;
+    let ContainerStream { inputs, mut outputs, .. } = taken;
     let say = move |kind| {
         let said = inputs.blocking_send(ContainerInput { kind: Some(kind) });
         said.map_err(|_| io::Error::from(io::ErrorKind::BrokenPipe))

@@ -29,12 +29,12 @@ const PERIOD: Duration = Duration::from_secs(60);
 #[derive(Debug, Default)]
 pub struct Sparing {
     lines: Format,
-    told: Mutex<HashMap<Identifier, Told>>,
+    told: Mutex<HashMap<Identifier, LastLogged>>,
 }
 
 /// When a line was written last, and how often it was left out since.
 #[derive(Debug)]
-struct Told {
+struct LastLogged {
     at: Instant,
     left_out: u64,
 }
@@ -79,9 +79,9 @@ fn is_limited(line: &Metadata<'_>) -> bool {
 }
 
 /// How often a line was left out that is to be written now; `None` if it is to be left out once more.
-fn next<K: Eq + Hash>(told: &mut HashMap<K, Told>, line: K, now: Instant) -> Option<u64> {
+fn next<K: Eq + Hash>(told: &mut HashMap<K, LastLogged>, line: K, now: Instant) -> Option<u64> {
     let Some(last) = told.get_mut(&line) else {
-        told.insert(line, Told { at: now, left_out: 0 });
+        told.insert(line, LastLogged { at: now, left_out: 0 });
         return Some(0);
     };
     if now.duration_since(last.at) < PERIOD {

@@ -2,7 +2,7 @@
 
 use super::{Session, project};
 use crate::{args::stack::ConfigArgs, error::CliError};
-use compose::{Key, Node, Place};
+use compose::{Key, Node, SourceLocation};
 
 /// Prints a project as one file.
 pub fn run(session: &Session, args: &ConfigArgs) -> Result<(), CliError> {
@@ -11,7 +11,7 @@ pub fn run(session: &Session, args: &ConfigArgs) -> Result<(), CliError> {
         // Nothing of what is printed depends on it.
         read.stack = "stack".into();
     } else if let Some(root) = read.loaded.tree.as_map_mut() {
-        let place = Place::start_of("name");
+        let place = SourceLocation::start_of("name");
         root.set(Key { text: "name".into(), place: place.clone() }, Node::text(&read.stack, &place));
     }
     if !args.skip_interpolation {

@@ -113,7 +113,7 @@ impl Read {
         contents: impl FnOnce(&StackSpec) -> Vec<Content>,
     ) -> Result<(StackSpec, Vec<Content>), CliError> {
         if self.stack.is_empty() {
-            let place = compose::Place::outside("STACK");
+            let place = compose::SourceLocation::outside("STACK");
             let message = "the stack has no name: give one, or write name: in the file";
             self.report.error(&place, &compose::KeyPath::root(), message);
         }
