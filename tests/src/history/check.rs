@@ -4,7 +4,7 @@
 //! later than that; what nobody ever saw makes no difference and is left out. So every call that is looked at has to find its
 //! place.
 
-use super::{Answer, Call, FIRST, Operation, Value};
+use super::{Call, ClientResponse, FIRST, Operation, Value};
 use std::{
     collections::{BTreeMap, HashSet},
     fmt,
@@ -45,8 +45,8 @@ fn relevant(history: &[Operation]) -> Vec<Operation> {
     let seen = first_seen(history);
     let place = |operation: &Operation| {
         let ended = match (operation.call, operation.answer) {
-            (_, Answer::Refused) | (Call::Read, Answer::Unknown) => return None,
-            (Call::Write(to) | Call::Replace { to, .. }, Answer::Unknown) => *seen.get(&to)?,
+            (_, ClientResponse::Refused) | (Call::Read, ClientResponse::Unknown) => return None,
+            (Call::Write(to) | Call::Replace { to, .. }, ClientResponse::Unknown) => *seen.get(&to)?,
             _ => operation.ended,
         };
         // Seen before it was asked for: that is for the search to find.
@@ -62,15 +62,15 @@ fn first_seen(history: &[Operation]) -> BTreeMap<Value, Duration> {
     let mut seen: BTreeMap<Value, Duration> = BTreeMap::new();
     for operation in history {
         let value = match (operation.call, operation.answer) {
-            (Call::Read, Answer::Holds(value)) => value,
-            (Call::Replace { from, .. }, Answer::Done) => from,
+            (Call::Read, ClientResponse::Holds(value)) => value,
+            (Call::Replace { from, .. }, ClientResponse::Done) => from,
             _ => continue,
         };
         note(&mut seen, value, operation.ended);
     }
     // What was replaced by a call whose answer was lost had been seen if that call's own value was.
     let lost = history.iter().filter_map(|operation| match (operation.call, operation.answer) {
-        (Call::Replace { from, to }, Answer::Unknown) => Some((from, to)),
+        (Call::Replace { from, to }, ClientResponse::Unknown) => Some((from, to)),
         _ => None,
     });
     let lost: Vec<(Value, Value)> = lost.collect();
@@ -93,7 +93,7 @@ fn note(seen: &mut BTreeMap<Value, Duration>, value: Value, at: Duration) -> boo
 /// What the register holds after a call, if it could have given that answer.
 fn next(held: Value, operation: &Operation) -> Option<Value> {
     match (operation.call, operation.answer) {
-        (Call::Read, Answer::Holds(value)) => (value == held).then_some(held),
+        (Call::Read, ClientResponse::Holds(value)) => (value == held).then_some(held),
         (Call::Write(to), _) => Some(to),
         (Call::Replace { from, to }, _) => (from == held).then_some(to),
         (Call::Read, _) => Some(held),

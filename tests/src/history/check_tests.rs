@@ -1,28 +1,28 @@
 //! The judge judged: histories known to be right and wrong, and short ones compared with trying every order.
 
-use super::{Answer, Call, FIRST, Operation, Value, check};
+use super::{Call, ClientResponse, FIRST, Operation, Value, check};
 use crate::sim::rng::Rng;
 use std::time::Duration;
 
-fn operation(client: usize, call: Call, answer: Answer, begun: u64, ended: u64) -> Operation {
+fn operation(client: usize, call: Call, answer: ClientResponse, begun: u64, ended: u64) -> Operation {
     let [begun, ended] = [begun, ended].map(Duration::from_millis);
     Operation { client, call, begun, ended, answer }
 }
 
 fn read(value: Value, begun: u64, ended: u64) -> Operation {
-    operation(0, Call::Read, Answer::Holds(value), begun, ended)
+    operation(0, Call::Read, ClientResponse::Holds(value), begun, ended)
 }
 
 fn write(value: Value, begun: u64, ended: u64) -> Operation {
-    operation(1, Call::Write(value), Answer::Done, begun, ended)
+    operation(1, Call::Write(value), ClientResponse::Done, begun, ended)
 }
 
 fn lost(operation: Operation) -> Operation {
-    Operation { answer: Answer::Unknown, ..operation }
+    Operation { answer: ClientResponse::Unknown, ..operation }
 }
 
 fn replace(from: Value, to: Value, begun: u64, ended: u64) -> Operation {
-    operation(2, Call::Replace { from, to }, Answer::Done, begun, ended)
+    operation(2, Call::Replace { from, to }, ClientResponse::Done, begun, ended)
 }
 
 #[test]
@@ -42,7 +42,7 @@ fn calls_at_the_same_time_may_take_any_order() {
 
 #[test]
 fn what_no_register_does_is_found_and_named() {
-    let refused = Operation { answer: Answer::Refused, ..write(1, 0, 10) };
+    let refused = Operation { answer: ClientResponse::Refused, ..write(1, 0, 10) };
     let histories = [
         // A stale read, a lost write, a value that comes back.
         vec![write(1, 0, 10), read(FIRST, 11, 12)],
@@ -64,7 +64,7 @@ fn what_no_register_does_is_found_and_named() {
 
 /// Tries every order, and for each call whose answer was lost also that it was never made.
 fn any_order_does(left: &[Operation], held: Value) -> bool {
-    let is_done = |call: &Operation| matches!(call.answer, Answer::Unknown | Answer::Refused);
+    let is_done = |call: &Operation| matches!(call.answer, ClientResponse::Unknown | ClientResponse::Refused);
     if left.iter().all(is_done) {
         return true;
     }
@@ -72,8 +72,8 @@ fn any_order_does(left: &[Operation], held: Value) -> bool {
     let earliest_end = answered.map(|call| call.ended).min().unwrap_or(Duration::MAX);
     left.iter().enumerate().filter(|(_, call)| call.begun <= earliest_end).any(|(place, call)| {
         let after = match (call.call, call.answer) {
-            (_, Answer::Refused) | (Call::Read, Answer::Unknown) => return false,
-            (Call::Read, Answer::Holds(value)) if value != held => return false,
+            (_, ClientResponse::Refused) | (Call::Read, ClientResponse::Unknown) => return false,
+            (Call::Read, ClientResponse::Holds(value)) if value != held => return false,
             (Call::Replace { from, .. }, _) if from != held => return false,
             (Call::Read, _) => held,
             (Call::Write(to) | Call::Replace { to, .. }, _) => to,
@@ -93,13 +93,13 @@ fn short_history(rng: &mut Rng) -> Vec<Operation> {
         at += rng.between(0, 3);
         let seen = if rng.chance(15) { rng.between(0, count) } else { held };
         let (call, answer) = match rng.between(0, 3) {
-            0 | 1 => (Call::Read, Answer::Holds(seen)),
-            2 => (Call::Write(value), Answer::Done),
-            _ => (Call::Replace { from: seen, to: value }, Answer::Done),
+            0 | 1 => (Call::Read, ClientResponse::Holds(seen)),
+            2 => (Call::Write(value), ClientResponse::Done),
+            _ => (Call::Replace { from: seen, to: value }, ClientResponse::Done),
         };
-        let answer = if rng.chance(15) { Answer::Unknown } else { answer };
+        let answer = if rng.chance(15) { ClientResponse::Unknown } else { answer };
         if let (Call::Write(to) | Call::Replace { to, .. }, false) =
-            (call, answer == Answer::Unknown && rng.chance(50))
+            (call, answer == ClientResponse::Unknown && rng.chance(50))
         {
             held = to;
         }
@@ -129,8 +129,8 @@ fn a_long_history_of_many_clients_is_judged_at_once() {
     for value in 1..=20_000 {
         let at = value * 10;
         let (call, answer) = match rng.chance(50) {
-            true => (Call::Read, Answer::Holds(held)),
-            false => (Call::Write(value), Answer::Done),
+            true => (Call::Read, ClientResponse::Holds(held)),
+            false => (Call::Write(value), ClientResponse::Done),
         };
         if call != Call::Read {
             held = value;

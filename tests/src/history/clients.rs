@@ -1,6 +1,6 @@
 //! Clients that read and write registers through every manager, and note what they were told.
 
-use super::{Answer, Call, FIRST, Operation, Value};
+use super::{Call, ClientResponse, FIRST, Operation, Value};
 use crate::{cluster::TestCluster, sim::rng::Rng};
 use anyhow::{Context, Result, anyhow, ensure};
 use dev_cluster::Node;
@@ -193,7 +193,7 @@ impl Client {
             Ok(Ok(payload)) => {
                 let (value, version) = held(&payload)?;
                 self.known.insert(register, (value, version));
-                if call == Call::Read { Answer::Holds(value) } else { Answer::Done }
+                if call == Call::Read { ClientResponse::Holds(value) } else { ClientResponse::Done }
             }
             // It was promoted and is a worker again, or is to become a manager yet.
             Ok(Err(status)) if is_worker(&status) => {
@@ -202,16 +202,16 @@ impl Client {
             }
             Ok(Err(status)) => refusal(&status).unwrap_or_else(|| {
                 self.seen.odd.push(format!("after {ended:.1?} {call:?} was answered with {status:?}"));
-                Answer::Unknown
+                ClientResponse::Unknown
             }),
-            Err(_) => Answer::Unknown,
+            Err(_) => ClientResponse::Unknown,
         };
-        if answer == Answer::Refused {
+        if answer == ClientResponse::Refused {
             self.known.remove(&register);
         }
         self.seen.histories[register].push(Operation { client: self.number, call, begun, ended, answer });
         // Some stay with a manager that does not answer: it may have something old to say later.
-        if answer == Answer::Unknown && self.rng.chance(50) {
+        if answer == ClientResponse::Unknown && self.rng.chance(50) {
             self.turn();
         }
         Ok(())
@@ -243,11 +243,11 @@ fn is_worker(status: &Status) -> bool {
 }
 
 /// What a client knows after a call that failed; `None` if it should never fail so.
-fn refusal(status: &Status) -> Option<Answer> {
+fn refusal(status: &Status) -> Option<ClientResponse> {
     match status.code() {
-        Code::Aborted => Some(Answer::Refused),
+        Code::Aborted => Some(ClientResponse::Refused),
         Code::Unavailable | Code::DeadlineExceeded | Code::Cancelled | Code::Unknown | Code::Internal => {
-            Some(Answer::Unknown)
+            Some(ClientResponse::Unknown)
         }
         // Nothing here is asked wrongly, and nobody removes a register.
         _ => None,

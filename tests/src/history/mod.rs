@@ -37,7 +37,7 @@ pub enum Call {
 
 /// What a client was told.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Answer {
+pub enum ClientResponse {
     /// What the register holds.
     Holds(Value),
     /// The change was made.
@@ -60,7 +60,7 @@ pub struct Operation {
     /// When the answer was there.
     pub ended: Duration,
     /// What it was.
-    pub answer: Answer,
+    pub answer: ClientResponse,
 }
 
 impl fmt::Display for Operation {

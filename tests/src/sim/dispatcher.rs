@@ -2,7 +2,7 @@
 
 use super::{
     happening::{Happening, Message},
-    leader::{Answer, Waiter},
+    leader::{ProposalResult, Waiter},
     network::{ConnectionId, MemberNo, Side},
     world::World,
 };
@@ -113,14 +113,16 @@ impl World {
         &mut self,
         member: MemberNo,
         connection: ConnectionId,
-        answer: &Answer,
+        answer: &ProposalResult,
     ) {
         let Some(host) = self.network.connection(connection).map(|it| it.host) else { return };
         match answer {
-            Answer::Committed => self.open_session(member, connection, self.hosts[host].id),
+            ProposalResult::Committed => self.open_session(member, connection, self.hosts[host].id),
             // Someone changed the node at the same moment: look again.
-            Answer::Refused(_) => self.register(member, connection, &self.hosts[host].description()),
-            Answer::NotLeader | Answer::Unconfirmed => self.hang_up(connection, Side::Manager),
+            ProposalResult::Refused(_) => self.register(member, connection, &self.hosts[host].description()),
+            ProposalResult::NotLeader | ProposalResult::Unconfirmed => {
+                self.hang_up(connection, Side::Manager)
+            }
         }
     }
 
@@ -213,13 +215,13 @@ impl World {
         member: MemberNo,
         connection: ConnectionId,
         sequence: u64,
-        answer: &Answer,
+        answer: &ProposalResult,
     ) {
         let Some(session) = self.session(member, connection) else { return };
         session.busy = false;
         let (waiting, was_woken) =
             (std::mem::take(&mut session.inbox), std::mem::take(&mut session.tell_is_due));
-        if !matches!(answer, Answer::Committed) {
+        if !matches!(answer, ProposalResult::Committed) {
             return self.hang_up(connection, Side::Manager);
         }
         self.send(connection, Side::Node, Message::Ack { sequence });

@@ -111,7 +111,7 @@ pub enum Waiter {
 
 /// What came of a proposal.
 #[derive(Debug, Clone)]
-pub enum Answer {
+pub enum ProposalResult {
     /// It is made.
     Committed,
     /// The state did not allow it.
@@ -236,7 +236,7 @@ impl World {
         // so these are acknowledged first.
         answers.sort_by_key(|(_, result)| result.is_err());
         for (ticket, result) in answers {
-            let answer = result.map_or_else(Answer::Refused, |()| Answer::Committed);
+            let answer = result.map_or_else(ProposalResult::Refused, |()| ProposalResult::Committed);
             self.answer_ticket(member, ticket, answer);
         }
         self.state_changed(member, &committed.events);
@@ -244,7 +244,7 @@ impl World {
     }
 
     /// Answers whoever still waits for a proposal.
-    fn answer_ticket(&mut self, member: MemberNo, ticket: u64, answer: Answer) {
+    fn answer_ticket(&mut self, member: MemberNo, ticket: u64, answer: ProposalResult) {
         if let Some(waiter) = self.leading(member).and_then(|leading| leading.tickets.remove(&ticket)) {
             self.answer(member, waiter, answer);
         }
@@ -253,11 +253,11 @@ impl World {
     /// A caller has waited for long enough.
     pub(super) fn unconfirmed(&mut self, member: MemberNo, term: u64, ticket: u64) {
         if self.leading_in(member, term).is_some() {
-            self.answer_ticket(member, ticket, Answer::Unconfirmed);
+            self.answer_ticket(member, ticket, ProposalResult::Unconfirmed);
         }
     }
 
-    fn answer(&mut self, member: MemberNo, waiter: Waiter, answer: Answer) {
+    fn answer(&mut self, member: MemberNo, waiter: Waiter, answer: ProposalResult) {
         match waiter {
             Waiter::Plan => self.plan_answered(member, &answer),
             Waiter::Follower => {}
@@ -289,10 +289,10 @@ impl World {
         }
     }
 
-    fn plan_answered(&mut self, member: MemberNo, answer: &Answer) {
+    fn plan_answered(&mut self, member: MemberNo, answer: &ProposalResult) {
         let Some(leading) = self.leading(member) else { return };
         leading.planning = false;
-        let pause = if matches!(answer, Answer::Committed) { Duration::ZERO } else { RETRY_PAUSE };
+        let pause = if matches!(answer, ProposalResult::Committed) { Duration::ZERO } else { RETRY_PAUSE };
         self.decide_after(member, pause);
     }
 
@@ -363,7 +363,7 @@ impl World {
     pub(super) fn step_down(&mut self, member: MemberNo) {
         let Some(mut leading) = self.group.members[member].leading.take() else { return };
         for waiter in leading.take_waiters() {
-            self.answer(member, waiter, Answer::NotLeader);
+            self.answer(member, waiter, ProposalResult::NotLeader);
         }
         for connection in self.network.find(|it| it.leader == Some(member)) {
             self.hang_up(connection, super::network::Side::Manager);

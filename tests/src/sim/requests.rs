@@ -3,7 +3,7 @@
 
 use super::{
     happening::Happening,
-    leader::{Answer, Waiter},
+    leader::{ProposalResult, Waiter},
     network::MemberNo,
     proposals::transactions,
     world::World,
@@ -141,7 +141,7 @@ impl World {
         self.requested += 1;
         let id = self.requested;
         self.promises.written.asked(&request);
-        self.note(format_args!("request {id}: {}", Told(&request)));
+        self.note(format_args!("request {id}: {}", TracedRequest(&request)));
         let via = self.rng.place(self.group.members.len());
         let outcome = Outcome::Waiting;
         self.requests.insert(id, UnderWay { request, via, outcome });
@@ -184,20 +184,20 @@ impl World {
     }
 
     /// The leader's proposal for a request is committed, or not.
-    pub(super) fn request_answered(&mut self, leader: MemberNo, id: RequestId, answer: Answer) {
+    pub(super) fn request_answered(&mut self, leader: MemberNo, id: RequestId, answer: ProposalResult) {
         match answer {
-            Answer::Committed => {
+            ProposalResult::Committed => {
                 let kept = self.promises.acknowledged.committed(id);
                 self.must(kept);
                 self.conclude(id, Outcome::Done);
             }
             // Something else came first: the request is made anew, which checks it again.
-            Answer::Refused(Refusal::Stale { .. }) => self.handle_request(leader, id),
-            Answer::Refused(refusal) => {
+            ProposalResult::Refused(Refusal::Stale { .. }) => self.handle_request(leader, id),
+            ProposalResult::Refused(refusal) => {
                 self.note(format_args!("request {id} is refused: {refusal}"));
                 self.conclude(id, Outcome::Refused);
             }
-            Answer::NotLeader | Answer::Unconfirmed => self.conclude(id, Outcome::Unknown),
+            ProposalResult::NotLeader | ProposalResult::Unconfirmed => self.conclude(id, Outcome::Unknown),
         }
     }
 
@@ -230,9 +230,9 @@ impl World {
 }
 
 /// A request as the trace has it.
-struct Told<'a>(&'a Request);
+struct TracedRequest<'a>(&'a Request);
 
-impl std::fmt::Display for Told<'_> {
+impl std::fmt::Display for TracedRequest<'_> {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self.0 {
             Request::Create(_, spec) => write!(f, "create {} of {}", spec.name, spec.task.container.image),

@@ -16,7 +16,7 @@ use std::{
 };
 use tests::{
     cluster::{SOON, TestCluster},
-    history::{Answer, Call, Clients, Operation, Registers, check},
+    history::{Call, ClientResponse, Clients, Operation, Registers, check},
     nemesis::{Fault, Nemesis},
 };
 
@@ -75,8 +75,8 @@ fn snapshots(cluster: &TestCluster) -> Result<usize> {
 fn judge(histories: &[Vec<Operation>]) -> Result<()> {
     let all = || histories.iter().flatten();
     let count = |is: fn(&&Operation) -> bool| all().filter(is).count();
-    let changes = count(|it| it.call != Call::Read && it.answer == Answer::Done);
-    let lost = count(|it| it.answer == Answer::Unknown);
+    let changes = count(|it| it.call != Call::Read && it.answer == ClientResponse::Done);
+    let lost = count(|it| it.answer == ClientResponse::Unknown);
     println!("{} calls, of them {changes} changes; {lost} without an answer", all().count());
     let anomalies: Vec<String> = histories
         .iter()

@@ -20,7 +20,7 @@ const ROW: usize = 9;
 const MANY: usize = 500;
 
 /// From where what is asked.
-type Place = (PathBuf, SocketAddr);
+type ProbeTarget = (PathBuf, SocketAddr);
 
 /// A published service with a task on every node in a network of both families, and a container there that asks it.
 fn start() -> Result<TestCluster> {
@@ -51,7 +51,7 @@ fn name(container: &Container) -> &str {
 }
 
 /// Every way to a port: from outside through another node, from a node through itself, and by the virtual addresses.
-fn places(cluster: &TestCluster, published: u16, target: u16) -> Result<Vec<Place>> {
+fn places(cluster: &TestCluster, published: u16, target: u16) -> Result<Vec<ProbeTarget>> {
     let outside = cluster.node("m1").namespace();
     let client = cluster.container("client")?;
     let inside = namespace_of(client.pid);
@@ -62,7 +62,7 @@ fn places(cluster: &TestCluster, published: u16, target: u16) -> Result<Vec<Plac
     }
     let vips = client.resolve("web")?;
     ensure!(vips.len() == 2, "a virtual address of each family: {vips:?}");
-    let mut places: Vec<Place> = outer.into_iter().map(|addr| (outside.clone(), addr)).collect();
+    let mut places: Vec<ProbeTarget> = outer.into_iter().map(|addr| (outside.clone(), addr)).collect();
     for vip in vips {
         places.push((inside.clone(), SocketAddr::new(vip.parse()?, target)));
     }
@@ -70,7 +70,7 @@ fn places(cluster: &TestCluster, published: u16, target: u16) -> Result<Vec<Plac
 }
 
 /// For every place a client that waits for the lost task, and one that waits for another.
-fn waiters(places: &[Place], lost: &str) -> Result<[Vec<Waiter>; 2]> {
+fn waiters(places: &[ProbeTarget], lost: &str) -> Result<[Vec<Waiter>; 2]> {
     let (mut of_lost, mut of_others) = (Vec::new(), Vec::new());
     for (from, to) in places {
         let asked: Result<Vec<Waiter>> = (0..ROW).map(|_| Waiter::connect(from, *to)).collect();
@@ -84,7 +84,7 @@ fn waiters(places: &[Place], lost: &str) -> Result<[Vec<Waiter>; 2]> {
 }
 
 /// For every place a client whose datagrams the lost task answers.
-fn askers(cluster: &TestCluster, places: &[Place], lost: &str) -> Result<Vec<Asker>> {
+fn askers(cluster: &TestCluster, places: &[ProbeTarget], lost: &str) -> Result<Vec<Asker>> {
     let mut found = Vec::new();
     for (from, to) in places {
         let theirs = Cell::new(None);
@@ -101,7 +101,7 @@ fn askers(cluster: &TestCluster, places: &[Place], lost: &str) -> Result<Vec<Ask
     Ok(found)
 }
 
-fn begin(places: &[Place]) -> Vec<Load> {
+fn begin(places: &[ProbeTarget]) -> Vec<Load> {
     let mut by_namespace: BTreeMap<PathBuf, Vec<SocketAddr>> = BTreeMap::new();
     for (from, to) in places {
         by_namespace.entry(from.clone()).or_default().push(*to);
@@ -120,7 +120,7 @@ fn end(load: Vec<Load>) -> Result<Tally> {
 }
 
 /// Whether each of some requests is answered, at every place.
-fn is_whole(places: &[Place]) -> Result<bool> {
+fn is_whole(places: &[ProbeTarget]) -> Result<bool> {
     for (from, to) in places {
         for _ in 0..ROW {
             Waiter::connect(from, *to)?;

@@ -14,7 +14,7 @@ use std::{
 };
 use tests::{
     cluster::{ANY_DISK, Container, Load, SOON, TestCluster, namespace_of, program, program_before},
-    history::{Answer, Call, Clients, Operation, Registers, check},
+    history::{Call, ClientResponse, Clients, Operation, Registers, check},
 };
 
 /// The feature level of the released binary.
@@ -204,7 +204,7 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     for history in &histories {
         check(history).map_err(|anomaly| anyhow!("a write is lost:\n{anomaly}"))?;
     }
-    let is_change = |it: &&Operation| it.call != Call::Read && it.answer == Answer::Done;
+    let is_change = |it: &&Operation| it.call != Call::Read && it.answer == ClientResponse::Done;
     let changes = histories.iter().flatten().filter(is_change).count();
     ensure!(changes > 100, "only {changes} changes were made");
     for load in load {

@@ -7,7 +7,7 @@ use proto::model::Role;
 use std::{collections::BTreeMap, time::Duration};
 use tests::{
     cluster::{SOON, TestCluster},
-    history::{Answer, Call, Clients, Operation, Registers, check},
+    history::{Call, ClientResponse, Clients, Operation, Registers, check},
 };
 
 const ALL: [&str; 5] = ["m1", "w1", "w2", "w3", "w4"];
@@ -38,7 +38,7 @@ fn judge(histories: &[Vec<Operation>]) -> Result<()> {
     }
     let mut answered: BTreeMap<usize, Vec<Duration>> = BTreeMap::new();
     let all = histories.iter().flatten();
-    for operation in all.clone().filter(|it| it.answer != Answer::Unknown) {
+    for operation in all.clone().filter(|it| it.answer != ClientResponse::Unknown) {
         answered.entry(operation.client).or_default().push(operation.ended);
     }
     let mut longest = Duration::ZERO;
@@ -46,8 +46,8 @@ fn judge(histories: &[Vec<Operation>]) -> Result<()> {
         times.sort();
         longest = times.windows(2).map(|pair| pair[1] - pair[0]).max().unwrap_or_default().max(longest);
     }
-    let changes = all.clone().filter(|it| it.call != Call::Read && it.answer == Answer::Done).count();
-    let lost = all.clone().filter(|it| it.answer == Answer::Unknown).count();
+    let changes = all.clone().filter(|it| it.call != Call::Read && it.answer == ClientResponse::Done).count();
+    let lost = all.clone().filter(|it| it.answer == ClientResponse::Unknown).count();
     println!("{} calls, {changes} changes, {lost} without an answer; longest wait {longest:?}", all.count());
     ensure!(answered.len() == CLIENTS && changes > 100, "{} clients, {changes} changes", answered.len());
     ensure!(longest < ANSWER_TIME_MAX, "a client was without an answer for {longest:?}");
