@@ -7,7 +7,7 @@ use crate::{
     host::Host,
 };
 use hyper_util::rt::TokioIo;
-use proto::gathered::CoalescingStream;
+use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
     InfoResponse, Role, access_client::AccessClient, backups_client::BackupsClient,
     containers_client::ContainersClient, control_client::ControlClient, locks_client::LocksClient,

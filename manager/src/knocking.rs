@@ -8,7 +8,7 @@
 use crate::{leadership::Leadership, store::Store};
 use futures::{StreamExt, stream};
 use manager_core::state::State;
-use proto::{model::NodeState, nap::nap};
+use proto::{aligned_timer::nap, model::NodeState};
 use std::{net::SocketAddr, time::Duration};
 use tokio::{net::TcpStream, time::timeout};
 

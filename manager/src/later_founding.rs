@@ -16,7 +16,7 @@ use crate::{
 use manager_core::refounding;
 use pki::{Credentials, Peer};
 use proto::{
-    nap::nap,
+    aligned_timer::nap,
     wire::{GetGenerationRequest, backups_client::BackupsClient},
 };
 use std::{collections::BTreeSet, time::Duration};

@@ -17,7 +17,7 @@ use manager_core::{
     liveness::Liveness,
     reconcile::{Backlog, PAUSE_MAX, Reconciler},
 };
-use proto::{gathered::aside, model::Availability, nap::nap};
+use proto::{aligned_timer::nap, h2_coalesce::aside, model::Availability};
 use std::{
     sync::{Arc, atomic::Ordering},
     time::Duration,

@@ -5,7 +5,7 @@
 
 use futures::{StreamExt, future::BoxFuture};
 use http::{Request, Response};
-use proto::gathered::CoalescingStream;
+use proto::h2_coalesce::CoalescingStream;
 use std::convert::Infallible;
 use tokio::net::UnixListener;
 use tokio_stream::wrappers::UnixListenerStream;

@@ -7,7 +7,7 @@ use crate::{
     elections::PreVoter,
     raft::{Member, RaftId},
 };
-use proto::{model::NodeId, nap::nap};
+use proto::{aligned_timer::nap, model::NodeId};
 use std::time::Duration;
 use tokio::net::lookup_host;
 use tracing::info;

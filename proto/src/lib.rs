@@ -2,22 +2,34 @@
 //!
 //! `schema/` holds the `.proto` files, one per conversation; [`wire`] is generated from them. What
 //! arrives on the wire is turned into the checked types of [`model`] at the border, with all problems
-//! reported at once, and only those are used inside. [`gathered`] is how connections carry it, [`nap`] how whoever looks at
+//! reported at once, and only those are used inside. [`h2_coalesce`] is how connections carry it, [`aligned_timer`] how whoever looks at
 //! something now and then waits, [`log_lines`] how the log is written, and [`events`] how who follows a cluster and a node hears both.
 
+pub mod aligned_timer;
 pub mod convert;
 pub mod error_chain;
 pub mod events;
-pub mod gathered;
+pub mod h2_coalesce;
 pub mod image_reference;
 pub mod log_lines;
 pub mod model;
-pub mod nap;
 pub mod rate_limit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod tmpfs;
 pub mod wire;
+
+/// The former name of [`aligned_timer`].
+#[deprecated(note = "renamed to `aligned_timer`")]
+pub mod nap {
+    pub use super::aligned_timer::*;
+}
+
+/// The former name of [`h2_coalesce`].
+#[deprecated(note = "renamed to `h2_coalesce`")]
+pub mod gathered {
+    pub use super::h2_coalesce::*;
+}
 
 #[cfg(test)]
 #[global_allocator]

@@ -5,10 +5,10 @@ use crate::{
     ledger::{Holding, Ledger, LedgerError},
 };
 use proto::{
+    aligned_timer::nap,
     convert::check_description,
     error_chain::Chain,
     model::{GenericResources, NodeDescription, Task, TaskId},
-    nap::nap,
 };
 use std::{
     fs, io,

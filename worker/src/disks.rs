@@ -5,9 +5,9 @@
 use crate::{blocking::blocking, config::WorkerConfig};
 use nix::sys::statvfs::statvfs;
 use proto::{
+    aligned_timer::nap,
     error_chain::Chain,
     model::{DiskCondition, Reclaimed, Timestamp},
-    nap::nap,
 };
 use std::{
     fs,

@@ -6,9 +6,9 @@ use crate::{
     networks::Networks,
 };
 use proto::{
+    aligned_timer::nap,
     error_chain::Chain,
     model::{NetworkId, TaskId},
-    nap::nap,
 };
 use std::{
     collections::BTreeMap,

@@ -13,8 +13,8 @@ use futures::future::{LocalBoxFuture, join_all};
 use manager::lock::VaultError;
 use nix::sys::prctl;
 use proto::{
+    aligned_timer::{self, nap},
     error_chain::full_chain,
-    nap::{self, nap},
 };
 use std::{fs::Permissions, io, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
 use tokio::time::{Instant, timeout};
@@ -83,7 +83,7 @@ pub fn run(
 }
 
 async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result<(), DaemonError> {
-    nap::together();
+    aligned_timer::together();
     if !nix::unistd::geteuid().is_root() {
         return Err(DaemonError::NotRoot);
     }

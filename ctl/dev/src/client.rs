@@ -2,7 +2,7 @@
 
 use hyper_util::rt::TokioIo;
 use proto::{
-    gathered::CoalescingStream,
+    h2_coalesce::CoalescingStream,
     wire::{ca_client::CaClient, control_client::ControlClient, node_local_client::NodeLocalClient},
 };
 use std::{

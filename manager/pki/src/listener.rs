@@ -11,7 +11,7 @@ use futures::{
     future::{AbortHandle, Abortable},
     stream::FuturesUnordered,
 };
-use proto::gathered::CoalescingStream;
+use proto::h2_coalesce::CoalescingStream;
 use std::{
     any::Any,
     future::Future,

@@ -7,7 +7,7 @@ use crate::{
     material::{Credentials, Material, MaterialError, provider, root_store},
 };
 use hyper_util::rt::TokioIo;
-use proto::{gathered::CoalescingStream, model::NodeId};
+use proto::{h2_coalesce::CoalescingStream, model::NodeId};
 use rustls::{
     ClientConfig, DigitallySignedStruct, SignatureScheme,
     client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier},

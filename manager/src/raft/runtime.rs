@@ -3,7 +3,7 @@
 
 use super::settings::HEARTBEATS_APART;
 use openraft::{AsyncRuntime, OptionalSend, TokioRuntime as Tokio};
-use proto::nap::next_pulse;
+use proto::aligned_timer::next_pulse;
 use std::time::Duration;
 
 /// openraft counts from when it has sent a heartbeat, which on a busy machine is well after the tick that led to it. What this leaves of

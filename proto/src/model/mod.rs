@@ -22,12 +22,12 @@ pub mod external_ca;
 pub mod extra_host;
 pub mod generation;
 pub mod generic_resource;
-pub mod grant;
 pub mod host_ip;
 pub mod id;
 pub mod image_watch;
 pub mod io_limits;
 pub mod job;
+pub mod join_token;
 pub mod lock;
 pub mod log;
 pub mod mac_address;
@@ -41,7 +41,6 @@ pub mod network_kind;
 pub mod node;
 pub mod payload;
 pub mod permission;
-pub mod person;
 pub mod placement_rules;
 pub mod platform;
 pub mod port;
@@ -50,17 +49,17 @@ pub mod probe;
 pub mod problem;
 pub mod rebalance;
 pub mod registry_login;
-pub mod remark;
 pub mod resources;
 pub mod revision;
 pub mod rollout;
 pub mod root_rotation;
 pub mod scaling_pace;
 pub mod schedule;
-pub mod seldom;
 pub mod service;
 pub mod signal;
+pub mod sparse;
 pub mod stack;
+pub mod status_message;
 pub mod sysctl;
 pub mod tag_range;
 pub mod taint;
@@ -69,6 +68,7 @@ pub mod task_state;
 pub mod template;
 pub mod time;
 pub mod ulimit;
+pub mod user;
 
 pub use address_pools::AddressPools;
 pub use affinity::{Affinity, AffinityTo, TasksOf};
@@ -97,12 +97,12 @@ pub use generation::Generation;
 pub use generic_resource::{
     GenericResource, GenericResourceError, GenericResources, check_generic_name, parse_generic_resources,
 };
-pub use grant::LimitedJoinToken;
 pub use host_ip::{HostIp, HostIpError};
 pub use id::{ClusterId, Id, IdSource, NetworkId, NodeId, PayloadId, PersonId, ServiceId, StackId, TaskId};
 pub use image_watch::{FOLLOW_INTERVAL, ImageUpdate, ImageUpdates, ImageWatch};
 pub use io_limits::{DeviceRate, IoLimits, RateKind};
 pub use job::{JobConfig, JobEnd, JobRun};
+pub use join_token::LimitedJoinToken;
 pub use lock::Lock;
 pub use mac_address::MacAddress;
 pub use min_available::{MinAvailable, MinAvailableError};
@@ -123,7 +123,6 @@ pub use payload::{
     Roll,
 };
 pub use permission::Permission;
-pub use person::{TokenDigest, User, UserRole};
 pub use placement_rules::{MaxReplicasPer, PlacementRules, PlacementStrategy};
 pub use platform::{Platform, PlatformError};
 pub use port::{CHOSEN_PORTS, PortMode, PortProtocol, PortTraffic, PublishedPort};
@@ -132,7 +131,6 @@ pub use probe::{Probe, ProbeKind, ProbeRole};
 pub use problem::{Problem, Problems};
 pub use rebalance::{Moved, Rebalance, RebalanceMode};
 pub use registry_login::{RegistryLogin, SharedLogin};
-pub use remark::StatusMessage;
 pub use resources::{Limits, Reservations, SwapLimit};
 pub use revision::{REVISIONS_MAX, Revision, RevisionMark};
 pub use rollout::{
@@ -141,12 +139,13 @@ pub use rollout::{
 pub use root_rotation::RootRotation;
 pub use scaling_pace::{ScalingPace, ScalingStep, StepChoice, StepSize};
 pub use schedule::{CronExpression, Overlap, Schedule, ZoneName};
-pub use seldom::SparseBox;
 pub use service::{
     PreviousSpec, RestartCondition, RestartPolicy, Service, ServiceMode, ServiceSpec, TaskNetwork, TaskSpec,
 };
 pub use signal::Signal;
+pub use sparse::SparseBox;
 pub use stack::{Stack, StackCondition, StackDependency, StackService, StackSpec};
+pub use status_message::StatusMessage;
 pub use sysctl::Sysctl;
 pub use tag_range::{TagRange, TagRangeError};
 pub use taint::{Taint, TaintAge, TaintEffect, Toleration};
@@ -158,6 +157,7 @@ pub use task_state::TaskState;
 pub use template::{Template, TemplateField};
 pub use time::Timestamp;
 pub use ulimit::Ulimit;
+pub use user::{TokenDigest, User, UserRole};
 
 // Former names, kept for existing clients.
 #[allow(deprecated)]
@@ -165,25 +165,49 @@ pub use ulimit::Ulimit;
 pub use cluster::LetGo;
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use grant::Grant;
+pub use join_token::Grant;
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use payload::Edition;
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use person::Level;
+pub use sparse::Seldom;
 #[allow(deprecated)]
 #[doc(hidden)]
-pub use person::Person;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use remark::Remark;
-#[allow(deprecated)]
-#[doc(hidden)]
-pub use seldom::Seldom;
+pub use status_message::Remark;
 #[allow(deprecated)]
 #[doc(hidden)]
 pub use task::Unusual;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use user::Level;
+#[allow(deprecated)]
+#[doc(hidden)]
+pub use user::Person;
 
 #[cfg(test)]
 mod text_tests;
+
+/// The former name of [`join_token`].
+#[deprecated(note = "renamed to `join_token`")]
+pub mod grant {
+    pub use super::join_token::*;
+}
+
+/// The former name of [`user`].
+#[deprecated(note = "renamed to `user`")]
+pub mod person {
+    pub use super::user::*;
+}
+
+/// The former name of [`status_message`].
+#[deprecated(note = "renamed to `status_message`")]
+pub mod remark {
+    pub use super::status_message::*;
+}
+
+/// The former name of [`sparse`].
+#[deprecated(note = "renamed to `sparse`")]
+pub mod seldom {
+    pub use super::sparse::*;
+}

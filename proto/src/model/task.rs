@@ -2,7 +2,7 @@
 
 use super::{
     GenericResources, Moved, NetworkAddress, NodeId, Preemptor, ServiceId, ServiceSpec, SparseBox,
-    StatusMessage, TaskConnection, TaskId, TaskState, Timestamp, seldom::Empty,
+    StatusMessage, TaskConnection, TaskId, TaskState, Timestamp, sparse::Empty,
 };
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops::Deref, sync::Arc};

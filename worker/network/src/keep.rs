@@ -11,7 +11,7 @@ use std::pin::{Pin, pin};
 use std::time::{Duration, Instant};
 
 use futures::FutureExt;
-use proto::nap::ticks;
+use proto::aligned_timer::ticks;
 use proto::{error_chain::full_chain, model::NetworkId};
 use tokio::time::sleep;
 use tracing::warn;

@@ -1,6 +1,6 @@
 //! Notices processes that the kernel has killed because memory was used up, while their container runs on.
 
-use proto::nap::nap;
+use proto::aligned_timer::nap;
 use std::time::Duration;
 use worker_runtime::Running;
 

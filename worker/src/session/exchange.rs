@@ -6,8 +6,8 @@ use crate::{
     networks::Networks, payloads::SecretStore, registry_logins::CredentialStore,
 };
 use proto::{
+    aligned_timer::ticks,
     model::{DiskCondition, GenericResources},
-    nap::ticks,
     wire::{
         AgentMessage, AwaitedServices, Goodbye, Heartbeat, ManagerMessage, NetworkQuestion, PluginNames,
         agent_message, manager_message,

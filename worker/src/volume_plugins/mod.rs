@@ -18,7 +18,7 @@ pub(crate) use finding::FindError;
 use crate::blocking::blocking;
 use client::Address;
 use finding::Folders;
-use proto::{model::VolumePlugin, nap::nap};
+use proto::{aligned_timer::nap, model::VolumePlugin};
 use serde::Deserialize;
 use serde_json::{Value, json};
 use std::{
