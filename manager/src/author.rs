@@ -6,7 +6,7 @@ use crate::{
     store::{ProposeError, Store},
 };
 use manager_core::{
-    people,
+    authz,
     state::{AuditEvent, Change, ObjectId, State, Transaction},
 };
 use proto::model::{Name, User};
@@ -32,7 +32,7 @@ impl Author {
     /// What they are shown of the state. What a change is decided from is all of it: the change itself is looked at later.
     pub fn seen(&self, state: State) -> State {
         match &self.person {
-            Some(person) if self.reads => people::seen(person, &state),
+            Some(person) if self.reads => authz::seen(person, &state),
             _ => state,
         }
     }
@@ -44,7 +44,7 @@ impl Author {
 
     /// Whether an object belongs to others.
     pub fn lacks(&self, state: &State, object: ObjectId) -> bool {
-        self.person.as_ref().is_some_and(|person| !people::is_own(person, state, object))
+        self.person.as_ref().is_some_and(|person| !authz::is_own(person, state, object))
     }
 
     /// Refuses changes that they may not make; the others go on with a word of who makes them.
@@ -61,9 +61,9 @@ impl Author {
         }
         let after = tried.as_ref().unwrap_or(before);
         if let Some(person) = &self.person {
-            people::check(person, before, after, changes())?;
+            authz::check(person, before, after, changes())?;
         }
-        let objects = people::deeds(before, after, changes());
+        let objects = authz::deeds(before, after, changes());
         if !objects.is_empty()
             && let Some(deed) = self.deed(before, objects)
             && let Some(last) = batch.last_mut()

@@ -7,8 +7,11 @@ use crate::{
     store::{ProposeError, Store},
 };
 use manager_core::{
-    admission::{Admission, admit},
-    fence, renewal,
+    cluster::{
+        fence,
+        join_tokens::{Admission, admit},
+        renewal,
+    },
     requests::node,
     state::{Change, Refusal, State},
 };

@@ -1,4 +1,4 @@
-//! Standing for election: carries out what `manager_core::elections` decides, in the place of openraft's own timers, which
+//! Standing for election: carries out what `manager_core::cluster::elections` decides, in the place of openraft's own timers, which
 //! know neither whether a leader is gone or late nor whether anyone would vote for this manager.
 
 mod memory;
@@ -11,7 +11,7 @@ pub use succession::{LeaderTransfer, take_over};
 pub use voter::PreVoter;
 
 use crate::raft::{Member, RaftId};
-use manager_core::elections::{Step, View, next};
+use manager_core::cluster::elections::{Step, View, next};
 use openraft::{ServerState, metrics::RaftServerMetrics};
 use std::{collections::BTreeSet, time::Duration};
 use succession::release;

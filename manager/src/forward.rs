@@ -16,7 +16,7 @@ use crate::{
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, header::AUTHORIZATION, request::Parts};
 use http_body_util::Full;
-use manager_core::people::Proof;
+use manager_core::authz::Proof;
 use proto::model::{NodeId, Role, Timestamp};
 use std::{error::Error, str::FromStr};
 use tonic::{ConnectError, Status, body::Body, metadata::MetadataValue, transport::Channel};

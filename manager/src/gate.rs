@@ -21,7 +21,8 @@ use futures::future::BoxFuture;
 use http::{Request, Response};
 use http_body_util::Full;
 use manager_core::{
-    fence, people,
+    authz,
+    cluster::fence,
     state::{ObjectId, State},
 };
 use pki::PeerInfo;
@@ -166,7 +167,7 @@ impl AuthLayer {
         match caller.kind {
             CallerKind::Node { node, is_late: true, .. } => self.store.latest().node(node).is_some(),
             CallerKind::Local | CallerKind::Node { .. } => true,
-            CallerKind::Person(proof) => people::find(&self.store.snapshot(), proof).is_some(),
+            CallerKind::Person(proof) => authz::find(&self.store.snapshot(), proof).is_some(),
             CallerKind::Stranger => false,
         }
     }
@@ -266,7 +267,7 @@ fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<User>, S
     if rule.who == Who::Anyone {
         return Ok(None);
     }
-    let person = people::find(state, proof).ok_or_else(|| {
+    let person = authz::find(state, proof).ok_or_else(|| {
         Status::unauthenticated(
             "the cluster knows no user by this token or certificate (any more): ask an admin for a new one (`shoal user create`)",
         )

@@ -5,7 +5,7 @@ use crate::{
     clock::new_secret,
     status::{of_problems, of_sign, of_signers},
 };
-use manager_core::signers;
+use manager_core::cluster::signers;
 use pki::{
     Authority, Credentials, Issue,
     authority::AuthorityError,

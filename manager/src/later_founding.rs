@@ -13,7 +13,7 @@ use crate::{
     raft::{AddressBook, Member, Raft, RaftId},
     store::Store,
 };
-use manager_core::refounding;
+use manager_core::cluster::force_new_cluster;
 use pki::{Credentials, Peer};
 use proto::{
     aligned_timer::nap,
@@ -106,7 +106,7 @@ impl StaleGenerationCheck {
             self.addresses.find(*id).map_or_else(|| member.addr.clone(), |it| it.addr)
         };
         let mut silent: BTreeSet<String> = silent.map(addr).collect();
-        silent.extend(refounding::absent(&state, self.clock.now()));
+        silent.extend(force_new_cluster::absent(&state, self.clock.now()));
         if !silent.is_empty() {
             silent.extend(self.further.iter().cloned());
         }

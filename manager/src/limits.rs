@@ -5,7 +5,7 @@ use crate::{
     access::caller::{Caller, CallerKind},
     bodies::Room,
 };
-use manager_core::people::Proof;
+use manager_core::authz::Proof;
 use proto::rate_limit::{Rate, Rates};
 use std::{
     net::{IpAddr, Ipv6Addr},

@@ -1,7 +1,7 @@
 //! Which members the consensus group is to lose, and whom it may take in.
 
 use crate::raft::{RaftId, incarnation_of};
-use manager_core::{fence, state::State};
+use manager_core::{cluster::fence, state::State};
 use proto::model::{NodeId, Role};
 use std::collections::{BTreeMap, BTreeSet};
 

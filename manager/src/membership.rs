@@ -12,9 +12,8 @@ use crate::{
     store::{ProposeError, Store},
 };
 use manager_core::{
-    fence,
+    cluster::{fence, membership, replacement},
     liveness::Liveness,
-    membership, replacement,
     state::{Change, Expect, ObjectId, Refusal, State, Transaction},
 };
 use openraft::{

@@ -10,7 +10,7 @@ use crate::{
     raft::{Feed, Member, RaftId, StateMachine, TypeConfig, incarnation_of, log_audit},
 };
 use futures::future::BoxFuture;
-use manager_core::{refounding::refounded, state::State};
+use manager_core::{cluster::force_new_cluster::refounded, state::State};
 use manager_store::raft::{DiskThread, LogStore, RaftStoreError, SnapshotStore};
 use openraft::{
     CommittedLeaderId, LogId, Membership, RaftLogReader, SnapshotMeta, StorageError, StoredMembership, Vote,

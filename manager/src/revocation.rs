@@ -4,7 +4,7 @@ use bytes::Bytes;
 use http::{HeaderMap, Response};
 use http_body::Frame;
 use manager_core::{
-    people::{self, Proof},
+    authz::{self, Proof},
     state::State,
 };
 use std::{
@@ -30,7 +30,7 @@ pub(crate) fn while_known(
     mut states: watch::Receiver<State>,
 ) -> Response<Body> {
     let removed = Box::pin(async move {
-        if states.wait_for(|state| people::find(state, proof).is_none()).await.is_err() {
+        if states.wait_for(|state| authz::find(state, proof).is_none()).await.is_err() {
             // This manager stops, which ends the answer by itself.
             pending::<()>().await;
         }

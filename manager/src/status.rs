@@ -2,14 +2,12 @@
 
 use crate::{author::Author, store::ProposeError};
 use manager_core::{
-    membership::MembershipError,
+    cluster::{membership::MembershipError, root_rotation::RootRotationError, signers::SignersError},
     requests::{
         attachment::AttachmentError, connection::ConnectionError, container::ContainerError, find::FindError,
         grant::GrantError, network::NetworkError, node::NodeError, payload::PayloadError,
         person::PersonError, registry_login::SharedLoginError, service::ServiceError,
     },
-    root_rotation::RootRotationError,
-    signers::SignersError,
     state::Refusal,
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};

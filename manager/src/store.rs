@@ -10,7 +10,7 @@ use barrier::ReadIndex;
 use entry_size::Part;
 use futures::future::BoxFuture;
 use manager_core::{
-    people::Denied,
+    authz::Denied,
     state::{Refusal, State, Transaction},
 };
 use openraft::{

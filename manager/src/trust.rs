@@ -8,10 +8,12 @@ use crate::{
     store::{ProposeError, Store},
 };
 use manager_core::{
-    admission,
+    cluster::{
+        join_tokens,
+        root_rotation::{self, PATIENCE},
+        signers,
+    },
     requests::grant,
-    root_rotation::{self, PATIENCE},
-    signers,
     state::{Refusal, State, Transaction},
 };
 use pki::{Credentials, JoinToken};
@@ -66,7 +68,7 @@ impl trust_server::Trust for TrustService {
             let expires_at = life.map(|life| now + life);
             let made = LimitedJoinToken {
                 role,
-                token: admission::digest(&secret),
+                token: join_tokens::digest(&secret),
                 created_at: now,
                 expires_at,
                 uses_left,

@@ -8,8 +8,7 @@
 #![allow(clippy::disallowed_types, clippy::disallowed_methods)]
 
 use manager_core::{
-    assignments::SentAssignments,
-    audience::News,
+    dispatch::{affected_nodes::News, assignments::SentAssignments},
     networks::Tables,
     reconcile::Reconciler,
     testing::{TestHarness, network_spec, node, service},

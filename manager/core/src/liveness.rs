@@ -22,8 +22,8 @@
 
 use crate::{
     Decision,
+    cluster::force_new_cluster::CALL_TIME_MAX,
     moment::Moment,
-    refounding::CALL_TIME_MAX,
     state::{Change, ObjectId, State},
 };
 use proto::model::{

@@ -2,10 +2,12 @@
 
 use super::*;
 use crate::{
-    backups,
+    cluster::{
+        backups,
+        force_new_cluster::CALL_TIME_MAX,
+        replacement::{ELIGIBLE, MANAGER_LABEL},
+    },
     liveness::ORPHANED_AFTER,
-    refounding::CALL_TIME_MAX,
-    replacement::{ELIGIBLE, MANAGER_LABEL},
     testing::{MISSING_IMAGE, ServiceBuilder, TestHarness, node, service},
 };
 use proto::model::{

@@ -2,7 +2,7 @@
 
 use crate::clock::timestamp;
 use http::{HeaderMap, header::AUTHORIZATION};
-use manager_core::people::Proof;
+use manager_core::authz::Proof;
 use pki::{ApiToken, Identity, NodeIdentity, PeerInfo};
 use proto::model::{NodeId, Role, Timestamp};
 use std::net::IpAddr;

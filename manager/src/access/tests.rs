@@ -1,7 +1,7 @@
 //! The table of who may call what.
 
 use super::*;
-use manager_core::people::Proof;
+use manager_core::authz::Proof;
 use proto::model::{NodeId, PersonId, Timestamp, TokenDigest};
 
 /// Who may call what, as the tests of a whole cluster find it too.

@@ -2,7 +2,7 @@
 
 use super::{BackupError, BackupKey, Folder, seal};
 use crate::{clock::Clock, store::Store};
-use manager_core::{backups, state::State};
+use manager_core::{cluster::backups, state::State};
 use proto::model::{Cluster, Timestamp};
 use std::{io, time::Duration};
 use tokio::time::sleep;

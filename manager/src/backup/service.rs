@@ -8,7 +8,7 @@ use crate::{
 };
 use futures::stream;
 use manager_core::{
-    backups,
+    cluster::backups,
     state::{Refusal, State, Transaction},
 };
 use proto::{

@@ -2,7 +2,7 @@
 //! numbers that the managers keep.
 
 use manager_core::{
-    ports,
+    networks::ports,
     requests::find::{self, FindError},
     state::State,
 };

@@ -8,7 +8,7 @@ use crate::{
     status::{of_problems, of_propose, of_signers},
 };
 use manager_core::{
-    lock, root_rotation, signers,
+    cluster::{autolock, root_rotation, signers},
     state::{Change, Expect, ObjectId, State, Transaction},
 };
 use pki::{JoinToken, brought::settle_roots};
@@ -42,7 +42,7 @@ impl ControlService {
             let with_them = Cluster { spec: spec.clone(), ..Cluster::clone(&cluster) };
             incoming_root::try_out(&with_them, &self.credentials).await?;
         }
-        let changed = lock::with_settings(&cluster, spec, UnlockKey::new_secret);
+        let changed = autolock::with_settings(&cluster, spec, UnlockKey::new_secret);
         self.put_cluster(version, changed).await?;
         described(&self.store.snapshot())
     }

@@ -7,9 +7,9 @@ use crate::{
     store::ProposeError,
 };
 use manager_core::{
+    authz::note_volumes,
     cron,
-    people::note_volumes,
-    ports,
+    networks::ports,
     requests::{
         data, find, registry_login,
         service::{self, Control},

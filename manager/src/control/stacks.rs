@@ -7,8 +7,8 @@ use crate::{
     store::ProposeError,
 };
 use manager_core::{
+    authz::note_volumes,
     liveness::Liveness,
-    people::note_volumes,
     requests::{
         find, registry_login,
         stack::{self, Action, NewIds, StackChange, StackObject},

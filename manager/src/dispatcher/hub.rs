@@ -3,11 +3,13 @@
 use super::{awaited::WakeRequests, loads::Loads, tables::SharedTables, turns::FanoutLimit};
 use crate::{clock::Clock, raft::Changes, store::Store};
 use manager_core::{
-    audience::{AffectedNodes, Concerned, News},
+    dispatch::{
+        affected_nodes::{AffectedNodes, Concerned, News},
+        network_acks::Reached,
+    },
     liveness,
     networks::Tables,
     state::{Event, EventKind, ObjectId, State},
-    under_way::Reached,
 };
 use proto::{
     model::{NodeId, TaskId, Timestamp},

@@ -3,7 +3,7 @@
 use super::*;
 use futures::FutureExt;
 use manager_core::{
-    assignments::SentAssignments,
+    dispatch::assignments::SentAssignments,
     reconcile,
     state::{Change, Transaction},
     testing::{TestHarness, network_in, network_spec, node, service},

@@ -6,10 +6,9 @@ use super::{
     service::DispatcherService,
 };
 use manager_core::{
-    assignments::SentAssignments,
+    dispatch::{assignments::SentAssignments, network_acks::NetworkAcks},
     requests::registry_login::login_for,
     state::{State, Transaction},
-    under_way::NetworkAcks,
 };
 use proto::{
     model::{CarriedOut, DesiredState, NodeId, Role, Task, TaskState, Timestamp},

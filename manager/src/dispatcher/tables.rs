@@ -1,7 +1,11 @@
 //! What nodes know of networks, and which tasks are held until they do; worked out once for each state,
 //! whatever the number of sessions.
 
-use manager_core::{network_news::NetworkUpdates, networks::Tables, state::State, under_way::Reached};
+use manager_core::{
+    dispatch::{network_acks::Reached, network_updates::NetworkUpdates},
+    networks::Tables,
+    state::State,
+};
 use proto::model::{NodeId, TaskId, Timestamp};
 use std::{
     collections::BTreeSet,

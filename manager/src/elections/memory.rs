@@ -7,7 +7,7 @@
 use super::{PreVoter, succession::news_of, voter::CANVASS_TIME_MAX};
 use crate::raft::{RaftId, vote_id};
 use futures::future::join_all;
-use manager_core::promise::{EntryId, Forgotten, RaftWatermark, VoteId, forgotten};
+use manager_core::cluster::raft_watermark::{EntryId, Forgotten, RaftWatermark, VoteId, forgotten};
 use proto::wire::ManagerPromise;
 use std::sync::{Arc, Mutex, PoisonError};
 use storage::sabotage::Sabotage;

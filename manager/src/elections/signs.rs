@@ -1,6 +1,6 @@
 //! What this manager notices of the leader: when it has last heard one, who hangs up, and what came of asking.
 
-use manager_core::elections::Leader;
+use manager_core::cluster::elections::Leader;
 use proto::model::NodeId;
 use std::{
     collections::BTreeMap,

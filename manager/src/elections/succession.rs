@@ -10,7 +10,7 @@ use crate::{
     store::Store,
 };
 use futures::{StreamExt, stream::FuturesUnordered};
-use manager_core::elections::{self, Successor, is_majority};
+use manager_core::cluster::elections::{self, Successor, is_majority};
 use openraft::{
     CommittedLeaderId, LogId, Vote,
     network::{RPCOption, RaftNetwork, RaftNetworkFactory},

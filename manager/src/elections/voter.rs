@@ -3,9 +3,9 @@
 use super::{FailureDetector, memory::RollbackGuard, signs::LeaderProbe};
 use crate::raft::{Member, Network, Raft, RaftId, entry_id};
 use futures::{StreamExt, stream::FuturesUnordered};
-use manager_core::{
+use manager_core::cluster::{
     elections::{Leader, is_majority, would_vote},
-    promise::EntryId,
+    raft_watermark::EntryId,
 };
 use openraft::ServerState;
 use proto::{

@@ -7,7 +7,7 @@ use crate::{
     store::{ProposeError, Store},
 };
 use manager_core::{
-    lock::{self, LockError},
+    cluster::autolock::{self, LockError},
     state::{Refusal, State, Transaction},
 };
 use proto::{
@@ -36,7 +36,7 @@ pub async fn lock_all(store: &Store, now: Timestamp) -> Result<(), Status> {
         let state = store.current().await.map_err(of_propose)?;
         let cluster = state.cluster().ok_or_else(|| Status::unavailable("there is no cluster yet"))?;
         let spec = ClusterSpec { autolock: true, ..cluster.spec.clone() };
-        let locked = lock::with_settings(cluster, spec, UnlockKey::new_secret);
+        let locked = autolock::with_settings(cluster, spec, UnlockKey::new_secret);
         match store.propose(Transaction::of_cluster(locked, now)).await {
             // Somebody else changed the cluster at the same moment.
             Err(ProposeError::Refused(Refusal::Stale { .. })) => {}
@@ -68,7 +68,7 @@ impl locks_server::Locks for LocksService {
         let store = self.store.by(author_of(&request)?);
         loop {
             let state = store.current().await.map_err(of_propose)?;
-            let rotated = lock::rotate(&state, self.clock.now(), UnlockKey::new_secret());
+            let rotated = autolock::rotate(&state, self.clock.now(), UnlockKey::new_secret());
             let rotated =
                 rotated.map_err(|error: LockError| Status::failed_precondition(error.to_string()))?;
             match store.propose(rotated).await {

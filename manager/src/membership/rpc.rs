@@ -7,8 +7,10 @@ use crate::{
     status::{of_membership, of_propose},
 };
 use manager_core::{
-    fence,
-    membership::{LEFT, check_demotion, departure, record_of_leaving, removal},
+    cluster::{
+        fence,
+        membership::{LEFT, check_demotion, departure, record_of_leaving, removal},
+    },
     state::State,
 };
 use proto::{

@@ -10,7 +10,7 @@
 
 use super::{Raft, RaftId, TypeConfig};
 use futures::FutureExt;
-use manager_core::elections::HEARTBEAT;
+use manager_core::cluster::elections::HEARTBEAT;
 use openraft::{
     LogId,
     error::RaftError,

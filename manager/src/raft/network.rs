@@ -9,7 +9,7 @@ use super::{
     pieces::{SnapshotProgress, Taken},
     vote_id,
 };
-use manager_core::promise::{EntryId, RaftWatermark};
+use manager_core::cluster::raft_watermark::{EntryId, RaftWatermark};
 use manager_store::raft::Synced;
 use openraft::{
     LogId,

@@ -1,7 +1,7 @@
 //! What each manager is known to have promised.
 
 use super::RaftId;
-use manager_core::promise::{EntryId, RaftWatermark, VoteId};
+use manager_core::cluster::raft_watermark::{EntryId, RaftWatermark, VoteId};
 use openraft::{LogId, Vote};
 use proto::wire::ManagerPromise;
 use std::{

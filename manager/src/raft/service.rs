@@ -14,9 +14,9 @@ use crate::{
     store::Store,
 };
 use futures::{StreamExt, TryStreamExt, stream::BoxStream};
-use manager_core::{
+use manager_core::cluster::{
     fence::{self, Fenced},
-    promise::RaftWatermark,
+    raft_watermark::RaftWatermark,
 };
 use openraft::{
     ServerState, Vote,

@@ -1,6 +1,6 @@
 //! How the consensus group keeps time.
 
-use manager_core::elections::{CANDIDACY, HEARTBEAT, LEASE};
+use manager_core::cluster::elections::{CANDIDACY, HEARTBEAT, LEASE};
 use openraft::{Config, ConfigError, SnapshotPolicy};
 use std::time::Duration;
 

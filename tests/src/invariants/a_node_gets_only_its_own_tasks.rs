@@ -4,7 +4,7 @@
 //! Seen red: with tasks told by `SentAssignments::tell` before they are assigned.
 
 use super::{Broken, Kept, named};
-use manager_core::{assignments::Assignments, state::State};
+use manager_core::{dispatch::assignments::Assignments, state::State};
 use proto::model::{NodeId, TaskState};
 
 /// Looks at what a node is about to be told.

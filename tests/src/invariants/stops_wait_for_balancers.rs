@@ -5,7 +5,11 @@
 
 use super::{Broken, Kept, named};
 use crate::sim::hosts::Host;
-use manager_core::{assignments::Assignments, drains::PATIENCE, networks::Tables, state::State};
+use manager_core::{
+    dispatch::{assignments::Assignments, connection_drain::PATIENCE},
+    networks::Tables,
+    state::State,
+};
 use proto::model::{DesiredState, NetworkId, NodeState, Task, TaskId, Timestamp};
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -8,12 +8,14 @@ use super::{
 };
 use crate::invariants::a_node_gets_only_its_own_tasks;
 use manager_core::{
-    assignments::SentAssignments,
-    audience::{Concerned, News},
+    dispatch::{
+        affected_nodes::{Concerned, News},
+        assignments::SentAssignments,
+        network_acks::{NetworkAcks, Reached},
+    },
     liveness::Contact,
     networks::Tables,
     state::{Change, Event, Expect, ObjectId, Transaction},
-    under_way::{NetworkAcks, Reached},
 };
 use proto::{
     model::{

@@ -11,11 +11,10 @@ use super::{
 };
 use crate::invariants;
 use manager_core::{
-    audience::AffectedNodes,
     autoscaler::{Autoscaler, Usage},
+    dispatch::{affected_nodes::AffectedNodes, network_updates::NetworkUpdates},
     image_watch::Rounds,
     liveness::{Contact, Liveness},
-    network_news::NetworkUpdates,
     rebalancer,
     reconcile::Reconciler,
     state::{Event, Refusal, State},

@@ -1,7 +1,7 @@
 //! Stories of tasks that are stopped while others stand in for them: nobody loses them before all who send connections
 //! there have let go.
 
-use manager_core::{drains::PATIENCE, testing::service};
+use manager_core::{dispatch::connection_drain::PATIENCE, testing::service};
 use proto::model::{ServiceId, ServiceMode};
 use std::time::Duration;
 use tests::sim::{Failure, Settings, World};

@@ -22,17 +22,17 @@ mod idle_tests;
 #[cfg(test)]
 mod properties;
 mod readings;
+mod recommendation;
 #[cfg(test)]
 mod schedule_tests;
 mod schedules;
 #[cfg(test)]
 mod tests;
-mod wish;
 
 pub use connections::{Connections, NewConnections, counts_connections};
 pub use history::History;
 pub use readings::{TaskUse, Usage};
-pub use wish::{Reading, Recommendation};
+pub use recommendation::{Reading, Recommendation};
 
 use crate::{
     networks,
@@ -190,7 +190,7 @@ fn wishes(
     let of_tasks = shares.into_iter().filter_map(|(figure, target)| {
         let target = target?;
         let readings = readings::of(state, service, usage, figure, now);
-        let wish = wish::by_share(figure.name(), current, (target, bounds.tolerance), &readings);
+        let wish = recommendation::by_share(figure.name(), current, (target, bounds.tolerance), &readings);
         // Memory is held without work, too.
         Some(Recommendation { has_work: wish.has_work && figure == MetricKind::Cpu, ..wish })
     });
@@ -198,16 +198,16 @@ fn wishes(
     let answer_to =
         |query: &MetricQuery| answer.filter(|(asked, _)| asked == query).map(|(_, answer)| answer);
     let of_query = bounds.query.as_ref().map(|query| match answer_to(query) {
-        Some(Ok(value)) => wish::by_value(current, (query.target, bounds.tolerance), *value),
+        Some(Ok(value)) => recommendation::by_value(current, (query.target, bounds.tolerance), *value),
         Some(Err(error)) => Recommendation::unknown(format!("query: {error}")),
         None => Recommendation::unknown("query: not answered yet".to_owned()),
     });
     let of_connections = bounds.connections.map(|target| {
         let told = connections::of(state, service, &usage.connections, now);
-        wish::by_connections(current, (target, bounds.tolerance), &told)
+        recommendation::by_connections(current, (target, bounds.tolerance), &told)
     });
     let wishes: Vec<Recommendation> = of_tasks.chain(of_query).chain(of_connections).collect();
-    if wishes.is_empty() { vec![wish::fewest(current, bounds.min)] } else { wishes }
+    if wishes.is_empty() { vec![recommendation::fewest(current, bounds.min)] } else { wishes }
 }
 
 /// Decides one service's number by what its load wishes for.

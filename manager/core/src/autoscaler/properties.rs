@@ -1,6 +1,6 @@
 //! What holds of the rule for every load and all bounds.
 
-use super::{History, Reading, decide, wish};
+use super::{History, Reading, decide, recommendation};
 use proptest::prelude::*;
 use proto::model::{Autoscale, ScalingPace, ScalingStep, StepChoice, StepSize, Timestamp};
 use std::{ops::Range, time::Duration};
@@ -41,7 +41,7 @@ fn run(bounds: &Autoscale, first: u32, steps: u32, load: impl Fn(u32, u32) -> Ve
     for step in 0..steps {
         now = now + STEP;
         let target = (bounds.cpu.unwrap_or(1), bounds.tolerance);
-        let wish = wish::by_share("cpu", current, target, &load(step, current));
+        let wish = recommendation::by_share("cpu", current, target, &load(step, current));
         current = decide(bounds, current, vec![wish], &mut history, now).replicas;
         numbers.push(current);
     }
@@ -112,7 +112,7 @@ proptest! {
         let all = vec![Reading::Used(each.into()); current];
         let mut some = all.clone();
         some.iter_mut().take(silent).for_each(|reading| *reading = Reading::Silent);
-        let wished = |readings: &[Reading]| wish::by_share("cpu", current as u32, (target, 10), readings).replicas;
+        let wished = |readings: &[Reading]| recommendation::by_share("cpu", current as u32, (target, 10), readings).replicas;
         let (known, guessed) = (wished(&all).unwrap_or(0) as usize, wished(&some).map(|number| number as usize));
         // Between what is wished for when all is known and the present number.
         let range = known.min(current)..=known.max(current);

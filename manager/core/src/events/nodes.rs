@@ -1,7 +1,7 @@
 //! Events of nodes.
 
 use super::{Action, ClusterEvent, Kind, action, named, note};
-use crate::{state::State, taints};
+use crate::{orchestrator::taints, state::State};
 use proto::model::{DiskCondition, Node};
 use std::sync::Arc;
 

@@ -1,5 +1,6 @@
 //! Networks as nodes see them: which a task is in, and what each node that takes part is told.
 
+pub mod ports;
 mod tables;
 
 pub use tables::{Drained, Table, Tables};

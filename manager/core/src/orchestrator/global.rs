@@ -16,10 +16,9 @@ use super::{
 use crate::{
     Decision,
     decision::unchanged,
-    placement,
+    orchestrator::{placement, taints},
     reconcile::Scope,
     state::{Change, Expect, ObjectId, State},
-    taints,
     updater::canary,
 };
 use proto::model::{

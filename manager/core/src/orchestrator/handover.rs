@@ -16,9 +16,9 @@ use super::{
 };
 use crate::{
     Decision,
-    budget::{as_seen, serves},
     decision::unchanged,
     moment::Moment,
+    orchestrator::budget::{as_seen, serves},
     reconcile::Scope,
     state::{Change, State},
     updater::{canary, late_at},

@@ -17,17 +17,20 @@
 //! Whoever replaces a task stops the old and makes the new one in the same transaction, so that a
 //! slot is never seen empty in between.
 
+pub(crate) mod budget;
+pub mod enforcer;
 pub mod global;
 pub mod handover;
 pub mod job;
+pub mod placement;
 pub mod replicated;
 pub mod restart;
 pub(crate) mod slots;
+pub mod taints;
+pub mod volume_binding;
 
 use crate::{
-    homes, placement,
     state::{Change, NewTask, State, new_task_id},
-    taints,
     updater::canary,
 };
 use proto::model::{
@@ -105,10 +108,10 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
     let (spec, _) = canary::wanted(service, slot);
     let is_written = || match slot {
         SlotKey::Replica(_) => {
-            state.homes_of(spec, slot).any(|(volume, _)| homes::is_exclusive(&spec.task, volume))
+            state.homes_of(spec, slot).any(|(volume, _)| volume_binding::is_exclusive(&spec.task, volume))
         }
         // The next task is on the same node in any case.
-        SlotKey::Node(_) => homes::handed_over(&spec.task).is_some(),
+        SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),
     };
     if order == RolloutOrder::StartFirst && is_written() { RolloutOrder::StopFirst } else { order }
 }

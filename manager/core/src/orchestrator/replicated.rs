@@ -11,9 +11,8 @@ use super::{
 };
 use crate::{
     Decision,
-    budget::serves,
     decision::unchanged,
-    homes,
+    orchestrator::{budget::serves, volume_binding},
     reconcile::Scope,
     state::{Change, State},
     updater::canary,
@@ -63,7 +62,7 @@ pub(crate) fn decide(
             }
         } else {
             let count = filled.len() - wanted;
-            let has_data = homes::kept_volumes(&service.spec.task).next().is_some()
+            let has_data = volume_binding::kept_volumes(&service.spec.task).next().is_some()
                 && !state.slots_with_data(&service.spec.name).is_empty();
             let given_up = match has_data {
                 true => filled.iter().rev().take(count).copied().collect(),
@@ -118,7 +117,7 @@ fn awaits_end(service: &Service, slot: SlotKey) -> bool {
     service.spec.idle().is_none()
         || service.spec.stays
         || container.confinement.mac_address.is_some()
-        || container.mounts.iter().any(|mount| homes::written(mount).is_some())
+        || container.mounts.iter().any(|mount| volume_binding::written(mount).is_some())
 }
 
 fn remove(service: &Service, number: Slot, slot: Option<&SlotTasks<'_>>, decision: &mut Decision) {

@@ -6,14 +6,14 @@ use super::{
     pace::Pace,
 };
 use crate::{
-    budget::serves,
     liveness::Liveness,
     orchestrator::{
-        is_lost, must_leave,
+        budget::serves,
+        is_lost, must_leave, placement,
         slots::{SlotTasks, Slots, holds_node, is_live},
         takes_tasks,
     },
-    placement, scheduler,
+    scheduler,
     state::State,
 };
 use proto::model::{

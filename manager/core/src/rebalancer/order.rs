@@ -7,10 +7,12 @@
 
 use super::choice::{Nodes, by_nodes, is_at_rest, may_change};
 use crate::{
-    budget::is_available,
-    homes,
     liveness::Liveness,
-    orchestrator::slots::{SlotTasks, Slots},
+    orchestrator::{
+        budget::is_available,
+        slots::{SlotTasks, Slots},
+        volume_binding,
+    },
     state::State,
 };
 use proto::model::{RolloutOrder, Service};
@@ -37,8 +39,9 @@ impl<'a> Obstacle<'a> {
         let container = &service.spec.task.container;
         // Where all tasks write to the same, one more does no harm.
         let is_only_one = service.replicas() == Some(1);
-        let is_alone = |name: &&str| is_only_one || homes::is_of_one_slot(name);
-        let written = container.mounts.iter().filter_map(homes::written).find(is_alone).map(Self::Written);
+        let is_alone = |name: &&str| is_only_one || volume_binding::is_of_one_slot(name);
+        let written =
+            container.mounts.iter().filter_map(volume_binding::written).find(is_alone).map(Self::Written);
         written.or(container.confinement.mac_address.map(|_| Self::Address))
     }
 }

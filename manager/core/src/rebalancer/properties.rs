@@ -3,8 +3,7 @@
 
 use super::{tests::OtherIds, *};
 use crate::{
-    budget::serves,
-    orchestrator::slots::is_live,
+    orchestrator::{budget::serves, slots::is_live},
     state::Change,
     testing::{NodeBuilder, ServiceBuilder, TestHarness, node, service},
 };

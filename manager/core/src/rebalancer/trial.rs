@@ -8,11 +8,14 @@ use super::{
     pace::Pace,
 };
 use crate::{
-    budget::{Budget, as_seen},
     decision::unchanged,
     liveness::Liveness,
     moment::Moment,
-    orchestrator::{replace, restart, slots::Slots},
+    orchestrator::{
+        budget::{Budget, as_seen},
+        replace, restart,
+        slots::Slots,
+    },
     scheduler,
     state::{Change, NewTask, State, Transaction},
 };

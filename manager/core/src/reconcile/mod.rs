@@ -6,7 +6,7 @@
 //! pass to the next saves work and decides nothing (`focus`): it makes no difference whether the same leader makes it.
 
 mod backlog;
-mod focus;
+mod incremental;
 #[cfg(test)]
 mod properties;
 mod scope;
@@ -15,15 +15,17 @@ pub use backlog::Backlog;
 pub(crate) use scope::Scope;
 
 use crate::{
-    Decision, allocator, cron, enforcer, features,
+    Decision, allocator,
+    cluster::{features, replacement, root_rotation},
+    cron,
     liveness::{self, Calm, Liveness},
     moment::Moment,
-    orchestrator::{global, handover, job, replicated, restart},
-    payloads, reaper, replacement, root_rotation, scheduler, stacks,
+    orchestrator::{enforcer, global, handover, job, replicated, restart, taints},
+    payloads, reaper, scheduler, stacks,
     state::{Change, State, Transaction},
-    taints, updater,
+    updater,
 };
-use focus::{Asked, ChangeTracker, TURNS};
+use incremental::{Asked, ChangeTracker, TURNS};
 use proto::model::{IdSource, TaskState, Timestamp};
 use std::time::Duration;
 use tracing::{debug, error};

@@ -2,8 +2,7 @@
 
 use super::service::ServiceError;
 use crate::{
-    budget::as_seen,
-    orchestrator::runs,
+    orchestrator::{budget::as_seen, runs},
     state::{Change, State, Transaction},
 };
 use proto::model::{Service, Slot, SlotKey};

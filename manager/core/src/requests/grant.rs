@@ -46,7 +46,7 @@ pub fn revoke(state: &State, id: &str, now: Timestamp) -> Result<Transaction, Gr
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{admission::digest, testing::TestHarness};
+    use crate::{cluster::join_tokens::digest, testing::TestHarness};
     use proto::model::Role;
     use std::time::Duration;
 

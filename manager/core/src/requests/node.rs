@@ -1,11 +1,13 @@
 //! Updating and removing nodes.
 
 use crate::{
-    fence,
-    membership::{self, MembershipError},
+    cluster::{
+        fence,
+        membership::{self, MembershipError},
+    },
     networks,
+    orchestrator::taints,
     state::{Change, Expect, ObjectId, State, Transaction},
-    taints,
 };
 use proto::model::{Availability, Node, NodeId, NodeSpec, Role, Timestamp};
 use std::{collections::BTreeSet, net::IpAddr};

@@ -2,7 +2,7 @@
 
 use super::service::ServiceError;
 use crate::{
-    ports::{PortNumber, choose, clash, gained, user_of},
+    networks::ports::{PortNumber, choose, clash, gained, user_of},
     state::State,
 };
 use proto::model::{PortMode, PublishedPort, Service, ServiceMode};
@@ -72,7 +72,7 @@ mod tests {
     }
 
     fn numbers(harness: &TestHarness, id: ServiceId) -> Vec<u16> {
-        crate::ports::published(&harness.service(id))
+        crate::networks::ports::published(&harness.service(id))
             .filter_map(|port| port.published)
             .map(Into::into)
             .collect()

@@ -10,9 +10,12 @@ use super::{
     volume_passwords,
 };
 use crate::{
-    budget::{self, Stuck},
-    cron, networks,
-    ports::{Clash, NoPortLeft, PortNumber},
+    cron,
+    networks::{
+        self,
+        ports::{Clash, NoPortLeft, PortNumber},
+    },
+    orchestrator::budget::{self, Stuck},
     state::{Change, Expect, ObjectId, State, Transaction},
     updater::{self, ControlError, GoBack, RollbackError},
 };

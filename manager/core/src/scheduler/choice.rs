@@ -4,13 +4,13 @@
 //! the least of the others: what they would break was noted as they were passed over. Those to be avoided come last of all.
 
 use super::{
-    company::AffinityPeers,
+    affinity_peers::AffinityPeers,
     filter::Need,
+    node_set::NodeSet,
     pools::{Pools, Source},
-    rooms::NodeSet,
     rules::Says,
 };
-use crate::{state::State, taints, updater::canary};
+use crate::{orchestrator::taints, state::State, updater::canary};
 use proto::model::{GenericResources, Node, NodeId, Service, SlotKey, affinity::WEIGHT_MAX};
 
 impl Need<'_> {

@@ -2,13 +2,11 @@
 
 use super::{
     filter::{self, Need, Unfit},
-    room::NodeCapacity,
+    node_capacity::NodeCapacity,
 };
 use crate::{
     amounts::{bytes, cpus},
-    homes,
-    placement::pressure,
-    taints,
+    orchestrator::{placement::pressure, taints, volume_binding},
 };
 use proto::model::{DeviceChoice, Reservations, RolloutOrder, Task};
 use std::{
@@ -87,7 +85,7 @@ pub(super) fn own_node_unfit(room: &NodeCapacity<'_>, need: &Need<'_>, unfit: &U
 /// Says why a task does not return to the node that has its data, and how it starts without.
 pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str, why: &str) -> String {
     let (service, slot) = (&task.spec.name, task.slot);
-    let volume = homes::shown(volume, service, slot);
+    let volume = volume_binding::shown(volume, service, slot);
     format!(
         "can't return to its data (volume {volume} on node {}): {why}; to start it elsewhere without the data: shoal service \
          leave-data {service}.{slot}",

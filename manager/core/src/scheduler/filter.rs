@@ -1,18 +1,16 @@
 //! Whether a node fits a task, and the first reason why not.
 
 #[cfg(test)]
-use super::room::LOOKS;
+use super::node_capacity::LOOKS;
 use super::{
     addresses::Scarce,
-    room::NodeCapacity,
+    node_capacity::NodeCapacity,
     rules::{Rules, Says},
 };
 use crate::{
-    networks::hidden_by,
-    placement,
-    ports::PortNumber,
+    networks::{hidden_by, ports::PortNumber},
+    orchestrator::{placement, taints},
     state::{State, host_ports},
-    taints,
 };
 use proto::model::{
     Availability, Constraint, GenericResource, Network, NodeId, NodeState, ServiceId, ServiceSpec, Task,

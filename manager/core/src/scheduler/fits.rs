@@ -2,20 +2,18 @@
 
 use super::{
     addresses::Addresses,
-    choice,
-    company::AffinityPeers,
-    explain,
+    affinity_peers::AffinityPeers,
+    choice, explain,
     filter::{self, Need},
+    node_capacity::NodeCapacity,
+    node_set::NodeSet,
     pools::Pools,
     preemption,
-    room::NodeCapacity,
-    rooms::NodeSet,
 };
 use crate::{
-    homes,
     liveness::Liveness,
     networks::{lacks_vip, networks_of},
-    orchestrator::slots::is_live,
+    orchestrator::{slots::is_live, volume_binding},
     state::State,
     updater::canary,
 };
@@ -93,7 +91,7 @@ pub fn fits(
 /// The slot that one more task would be for. It matters only where slots have data of their own; otherwise it is one that
 /// nobody has yet, which gets what a new task gets.
 fn next_slot(state: &State, service: &Service) -> SlotKey {
-    let has_data = homes::kept_volumes(&service.spec.task).next().is_some();
+    let has_data = volume_binding::kept_volumes(&service.spec.task).next().is_some();
     if !has_data || !matches!(service.spec.mode, ServiceMode::Replicated { .. }) {
         return SlotKey::Replica(u32::MAX);
     }

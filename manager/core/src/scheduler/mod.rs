@@ -27,17 +27,17 @@
 //! Where all tasks are bound to nodes no others are looked at.
 
 mod addresses;
+mod affinity_peers;
 mod choice;
-mod company;
 mod explain;
 mod filter;
 mod fits;
 mod groups;
+mod node_capacity;
+mod node_set;
 mod pools;
 mod preemption;
 mod returning;
-mod room;
-mod rooms;
 mod rules;
 mod spread;
 #[cfg(test)]
@@ -50,20 +50,20 @@ use crate::{
     networks::networks_of,
     state::{Change, State},
 };
+pub(crate) use affinity_peers::{is_followed, packs};
 pub(crate) use choice::regret;
-pub(crate) use company::{is_followed, packs};
 pub use fits::{NodeFit, fits};
 pub(crate) use waiting::Waiting;
 
 use addresses::Addresses;
-use company::AffinityPeers;
+use affinity_peers::AffinityPeers;
 use filter::{Need, Unfit};
 use groups::{Group, Kind};
+use node_capacity::NodeCapacity;
+use node_set::NodeSet;
 use pools::{Pools, Source};
 use preemption::Preemption;
 use proto::model::{GenericResources, Network, NodeId, Reservations, ServiceId, Task, Timestamp};
-use room::NodeCapacity;
-use rooms::NodeSet;
 use std::{
     cmp::Reverse,
     collections::{BTreeMap, BTreeSet},

@@ -2,8 +2,10 @@
 
 use super::{Placing, explain};
 use crate::{
-    homes,
-    orchestrator::slots::{holds_node, is_live},
+    orchestrator::{
+        slots::{holds_node, is_live},
+        volume_binding,
+    },
     state::State,
 };
 use proto::model::{DesiredState, Network, NodeId, NodeState, Task};
@@ -11,7 +13,7 @@ use proto::model::{DesiredState, Network, NodeId, NodeState, Task};
 impl<'a> Placing<'a> {
     /// Places those of some alike tasks whose slots have data on a node, or says why they wait. Gives the others.
     pub(super) fn return_to_data(&mut self, tasks: Vec<&'a Task>, networks: &[&'a Network]) -> Vec<&'a Task> {
-        if tasks.first().is_none_or(|task| homes::kept_volumes(&task.spec.task).next().is_none()) {
+        if tasks.first().is_none_or(|task| volume_binding::kept_volumes(&task.spec.task).next().is_none()) {
             return tasks;
         }
         tasks.into_iter().filter(|task| !self.returns(task, networks)).collect()
@@ -24,8 +26,10 @@ impl<'a> Placing<'a> {
         let Some(own) = self.rooms.place_of(home) else { return false };
         let elsewhere = homes.iter().find(|(_, node)| *node != home);
         if let Some(other) = elsewhere {
-            let why =
-                format!("volume {} is on another node", homes::shown(other.0, &task.spec.name, task.slot));
+            let why = format!(
+                "volume {} is on another node",
+                volume_binding::shown(other.0, &task.spec.name, task.slot)
+            );
             let message = explain::away_from_data(&self.rooms[own], task, volume, &why);
             self.say(task, &message);
         } else if self.rooms[own].node.status.state == NodeState::Ready && is_in_use(self.state, task, home) {

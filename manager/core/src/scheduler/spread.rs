@@ -8,10 +8,10 @@
 
 use super::{
     filter::{self, Need},
-    room::NodeCapacity,
-    rooms::NodeSet,
+    node_capacity::NodeCapacity,
+    node_set::NodeSet,
 };
-use crate::placement;
+use crate::orchestrator::placement;
 use proto::model::{GenericResources, Preference};
 use std::collections::{BTreeMap, BTreeSet};
 

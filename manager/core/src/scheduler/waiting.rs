@@ -6,18 +6,20 @@
 
 use super::{
     addresses::{Scarce, scarce_in},
-    company::is_ruled,
+    affinity_peers::is_ruled,
     explain,
     filter::{self, Need},
     groups::{Group, Kind, kind},
+    node_capacity::NodeCapacity,
     preemption::may_make_room,
-    room::NodeCapacity,
 };
 use crate::{
-    homes::kept_volumes,
     liveness::Liveness,
     networks::networks_of,
-    orchestrator::slots::{holds_node, is_live},
+    orchestrator::{
+        slots::{holds_node, is_live},
+        volume_binding::kept_volumes,
+    },
     reconcile::PAUSE_MAX,
     state::State,
 };

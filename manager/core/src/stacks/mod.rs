@@ -6,10 +6,10 @@
 //! say what they wait for.
 
 mod conditions;
-mod foresight;
+mod dry_run;
 
 pub(crate) use conditions::check;
-pub use foresight::{DryRunTask, TASKS_MAX, foresee};
+pub use dry_run::{DryRunTask, TASKS_MAX, foresee};
 
 use crate::{
     Decision, payloads,

@@ -2,7 +2,7 @@
 
 use super::{
     Change, ObjectId, State,
-    difference::{changed_fields, changed_fields_of_cluster, changed_fields_of_node},
+    spec_diff::{changed_fields, changed_fields_of_cluster, changed_fields_of_node},
 };
 
 impl Change {

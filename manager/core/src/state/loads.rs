@@ -4,11 +4,11 @@
 
 use super::{
     State,
-    ordered::{Map, Set},
+    btree::{Map, Set},
 };
 use crate::{
+    networks::ports::PortNumber,
     orchestrator::slots::{holds_node, is_live},
-    ports::PortNumber,
 };
 use proto::model::{NodeId, ServiceSpec, Task, TaskId};
 use std::sync::Arc;

@@ -4,63 +4,63 @@
 //! go on. `apply` is pure: every member computes the same state from the same entries, because ids
 //! and times were put into the changes by the leader.
 
+mod affinity_index;
 mod apply;
 mod audit;
+mod btree;
 mod change;
 mod concerns;
 #[cfg(test)]
 mod damage_tests;
-mod difference;
 mod failures;
-mod followers;
-mod holder;
-mod homes;
-mod image;
+mod ipam_index;
 #[cfg(test)]
 mod journals;
 #[cfg(test)]
 mod level_7_sample;
 mod loads;
-mod ordered;
 mod part;
-mod places;
 mod query;
 #[cfg(test)]
 mod samples;
+mod secret_index;
 mod served;
 mod service_update;
+mod snapshot;
+mod spec_diff;
+mod task_counts;
 mod task_key;
 #[cfg(test)]
 mod tests;
 mod touched;
-mod users;
+mod volume_binding;
 
 pub use apply::{Applied, Refusal};
 pub use audit::{AuditEvent, AuditRecord};
 pub use change::{Change, Event, EventKind, Expect, NewRun, NewTask, ObjectId, Transaction};
-pub use difference::changed_fields;
-pub use holder::IpamOwner;
-pub use image::{StateSnapshot, StateSnapshotError};
+pub use ipam_index::IpamOwner;
 pub(crate) use loads::{Load, host_ports};
 pub use service_update::ServiceUpdate;
+pub use snapshot::{StateSnapshot, StateSnapshotError};
+pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
 use audit::Audit;
+pub(crate) use btree::Map;
+use btree::Set;
 use failures::Failure;
-use homes::{VolumeBinding, VolumeBindingKey};
 use loads::OnNode;
-pub(crate) use ordered::Map;
-use ordered::Set;
-use places::NodeTaskCounts;
 use proto::model::{
     Cluster, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind, PayloadName, Service,
     ServiceId, Slot, Stack, StackId, Task, TaskId, TasksOf,
 };
+use secret_index::SecretIndex;
 use served::Served;
 use std::sync::Arc;
+use task_counts::NodeTaskCounts;
 use task_key::TaskKey;
 use touched::Touched;
-use users::SecretIndex;
+use volume_binding::{VolumeBinding, VolumeBindingKey};
 
 /// Everything the managers agree on.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -1,6 +1,6 @@
 //! A part of the state, for those who may not see all of it.
 
-use super::{ObjectId, State, ordered::Map};
+use super::{ObjectId, State, btree::Map};
 
 impl State {
     /// The state as if there were only some of the services, tasks, networks, secrets, configs and stacks. It is for looking

@@ -1,7 +1,7 @@
 //! Reading the state.
 
-use super::{ObjectId, State, TaskKey, ordered::Set};
-use crate::{budget, networks};
+use super::{ObjectId, State, TaskKey, btree::Set};
+use crate::{networks, orchestrator::budget};
 use proto::model::{
     AttachedContainer, Cluster, Id, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind,
     PayloadName, Service, ServiceId, ServiceSpec, SlotKey, Stack, StackId, Task, TaskId,

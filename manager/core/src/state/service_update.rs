@@ -3,7 +3,7 @@
 
 use super::{
     Change, Expect, ObjectId, State, Transaction,
-    difference::{ServiceDifference, SpecDiff, SpecDifference},
+    spec_diff::{ServiceDifference, SpecDiff, SpecDifference},
 };
 use proto::model::{
     PreviousSpec, RegistryLogin, Revision, RevisionMark, Rollout, Service, ServiceId, ServiceSpec,

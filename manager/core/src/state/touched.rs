@@ -3,7 +3,7 @@
 
 use super::{
     State,
-    ordered::{Map, Set},
+    btree::{Map, Set},
 };
 use proto::model::{Id, Network, NetworkId, Node, NodeId, Service, ServiceId, Task};
 use std::sync::Arc;

@@ -6,8 +6,10 @@
 use crate::{
     ipam,
     networks::networks_of,
-    orchestrator::slots::{holds_node, is_live},
-    placement::{holds, value_of},
+    orchestrator::{
+        placement::{holds, value_of},
+        slots::{holds_node, is_live},
+    },
     state::State,
 };
 use proto::model::{

@@ -7,10 +7,10 @@ use super::{
 };
 use crate::{
     Decision,
-    budget::{self, Budget, is_available},
     decision::unchanged,
     moment::Moment,
     orchestrator::{
+        budget::{self, Budget, is_available},
         global, order_in,
         slots::{SlotTasks, Slots, is_live},
     },

@@ -2,9 +2,8 @@
 
 use super::{containers, news::Affected};
 use crate::{
-    networks::{data_path, holds_in, uses},
+    networks::{data_path, holds_in, ports, uses},
     orchestrator::slots::holds_node,
-    ports,
     state::{Map, State},
 };
 use proto::model::{

@@ -21,9 +21,9 @@ use super::{
 };
 use crate::{
     Decision,
-    budget::Budget,
     decision::unchanged,
     moment::Moment,
+    orchestrator::budget::Budget,
     reconcile::Scope,
     state::{Change, NewTask, State},
     updater::canary,

@@ -2,10 +2,10 @@
 
 use super::{numbers, payloads, priorities};
 use crate::{
-    homes,
     orchestrator::{
         global,
         slots::{Slots, holds_node, is_given_up, is_live},
+        volume_binding,
     },
     state::State,
 };
@@ -44,7 +44,7 @@ impl Watch {
 
     /// A task with data does not run elsewhere as long as the node is there that has it.
     fn check_homes(&mut self, state: &State) -> Result<(), TestCaseError> {
-        let has_data = |task: &&Arc<Task>| homes::kept_volumes(&task.spec.task).next().is_some();
+        let has_data = |task: &&Arc<Task>| volume_binding::kept_volumes(&task.spec.task).next().is_some();
         let is_running = |task: &&Arc<Task>| is_live(task) && task.status.state == TaskState::Running;
         for task in state.tasks().filter(is_running).filter(has_data) {
             let Some(node) = task.node else { continue };

@@ -1,6 +1,9 @@
 //! What holds of services of several priorities.
 
-use crate::{orchestrator::slots::is_live, placement, state::State};
+use crate::{
+    orchestrator::{placement, slots::is_live},
+    state::State,
+};
 use proptest::{prelude::*, test_runner::TestCaseError};
 use proto::model::{Availability, Node, NodeState, Preemption, SlotKey, Task, TaskState};
 

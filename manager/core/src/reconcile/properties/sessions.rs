@@ -1,9 +1,11 @@
 //! Sessions of nodes, each of which is woken only for changes that may concern it.
 
 use crate::{
-    assignments::SentAssignments,
-    audience::{AffectedNodes, Concerned, News},
-    network_news::NetworkUpdates,
+    dispatch::{
+        affected_nodes::{AffectedNodes, Concerned, News},
+        assignments::SentAssignments,
+        network_updates::NetworkUpdates,
+    },
     state::{State, Transaction},
 };
 use proptest::{prelude::*, test_runner::TestCaseError};

@@ -1,7 +1,9 @@
 //! Nodes that put together what they know of networks from what they are told.
 
 use crate::{
-    assignments::SentAssignments, audience::News, networks::Tables, orchestrator::slots::holds_node,
+    dispatch::{affected_nodes::News, assignments::SentAssignments},
+    networks::Tables,
+    orchestrator::slots::holds_node,
     testing::TestHarness,
 };
 use proptest::{prelude::*, test_runner::TestCaseError};

@@ -13,7 +13,7 @@
 mod pool;
 mod wishes;
 
-use super::{filter::Need, rooms::NodeSet, spread::Tree};
+use super::{filter::Need, node_set::NodeSet, spread::Tree};
 use pool::Pool;
 use proto::model::GenericResources;
 use wishes::Wishes;

@@ -5,10 +5,10 @@
 
 use super::wishes::Wishes;
 use crate::{
-    placement,
+    orchestrator::placement,
     scheduler::{
         filter::{self, Need, Unfit},
-        rooms::{NodeSet, Rank},
+        node_set::{NodeSet, Rank},
         spread::Score,
     },
 };

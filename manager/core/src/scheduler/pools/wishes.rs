@@ -1,8 +1,8 @@
 //! What tasks ask of a node that does not change while others are placed.
 
 use crate::{
-    placement,
-    ports::PortNumber,
+    networks::ports::PortNumber,
+    orchestrator::placement,
     scheduler::{filter::Need, rules::Trait},
     state::host_ports,
 };

@@ -24,11 +24,13 @@ mod offer;
 mod tests;
 mod victims;
 
-use super::{Placing, explain, filter::Need, room::NodeCapacity};
+use super::{Placing, explain, filter::Need, node_capacity::NodeCapacity};
 use crate::{
-    budget::{Budget, as_seen},
     decision::unchanged,
-    orchestrator::slots::SlotTasks,
+    orchestrator::{
+        budget::{Budget, as_seen},
+        slots::SlotTasks,
+    },
     state::{Change, Expect, ObjectId, State},
 };
 use offer::{Cost, Offer};

@@ -5,11 +5,13 @@ use super::{
     victims::{self, Candidate},
 };
 use crate::{
-    budget::is_available,
-    orchestrator::slots::{SlotTasks, holds_node, is_live},
+    orchestrator::{
+        budget::is_available,
+        slots::{SlotTasks, holds_node, is_live},
+    },
     scheduler::{
         filter::{self, Need},
-        room::NodeCapacity,
+        node_capacity::NodeCapacity,
     },
     state::State,
 };

@@ -7,7 +7,7 @@
 use crate::{
     scheduler::{
         filter::{self, Need},
-        room::NodeCapacity,
+        node_capacity::NodeCapacity,
     },
     state::State,
 };

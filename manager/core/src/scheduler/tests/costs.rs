@@ -2,7 +2,7 @@
 
 use super::{harness, per_node};
 use crate::{
-    scheduler::room::LOOKS,
+    scheduler::node_capacity::LOOKS,
     testing::{TestHarness, node, service},
 };
 

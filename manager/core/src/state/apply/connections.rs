@@ -2,7 +2,7 @@
 
 use super::Refusal;
 use crate::{
-    homes::kept_volumes,
+    orchestrator::volume_binding::kept_volumes,
     state::{Event, IpamOwner, ObjectId, State},
 };
 use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskStatus};

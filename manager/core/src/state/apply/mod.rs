@@ -10,7 +10,7 @@ mod sure;
 mod tasks;
 
 use super::{Change, Event, EventKind, IpamOwner, ObjectId, State, Transaction};
-use crate::ports::PortNumber;
+use crate::networks::ports::PortNumber;
 use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;

@@ -2,7 +2,7 @@
 
 use super::{Refusal, deleted, put};
 use crate::{
-    ports,
+    networks::ports,
     state::{Event, IpamOwner, NewRun, ObjectId, State},
 };
 use proto::model::{

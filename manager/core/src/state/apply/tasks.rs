@@ -4,9 +4,9 @@ use super::{Refusal, deleted, put};
 use crate::{
     state::{
         Event, IpamOwner, NewTask, ObjectId, Served, State, TaskKey,
+        btree::{Map, Set},
         failures::{Failure, failure},
         loads,
-        ordered::{Map, Set},
     },
     updater::canary,
 };

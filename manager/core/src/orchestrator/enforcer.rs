@@ -18,13 +18,11 @@
 
 use crate::{
     Decision,
-    budget::Budget,
     decision::unchanged,
     moment::Moment,
-    orchestrator::{must_leave, replace, slots::SlotTasks},
+    orchestrator::{budget::Budget, must_leave, replace, slots::SlotTasks, taints},
     reconcile::Scope,
     state::{Change, State},
-    taints,
     updater::canary,
 };
 use proto::model::{

@@ -11,8 +11,8 @@
 //! Nothing of this is stored: a new leader asks anew.
 
 use crate::{
+    dispatch::network_acks::Reached,
     networks::{Table, Tables},
-    under_way::Reached,
 };
 use proto::model::{NetworkId, NodeId, TaskId, Timestamp};
 use std::{

@@ -2,7 +2,7 @@
 //!
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 
-use super::{filter::Need, room::NodeCapacity};
+use super::{filter::Need, node_capacity::NodeCapacity};
 use crate::{liveness::Liveness, state::State};
 use proto::model::{GenericResources, NodeId, ServiceId};
 use std::{

@@ -113,7 +113,7 @@ fn left_over(node: &Node, now: Timestamp) -> Node {
 mod tests {
     use super::*;
     use crate::{
-        fence::{self, Fenced},
+        cluster::fence::{self, Fenced},
         testing::{TestHarness, node, service},
     };
     use proto::model::{LimitedJoinToken, ManagerStatus, PersonId, TokenDigest, User, UserRole};

@@ -17,11 +17,13 @@
 
 use crate::{
     Decision,
+    cluster::{
+        force_new_cluster::CALL_TIME_MAX,
+        membership::{self, name_of},
+    },
     liveness::Liveness,
-    membership::{self, name_of},
     moment::Moment,
-    placement,
-    refounding::CALL_TIME_MAX,
+    orchestrator::placement,
     requests::node,
     state::{State, Transaction},
 };

@@ -113,5 +113,5 @@ pub(crate) fn decide(state: &State, moment: Moment) -> Decision {
 }
 
 #[cfg(test)]
-#[path = "taint_tests.rs"]
+#[path = "taints_tests.rs"]
 mod tests;

@@ -13,9 +13,12 @@
 //! it, and that one all nodes trust until the end.
 
 use crate::{
-    Decision, backups,
-    refounding::CALL_TIME_MAX,
-    signers::{self, SignersError},
+    Decision,
+    cluster::{
+        backups,
+        force_new_cluster::CALL_TIME_MAX,
+        signers::{self, SignersError},
+    },
     state::{Change, State, Transaction},
 };
 use proto::model::{Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp};

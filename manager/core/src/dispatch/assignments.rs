@@ -3,10 +3,10 @@
 //!
 //! A node is told of every task that was assigned to it until the managers forget the task. That of one
 //! that has ended tells the node to keep what is left of it, such as its output. That a task is to stop
-//! is told only once nothing holds it; see [`crate::drains`].
+//! is told only once nothing holds it; see [`crate::dispatch::connection_drain`].
 
 use crate::{
-    audience::News,
+    dispatch::affected_nodes::News,
     networks::{Table, Tables},
     payloads,
     state::{Map, State},

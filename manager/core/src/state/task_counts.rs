@@ -3,8 +3,8 @@
 
 use super::{
     State,
+    btree::Map,
     loads::{Share, share},
-    ordered::Map,
 };
 use proto::model::{NodeId, ServiceId, Task};
 use std::collections::BTreeMap;

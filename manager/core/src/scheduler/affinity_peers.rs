@@ -1,7 +1,7 @@
 //! Company: the tasks that rules look at, those of the state and those that were placed since.
 
 use super::{
-    room::NodeCapacity,
+    node_capacity::NodeCapacity,
     rules::{Rule, Rules, Says, Tally},
 };
 use crate::state::State;

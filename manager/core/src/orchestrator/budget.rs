@@ -7,8 +7,7 @@
 //! count of that (`state::served`), so neither a decision nor what is written of it grows with the service.
 
 use crate::{
-    homes,
-    orchestrator::{runs, slots::SlotTasks},
+    orchestrator::{runs, slots::SlotTasks, volume_binding},
     state::{Expect, ObjectId, State},
 };
 use proto::model::{RolloutConfig, RolloutOrder, Service, ServiceId, ServiceSpec, Task};
@@ -95,7 +94,7 @@ pub(crate) fn stuck(spec: &ServiceSpec) -> Option<Stuck<'_>> {
         return None;
     }
     let stops_first = |config: &&RolloutConfig| config.order == RolloutOrder::StopFirst;
-    match homes::handed_over(&spec.task) {
+    match volume_binding::handed_over(&spec.task) {
         Some(volume) => Some(Stuck::Volume(volume)),
         None => [&spec.update, &spec.rollback].iter().any(stops_first).then_some(Stuck::Order),
     }

@@ -1,7 +1,7 @@
 //! Audience: which nodes may have to be told something after a change, and of which tasks.
 //!
 //! Most changes concern one node, or none. Were all of them looked at for each, a cluster of ten thousand would do little else.
-//! What is new in networks has an audience of its own ([`network_news`](crate::network_news)).
+//! What is new in networks has an audience of its own ([`network_news`](crate::dispatch::network_updates)).
 
 use crate::state::{Event, EventKind, ObjectId, State};
 use proto::model::{ManagerStatus, NodeId, TaskId};

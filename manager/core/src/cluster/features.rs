@@ -1,7 +1,7 @@
 //! Features: the level of a cluster rises once all its managers run a program that understands more.
 //!
 //! Managers that joined by then hold nobody up: one whose program is older than the cluster's level is not promoted
-//! (see [`crate::membership`]).
+//! (see [`crate::cluster::membership`]).
 
 use crate::{
     Decision,

@@ -10,8 +10,8 @@ mod uses;
 mod volumes;
 
 use crate::{
+    cluster::replacement::MANAGER_LABEL,
     networks, payloads,
-    replacement::MANAGER_LABEL,
     state::{Change, ObjectId, State},
 };
 use proto::model::{

@@ -1,7 +1,7 @@
 //! Whether a node is one that a service's tasks can run on: it satisfies the constraints, is of a platform that the image is
 //! for, and has the runtime and the plugins of its volumes.
 
-use crate::taints;
+use crate::orchestrator::taints;
 use proto::model::{
     Comparison, Constraint, MountKind, Node, NodeDescription, TaskSpec, comparison::number,
     constraint::NodeKey,

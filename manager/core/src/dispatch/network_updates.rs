@@ -1,6 +1,10 @@
 //! What nodes are to know of networks under one leadership, and which tasks are held until they do.
 
-use crate::{drains::ConnectionDrains, networks::Tables, state::State, under_way::Reached};
+use crate::{
+    dispatch::{connection_drain::ConnectionDrains, network_acks::Reached},
+    networks::Tables,
+    state::State,
+};
 use proto::model::{NodeId, NodeState, TaskId, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
 

@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::{
-    replacement::ELIGIBLE,
+    cluster::replacement::ELIGIBLE,
     requests::{node, service::create},
     state::Transaction,
     testing::{ServiceBuilder, TestHarness, macvlan_in, network_spec, node as a_node, service, stack},

@@ -3,7 +3,7 @@
 //! A home outlives the service, as the volume does: who removes a service and creates it again finds its data again.
 
 use super::{Event, ObjectId, State, apply::put};
-use crate::{homes::kept_volumes, orchestrator::slots::is_live};
+use crate::orchestrator::{slots::is_live, volume_binding::kept_volumes};
 use proto::model::{
     Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, cluster::HOMES_LEVEL,
 };
