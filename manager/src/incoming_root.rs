@@ -9,8 +9,9 @@ use manager_core::cluster::signers;
 use pki::{
     Authority, Credentials, Issue,
     authority::AuthorityError,
-    brought::{have_same_key, read_root},
-    external, key_id, request, signer,
+    external,
+    imported_root::{have_same_key, read_root},
+    key_id, request, signer,
 };
 use proto::{
     model::{Cluster, ExternalCa, JoinTokens, Problems, Role, RootCa, RootRotation, Timestamp},

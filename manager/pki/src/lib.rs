@@ -6,15 +6,15 @@
 //! with `OU = person`, which name them and say nothing of what they may do.
 
 pub mod authority;
-pub mod brought;
+mod connection_limit;
 mod cross;
-mod crowd;
 #[cfg(test)]
 mod damage_tests;
 mod explained;
 pub mod external;
 mod handshakes;
 pub mod identity;
+pub mod imported_root;
 pub mod issue;
 mod key_id;
 mod late;
@@ -27,7 +27,7 @@ pub mod token;
 pub mod transport;
 
 pub use authority::Authority;
-pub use crowd::{ConnectionLimit, Permit, site};
+pub use connection_limit::{ConnectionLimit, Permit, site};
 pub use handshakes::Handshakes;
 pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words};
 pub use issue::{Issue, IssueToPerson, Wanted};

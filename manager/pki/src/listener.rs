@@ -1,7 +1,7 @@
 //! Accepting TLS connections, and who is at the other end.
 
 use crate::{
-    crowd::{ConnectionLimit, Permit, site},
+    connection_limit::{ConnectionLimit, Permit, site},
     handshakes::Handshakes,
     identity::Identity,
     material::Credentials,

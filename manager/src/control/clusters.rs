@@ -11,7 +11,7 @@ use manager_core::{
     cluster::{autolock, root_rotation, signers},
     state::{Change, Expect, ObjectId, State, Transaction},
 };
-use pki::{JoinToken, brought::settle_roots};
+use pki::{JoinToken, imported_root::settle_roots};
 use proto::{
     model::Cluster,
     wire::{

@@ -8,7 +8,7 @@ use crate::{
     moving::Given,
 };
 use manager::{Manager, backup::BackupKey, lock::UnlockKey, new_join_tokens, raft::raft_id_of};
-use pki::{Authority, Credentials, Issue, JoinToken, Material, brought::settle_roots, signer};
+use pki::{Authority, Credentials, Issue, JoinToken, Material, imported_root::settle_roots, signer};
 use proto::{
     convert::availability_or_active,
     model::{

@@ -2,7 +2,7 @@
 
 use super::update;
 use crate::args::swarm::ClusterArgs;
-use pki::brought::have_same_key;
+use pki::imported_root::have_same_key;
 use proto::wire::{Cluster, ClusterSpec, ExternalCa, ExternalCas};
 
 /// The settings with those that are given. External authorities come on top of those for the root certificate that the cluster has:
