@@ -1,30 +1,36 @@
 //! Starting and stopping a manager.
 
 use crate::{
-    backup::{self, BackupsService, Folder},
-    ca::CaService,
+    api::{
+        ca::CaService,
+        container_proxy::{ContainersService, Forwards},
+        control::{ControlDeps, ControlService},
+        event_log::EventLog,
+        trust::TrustService,
+        users::UsersService,
+    },
     clock::{Clock, new_secret},
-    consensus::Consensus,
-    containers::{ContainersService, Forwards},
-    control::{ControlDeps, ControlService},
+    consensus::{
+        Consensus,
+        elections::{FailureDetector, LeaderTransfer},
+        leadership::{Leader, Leadership},
+        member_discovery,
+        raft::{AddressBook, Member, Network, OlderProgram, Raft, RaftId, incarnation_of, settings},
+        store::{ProposeError, Store},
+    },
     dispatcher::{Containers, DispatcherService, Hub, LogBroker, NetworkQuestions},
-    elections::{FailureDetector, LeaderTransfer},
-    event_log::EventLog,
-    founding::founding,
-    gate::{AuthLayer, NetworkAuthLayer},
-    image_watch::LookUp,
-    later_founding::{StaleGenerationCheck, Successor},
-    leader::LeaderLoop,
-    leadership::{Leader, Leadership},
-    limits::Limits,
-    lock::{self, LocksService, Vault, VaultError},
-    lost_members,
-    membership::Membership,
-    people::UsersService,
-    raft::{AddressBook, Member, Network, OlderProgram, Raft, RaftId, incarnation_of, settings},
-    refounding::number,
-    store::{ProposeError, Store},
-    trust::TrustService,
+    leader::{LeaderLoop, image_watch::LookUp, membership::Membership},
+    recovery::{
+        autolock::{self, LocksService, Vault, VaultError},
+        backup::{self, BackupsService, Folder},
+        bootstrap::founding,
+        force_new_cluster::number,
+        stale_generation::{StaleGenerationCheck, Successor},
+    },
+    rpc::{
+        auth_layer::{AuthLayer, NetworkAuthLayer},
+        limits::Limits,
+    },
 };
 use futures::{TryStreamExt, future::BoxFuture};
 use manager_store::raft::{DiskThread, RaftStoreError};
@@ -262,7 +268,7 @@ impl Manager {
 
         let mut tasks = JoinSet::new();
         tasks.spawn(follow_addresses(store.clone(), addresses.clone()));
-        tasks.spawn(lock::keep_always(store.clone(), config.vault.clone()));
+        tasks.spawn(autolock::keep_always(store.clone(), config.vault.clone()));
         tasks.spawn(backup::write_always(store.clone(), Folder::new(config.backup_dir.clone())));
         let (found, successor) = watch::channel(None);
         let later_founding = StaleGenerationCheck {
@@ -280,7 +286,7 @@ impl Manager {
         tasks.spawn(later_founding.watch());
         tasks.spawn(hub.clone().follow(store.clone(), store.changes(), clock));
         tasks.spawn(events.clone().follow(store.steps(), store.snapshot(), leadership.clone(), clock));
-        tasks.spawn(lost_members::look(consensus.voter.clone(), config.further_addrs.clone()));
+        tasks.spawn(member_discovery::look(consensus.voter.clone(), config.further_addrs.clone()));
         tasks.spawn(consensus.snapshots());
         tasks.spawn(consensus.elections());
         let leader = LeaderLoop {
@@ -449,7 +455,7 @@ pub(crate) type ManagerDisk = Sealed<SledDisk>;
 
 /// Opens the database in a manager's folder, or makes one. Nobody else may look into the folder.
 pub(crate) async fn open_disk(dir: PathBuf, vault: Vault) -> Result<DiskThread<ManagerDisk>, StartError> {
-    open_disk_with(dir, move |dir| lock::database_key(dir, &vault)).await
+    open_disk_with(dir, move |dir| autolock::database_key(dir, &vault)).await
 }
 
 /// The same for who knows the key of the folder's database without a vault.

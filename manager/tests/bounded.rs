@@ -4,8 +4,8 @@
 #![allow(clippy::unwrap_used, reason = "a test that cannot go on has failed")]
 
 use futures::FutureExt;
-use manager::{
-    consensus::Consensus,
+use manager::consensus::{
+    Consensus,
     raft::{AddressBook, Dial, Member, Network, RaftId, settings},
     store::Store,
 };

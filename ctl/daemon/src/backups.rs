@@ -4,7 +4,7 @@ use crate::{
     local_service::{made, to_its_end},
     node::Node,
 };
-use manager::backup::{Folder, Stored};
+use manager::recovery::backup::{Folder, Stored};
 use proto::wire::{
     InitResponse, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest, StoredBackup,
     node_backups_server,

@@ -1,7 +1,7 @@
 //! What a node remembers of its membership: who it is, where the managers are, its certificate.
 
 use crate::{following::ClusterGeneration, moving::Given, sealed_pem};
-use manager::lock::{Vault, VaultError};
+use manager::recovery::autolock::{Vault, VaultError};
 use pki::Material;
 use proto::model::{ClusterId, NodeId, Role};
 use serde::{Deserialize, Serialize};

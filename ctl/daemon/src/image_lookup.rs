@@ -1,7 +1,7 @@
 //! Looks up for the cluster's leader what an image's name stands for, as this node reaches registries.
 
 use crate::{config::DaemonConfig, registries::settings};
-use manager::image_watch::LookUp;
+use manager::leader::image_watch::LookUp;
 use manager_core::image_watch::{FoundImage, Look, Request};
 use proto::{error_chain::full_chain, model::Platform};
 use std::{collections::BTreeSet, time::Duration};

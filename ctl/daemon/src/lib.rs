@@ -43,7 +43,7 @@ pub use config::{DEFAULT_PORT, DaemonConfig};
 pub use docker_api::TlsFiles;
 pub use docker_host::{DockerConfig, DockerHost, DockerHostError};
 pub use machine::hostname;
-pub use manager::{backup, lock};
+pub use manager::recovery::{autolock, backup};
 pub use metrics::metrics_addr;
 pub use run::{DaemonError, run};
 pub use worker::{DEVICE_FOLDERS, DiskMarks, Remapping};

@@ -7,8 +7,10 @@ use crate::{
 };
 use manager::{
     StartError,
-    lock::{UnlockKey, VaultError},
-    refounding::ForceNewClusterError,
+    recovery::{
+        autolock::{UnlockKey, VaultError},
+        force_new_cluster::ForceNewClusterError,
+    },
 };
 use proto::{
     error_chain::full_chain,

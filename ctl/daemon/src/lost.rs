@@ -1,6 +1,6 @@
 //! A worker that finds no manager any more: all that it knew may have been replaced while it was away.
 //!
-//! The leader knocks at nodes that are down (`manager/src/knocking.rs`). So the worker listens for that at the port that a
+//! The leader knocks at nodes that are down (`manager/src/leader/down_node_probe.rs`). So the worker listens for that at the port that a
 //! manager of its own would have, and calls back. Others may knock too: they are called once, and can't answer as a leader of this
 //! cluster does. Who says anything does not knock: two workers that are lost would call each other back for ever.
 

@@ -34,7 +34,7 @@ use crate::{
 pub use error::NodeError;
 pub use init::Initialized;
 use leave::say_goodbye;
-use manager::{Manager, ManagerConfig, lock::Vault, raft::raft_id_of};
+use manager::{Manager, ManagerConfig, consensus::raft::raft_id_of, recovery::autolock::Vault};
 use pki::{Credentials, Material};
 use proto::{
     error_chain::full_chain,

@@ -5,7 +5,7 @@ use crate::{
     node::{Node, Snapshot, Standing},
 };
 use futures::{Stream, StreamExt};
-use manager::containers::check_confinement;
+use manager::api::container_proxy::check_confinement;
 use proto::{
     error_chain::full_chain,
     model::{Alias, Problems, ServiceSpec, TaskId, Timestamp},

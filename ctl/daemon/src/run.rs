@@ -10,7 +10,7 @@ use crate::{
     systemd,
 };
 use futures::future::{LocalBoxFuture, join_all};
-use manager::lock::VaultError;
+use manager::recovery::autolock::VaultError;
 use nix::sys::prctl;
 use proto::{
     aligned_timer::{self, nap},

@@ -1,6 +1,6 @@
 //! A private key as a node keeps it: encrypted, and still beside its certificate in one file that people can look at.
 
-use manager::lock::{Vault, VaultError};
+use manager::recovery::autolock::{Vault, VaultError};
 
 const BEGIN: &str = "-----BEGIN SEALED PRIVATE KEY-----\n";
 const END: &str = "-----END SEALED PRIVATE KEY-----\n";

@@ -8,8 +8,8 @@ use crate::{
 use docker_api::RemoteClient;
 use http::{Request, Response};
 use manager::{
-    access::caller::{Caller, Shown},
-    local_calls::{self, Answering},
+    caller::{Caller, Shown},
+    rpc::unix_server::{self, Answering},
 };
 use nix::unistd::{Gid, chown};
 use proto::{
@@ -99,7 +99,7 @@ pub async fn serve(
     switch: Switch,
     stop: impl Future<Output = ()> + Send,
 ) -> Result<(), tonic::transport::Error> {
-    local_calls::serve(listener, Answering::new(switch), Box::pin(stop)).await
+    unix_server::serve(listener, Answering::new(switch), Box::pin(stop)).await
 }
 
 /// Takes calls to the node itself here, and calls to the cluster through the manager's gate.

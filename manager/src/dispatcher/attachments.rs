@@ -2,8 +2,8 @@
 
 use crate::{
     clock::Clock,
-    status::{of_attachment, of_find, of_problems, of_propose},
-    store::{ProposeError, Store},
+    consensus::store::{ProposeError, Store},
+    rpc::status::{of_attachment, of_find, of_problems, of_propose},
 };
 use manager_core::{
     requests::{

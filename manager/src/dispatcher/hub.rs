@@ -1,7 +1,10 @@
 //! The sessions that are open, and when each node was last heard.
 
-use super::{awaited::WakeRequests, loads::Loads, tables::SharedTables, turns::FanoutLimit};
-use crate::{clock::Clock, raft::Changes, store::Store};
+use super::{fanout_limit::FanoutLimit, loads::Loads, tables::SharedTables, wake_requests::WakeRequests};
+use crate::{
+    clock::Clock,
+    consensus::{raft::Changes, store::Store},
+};
 use manager_core::{
     dispatch::{
         affected_nodes::{AffectedNodes, Concerned, News},

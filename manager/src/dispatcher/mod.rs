@@ -4,8 +4,8 @@
 //! connection or with the leadership; the agent then opens another one and is told everything anew.
 
 mod attachments;
-mod awaited;
 mod containers;
+mod fanout_limit;
 mod hub;
 mod loads;
 mod logs;
@@ -15,12 +15,12 @@ mod reports;
 mod service;
 mod session;
 mod tables;
-mod turns;
+mod wake_requests;
 
-pub use awaited::WakeRequests;
 pub use containers::{Containers, Inputs, Outputs};
 pub use hub::{AWAKE_PERIOD, Hub};
 pub use loads::Loads;
 pub use logs::{LogBroker, LogStream};
 pub use network_questions::{NetworkQuestions, Silence};
 pub use service::DispatcherService;
+pub use wake_requests::WakeRequests;

@@ -1,10 +1,10 @@
 //! Taking down what a node says of itself when its agent opens a session.
 
 use crate::{
-    access::caller::Caller,
+    caller::Caller,
     clock::Clock,
-    status::of_propose,
-    store::{ProposeError, Store},
+    consensus::store::{ProposeError, Store},
+    rpc::status::of_propose,
 };
 use manager_core::{
     networks,

@@ -10,11 +10,10 @@ use super::{
     session::Session,
 };
 use crate::{
-    access::caller::{caller_node, caller_of},
+    caller::{caller_node, caller_of},
     clock::Clock,
-    forward::Via,
-    leadership::Leadership,
-    store::Store,
+    consensus::{leadership::Leadership, store::Store},
+    rpc::forward::Via,
 };
 use futures::StreamExt;
 use proto::wire::{

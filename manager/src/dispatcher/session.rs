@@ -55,7 +55,7 @@ enum End {
     #[error("the heartbeat period has changed, and agents are told it when they register")]
     NewPeriod,
     #[error("the report could not be written: {0}")]
-    Report(crate::store::ProposeError),
+    Report(crate::consensus::store::ProposeError),
 }
 
 /// What the agent was told so far.

@@ -16,7 +16,7 @@ use crate::{
     wire::{ip_of, member},
 };
 use futures::FutureExt;
-use manager::raft::{RaftId, TypeConfig};
+use manager::consensus::raft::{RaftId, TypeConfig};
 use manager_store::raft::{DiskThread, SnapshotStore};
 use std::time::Duration;
 use turmoil::Sim;

@@ -1,7 +1,7 @@
 //! What goes wrong: machines go off, connections break, disks fail. Each fault ends after a while.
 
 use crate::{chance::Dice, host::Host, trace::Trace, wire::ip_of};
-use manager::raft::RaftId;
+use manager::consensus::raft::RaftId;
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use turmoil::Sim;
 

@@ -13,7 +13,7 @@ use crate::{
     users::Users,
     wire::ip_of,
 };
-use manager::raft::RaftId;
+use manager::consensus::raft::RaftId;
 use std::{collections::BTreeSet, fmt, sync::Arc, time::Duration};
 use turmoil::{Builder, Sim};
 

@@ -7,8 +7,8 @@ use crate::{
     users::{self, Users},
     wire::{Plain, member, serve},
 };
-use manager::{
-    consensus::Consensus,
+use manager::consensus::{
+    Consensus,
     raft::{AddressBook, Network, Raft, RaftId, settings},
     store::Store,
 };

@@ -4,7 +4,7 @@
 //! that is tried with real daemons (`tests/src/nemesis`).
 
 use crate::{chance::Dice, host::Host, wire::member};
-use manager::raft::{Raft, RaftId};
+use manager::consensus::raft::{Raft, RaftId};
 use openraft::ChangeMembers;
 use std::{
     collections::BTreeSet,
@@ -79,7 +79,7 @@ pub fn group_of(raft: &Raft) -> BTreeSet<RaftId> {
     metrics.membership_config.membership().get_joint_config().last().cloned().unwrap_or_default()
 }
 
-/// Takes a manager in or lets it go, as `manager::membership` does; tells whether that came about. If not it may yet, or stay half
+/// Takes a manager in or lets it go, as `manager::leader::membership` does; tells whether that came about. If not it may yet, or stay half
 /// made until the next change.
 async fn change(raft: &Raft, id: RaftId, comes: bool) -> bool {
     let ids = BTreeSet::from([id]);

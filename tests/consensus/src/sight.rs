@@ -2,7 +2,7 @@
 
 use crate::host::Host;
 use futures::FutureExt;
-use manager::raft::{Raft, RaftId, TypeConfig};
+use manager::consensus::raft::{Raft, RaftId, TypeConfig};
 use manager_core::state::State;
 use manager_store::raft::{DiskThread, LogStore};
 use openraft::{LeaderId, LogId, RaftLogReader, ServerState, Vote, storage::RaftLogStorage};

@@ -8,7 +8,7 @@ use crate::{
     },
     trace::Trace,
 };
-use manager::{
+use manager::consensus::{
     raft::RaftId,
     store::{ProposeError, Store},
 };

@@ -3,9 +3,11 @@
 
 use hyper_util::rt::TokioIo;
 use manager::{
-    access::caller::{Caller, CallerKind},
-    consensus::{Call, FailureDetector},
-    raft::{Dial, Member, RaftId, RaftService},
+    caller::{Caller, CallerKind},
+    consensus::{
+        Call, FailureDetector,
+        raft::{Dial, Member, RaftId, RaftService},
+    },
 };
 use pki::transport::{DialError, endpoint};
 use proto::{

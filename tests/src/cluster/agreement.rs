@@ -2,7 +2,7 @@
 
 use super::{SOON, TestCluster};
 use anyhow::{Context, Result, ensure};
-use manager::backup::{BackupKey, Folder, open};
+use manager::recovery::backup::{BackupKey, Folder, open};
 use manager_core::state::State;
 use std::fs;
 

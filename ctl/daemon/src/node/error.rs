@@ -1,7 +1,10 @@
 //! Why a node could not be brought into or out of a cluster.
 
 use crate::{agent::AgentError, enrol::EnrolError, identity::IdentityError};
-use manager::{StartError, backup::BackupError, lock::VaultError, refounding::ForceNewClusterError};
+use manager::{
+    StartError,
+    recovery::{autolock::VaultError, backup::BackupError, force_new_cluster::ForceNewClusterError},
+};
 use pki::{authority::AuthorityError, material::MaterialError, signer::SignError};
 use proto::model::Problems;
 use std::{io, path::PathBuf};

@@ -7,7 +7,12 @@ use crate::{
     identity::Membership,
     moving::Given,
 };
-use manager::{Manager, backup::BackupKey, lock::UnlockKey, new_join_tokens, raft::raft_id_of};
+use manager::{
+    Manager,
+    consensus::raft::raft_id_of,
+    new_join_tokens,
+    recovery::{autolock::UnlockKey, backup::BackupKey},
+};
 use pki::{Authority, Credentials, Issue, JoinToken, Material, imported_root::settle_roots, signer};
 use proto::{
     convert::availability_or_active,

@@ -5,7 +5,7 @@
 
 use super::{Node, NodeError};
 use crate::identity::{KEY_AND_CERTIFICATE, Membership};
-use manager::lock::give_database_up;
+use manager::recovery::autolock::give_database_up;
 use pki::Material;
 use proto::model::Role;
 use std::{fs::File, io, path::PathBuf};
@@ -96,7 +96,7 @@ mod tests {
         config::DaemonConfig,
         identity::tests::{material, membership},
     };
-    use manager::lock::UnlockKey;
+    use manager::recovery::autolock::UnlockKey;
     use std::{fs, path::Path};
 
     /// The node as a daemon finds it that starts.

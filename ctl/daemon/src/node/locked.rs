@@ -1,7 +1,7 @@
 //! Nodes whose managers ask for a key after a restart.
 
 use super::{Node, NodeError, Standing};
-use manager::lock::UnlockKey;
+use manager::recovery::autolock::UnlockKey;
 use tracing::info;
 
 impl Node {

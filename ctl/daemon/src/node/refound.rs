@@ -16,10 +16,12 @@ use crate::{
 };
 use manager::{
     Manager, StartError, Successor,
-    backup::{self, BackupKey},
     clock::Clock,
-    lock::lock_all,
-    refounding,
+    recovery::{
+        autolock::lock_all,
+        backup::{self, BackupKey},
+        force_new_cluster,
+    },
 };
 use pki::Credentials;
 use proto::{
@@ -70,7 +72,7 @@ impl Node {
         // Under a number of its own: what managers of the old group still send is meant for the old one.
         let incarnation = membership.incarnation + 1;
         let config = self.manager_config(&Membership { incarnation, ..membership }, &parts.credentials);
-        let cluster = refounding::go_on_alone(&config, Clock::start().now()).await?;
+        let cluster = force_new_cluster::go_on_alone(&config, Clock::start().now()).await?;
         let membership = parts.managers.change(|kept| {
             kept.incarnation = incarnation;
             let alone = vec![kept.advertise_addr.clone()];
@@ -116,7 +118,7 @@ impl Node {
         self.clear_manager_dir()?;
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
-            let cluster = refounding::restore(&config, state, node, Clock::start().now()).await?;
+            let cluster = force_new_cluster::restore(&config, state, node, Clock::start().now()).await?;
             let following =
                 ClusterGeneration { generation: cluster.generation.number, ..ClusterGeneration::default() };
             let membership = Membership { following, ..membership };

@@ -172,7 +172,7 @@ impl Node {
         let Some(cluster) = state.cluster() else { return Ok(None) };
         // By the incoming root, if there is one: the others may have given the old one up meanwhile.
         let membership = parts.managers.membership();
-        let now = manager::ca::time_of_issue(&state, membership.node, Role::Manager);
+        let now = manager::api::ca::time_of_issue(&state, membership.node, Role::Manager);
         init::certificate(&membership, cluster, now).await.map(Some)
     }
 

@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::sight::Sight;
-use manager::raft::RaftId;
+use manager::consensus::raft::RaftId;
 use openraft::LogId;
 
 /// The last entry that any manager has applied. As logs match, those before it are where it is.

@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::sight::{Logged, Sight};
-use manager::raft::RaftId;
+use manager::consensus::raft::RaftId;
 use openraft::LogId;
 use std::collections::BTreeMap;
 

@@ -2,7 +2,7 @@
 
 use super::Invariant;
 use crate::sight::Sight;
-use manager::raft::RaftId;
+use manager::consensus::raft::RaftId;
 use openraft::Vote;
 use std::collections::BTreeMap;
 

@@ -14,7 +14,7 @@ use std::time::{Duration, SystemTime};
 use tests::cluster::TestCluster;
 
 /// Who may call what, as the managers' rules say.
-const TABLE: &str = include_str!("../../../../manager/src/access/table.golden.txt");
+const TABLE: &str = include_str!("../../../../manager/src/rpc/access/table.golden.txt");
 /// Open to everyone.
 const GET_ROOT: &str = "/shoal.v1.Ca/GetRoot";
 const JOIN: &str = "/shoal.v1.Ca/Join";

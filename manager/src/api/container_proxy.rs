@@ -1,0 +1,179 @@
+//! The RPC by which people do something with a container, wherever it is.
+
+use crate::{
+    consensus::{author::Author, store::Store},
+    dispatcher::{Containers, Hub, Inputs, Outputs, Silence},
+    rpc::status::{author_of, of_container, of_propose},
+};
+use futures::{
+    StreamExt,
+    stream::{once, pending},
+};
+use manager_core::{
+    requests::container::{self, ContainerLocation},
+    state::{ObjectId, State},
+};
+use proto::model::{Confinement, TaskId, UserRole};
+use proto::wire::{
+    ContainerInput, ContainerRequest, StdinEnd, container_input::Kind, container_request::Action,
+    containers_server,
+};
+use std::{
+    collections::{HashMap, hash_map::Entry},
+    future::ready,
+    sync::{Arc, Mutex, PoisonError},
+    time::{Duration, Instant},
+};
+use tokio::time::timeout;
+use tokio_util::sync::CancellationToken;
+use tonic::{Request, Response, Status, Streaming};
+
+/// How long a caller may take to say what it wants.
+const REQUEST_TIME_MAX: Duration = Duration::from_secs(10);
+
+/// How long connections of one person to the ports of one container count as one deed.
+const FORWARDS_PERIOD: Duration = Duration::from_secs(3600);
+
+/// Answers people.
+#[derive(Clone)]
+pub struct ContainersService {
+    /// The state.
+    pub store: Store,
+    /// The agents' sessions.
+    pub hub: Hub,
+    /// The way to the nodes.
+    pub containers: Containers,
+    /// Whose connections to ports were written down lately.
+    pub forwards: Forwards,
+}
+
+/// When somebody's connections to the ports of a container were last written down. A page may need a dozen, which would leave
+/// no room for anything else.
+#[derive(Clone, Default)]
+pub struct Forwards(Arc<Mutex<HashMap<(String, TaskId), Instant>>>);
+
+impl Forwards {
+    /// Whether one is to be written down.
+    fn is_due(&self, who: &str, task: TaskId) -> bool {
+        let mut noted = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        noted.retain(|_, at| at.elapsed() < FORWARDS_PERIOD);
+        match noted.entry((who.to_owned(), task)) {
+            Entry::Occupied(_) => false,
+            Entry::Vacant(free) => {
+                free.insert(Instant::now());
+                true
+            }
+        }
+    }
+}
+
+impl ContainersService {
+    /// The service for a listener.
+    pub fn server(self) -> containers_server::ContainersServer<Self> {
+        containers_server::ContainersServer::new(self)
+    }
+
+    /// Writes down who does something to a container before they do. What they run may hold secrets, and is left out.
+    async fn note(
+        &self,
+        author: &Author,
+        state: &State,
+        task: TaskId,
+        request: &ContainerRequest,
+    ) -> Result<(), Status> {
+        let is_deed = match &request.action {
+            Some(Action::Forward(_)) => self.forwards.is_due(&author.who, task),
+            action => action.as_ref().is_some_and(|action| action.deed().is_some()),
+        };
+        if !is_deed {
+            return Ok(());
+        }
+        let objects = state.words(ObjectId::Task(task)).into_iter().collect();
+        author.note(&self.store, objects).await.map_err(of_propose)
+    }
+}
+
+#[tonic::async_trait]
+impl containers_server::Containers for ContainersService {
+    type OpenStream = Outputs;
+
+    async fn open(
+        &self,
+        request: Request<Streaming<ContainerInput>>,
+    ) -> Result<Response<Self::OpenStream>, Status> {
+        let author = author_of(&request)?;
+        let mut inputs = request.into_inner();
+        let first = timeout(REQUEST_TIME_MAX, inputs.message())
+            .await
+            .map_err(|_| Status::deadline_exceeded("the caller does not say what it wants"))??;
+        let Some(ContainerInput { kind: Some(Kind::Request(request)) }) = first else {
+            return Err(Status::invalid_argument("the first message says what is wanted"));
+        };
+        let state = self.store.current().await.map_err(of_propose)?;
+        let place = allowed(&author, &state, &request)?;
+        self.note(&author, &state, place.task, &request).await?;
+        let request = ContainerRequest { task: place.task.to_string(), ..request };
+        let over = CancellationToken::new();
+        let inputs = until_over(request, inputs, over.clone());
+        let outputs = self.containers.open(&self.hub, place.node, inputs).await;
+        let outputs = outputs.map_err(|silence| silent(&state, place, silence))?;
+        // Dropped with the answer, when the node has said all or the caller is gone.
+        let over = over.drop_guard();
+        let outputs = outputs.inspect(move |_| {
+            let _held = &over;
+        });
+        Ok(Response::new(Box::pin(outputs)))
+    }
+}
+
+/// Refuses a container that people run on this node beside the services, if the cluster lets no service have one that is
+/// confined so little.
+pub fn check_confinement(state: &State, confinement: &Confinement) -> Result<(), Status> {
+    container::check_confinement(state, confinement).map_err(of_container)
+}
+
+/// Where the container is with which this may be done.
+fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result<ContainerLocation, Status> {
+    let is_privileged = matches!(&request.action, Some(Action::Exec(exec)) if exec.privileged);
+    if is_privileged {
+        container::check_privileged(state).map_err(of_container)?;
+        if author.person.as_ref().is_some_and(|person| person.level < UserRole::Admin) {
+            return Err(Status::permission_denied(
+                "--privileged: this reaches into the node, and is for admins",
+            ));
+        }
+    }
+    // What one that has ended has left can still be read.
+    let must_run = !matches!(request.action, Some(Action::Logs(_) | Action::Look(_) | Action::CopyOut(_)));
+    let place = container::place(state, &request.task, must_run).map_err(of_container)?;
+    match author.lacks(state, ObjectId::Task(place.task)) {
+        true => Err(Status::permission_denied(format!("container {} is not one of yours", request.task))),
+        false => Ok(place),
+    }
+}
+
+/// What the node is told. That the caller says no more is told as the end of standard input: the stream itself ends when
+/// nobody listens any more.
+fn until_over(
+    request: ContainerRequest,
+    inputs: Streaming<ContainerInput>,
+    over: CancellationToken,
+) -> Inputs {
+    let input = |kind| ready(Ok(ContainerInput { kind: Some(kind) }));
+    let said = inputs.take_while(|input| ready(input.is_ok()));
+    let all = once(input(Kind::Request(request)))
+        .chain(said)
+        .chain(once(input(Kind::StdinEnd(StdinEnd {}))))
+        .chain(pending());
+    Box::pin(all.take_until(over.cancelled_owned()))
+}
+
+fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, silence: Silence) -> Status {
+    let name = state.node(node).and_then(|node| node.description.as_ref()).map(|said| said.hostname.clone());
+    let name = name.unwrap_or_else(|| node.to_string());
+    let text = format!("container {task} can't be reached on node {name}: {silence}");
+    match silence {
+        Silence::Old => Status::failed_precondition(text),
+        Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text),
+    }
+}

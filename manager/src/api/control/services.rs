@@ -1,0 +1,292 @@
+//! Services: what people ask for.
+
+use super::{ControlService, addresses, payload_uses};
+use crate::{
+    clock::new_id,
+    consensus::store::ProposeError,
+    rpc::status::{of_find, of_problems, of_propose, of_service},
+};
+use manager_core::{
+    authz::note_volumes,
+    cron,
+    networks::ports,
+    requests::{
+        data, find, registry_login,
+        service::{self, Control},
+    },
+    state::{ObjectId, Refusal, State, Transaction, changed_fields},
+    updater::GoBack,
+};
+use proto::{
+    convert::{present_service, revision},
+    model::{
+        DesiredState, Name, Problems, RegistryLogin, Service, ServiceId, ServiceMode, ServiceSpec, TaskState,
+    },
+    wire::{
+        self, ControlRolloutRequest, CreateServiceRequest, GetServiceRequest, LeaveDataRequest,
+        ListServicesRequest, ListServicesResponse, RemoveServiceRequest, RemoveServiceResponse,
+        RollbackServiceRequest, ServiceHistoryRequest, ServiceHistoryResponse, StartJobRequest,
+        UpdateServiceRequest, control_rollout_request::Action,
+    },
+};
+use std::{collections::BTreeMap, sync::Arc};
+use tonic::{Request, Status};
+use tracing::{debug, info};
+
+impl ControlService {
+    pub(super) async fn create_service(
+        &self,
+        request: Request<CreateServiceRequest>,
+    ) -> Result<wire::Service, Status> {
+        let CreateServiceRequest { spec: wanted, registry_login } = request.into_inner();
+        let id = new_id();
+        loop {
+            let state = self.state().await?;
+            let mut spec = checked(&state, wanted.clone())?;
+            note_volumes(&mut spec, None, self.person());
+            let login = login_of(&spec, registry_login.as_ref());
+            let created = service::create(&state, id, spec, self.clock.now());
+            let mut transaction = created.map_err(of_service)?;
+            registry_login::give(&state, &mut transaction, &login);
+            match self.store.propose(transaction).await {
+                Ok(_) => break,
+                // Something came first at the same moment: looked at again, it is named.
+                Err(ProposeError::Refused(
+                    Refusal::Stale { object: ObjectId::Stack(_), .. }
+                    | Refusal::NotFound(ObjectId::Network(_) | ObjectId::Payload(_))
+                    | Refusal::PortTaken { .. },
+                )) => {}
+                Err(error) => return Err(of_propose(error)),
+            }
+        }
+        info!(service = %id, "service created");
+        self.answer(id)
+    }
+
+    pub(super) async fn list_services(
+        &self,
+        _: Request<ListServicesRequest>,
+    ) -> Result<ListServicesResponse, Status> {
+        let state = self.state().await?;
+        Ok(ListServicesResponse { services: state.services().map(|service| view(&state, service)).collect() })
+    }
+
+    pub(super) async fn get_service(
+        &self,
+        request: Request<GetServiceRequest>,
+    ) -> Result<wire::Service, Status> {
+        let state = self.state().await?;
+        let service = find::service(&state, &request.into_inner().service).map_err(of_find)?;
+        Ok(view(&state, service))
+    }
+
+    pub(super) async fn update_service(
+        &self,
+        request: Request<UpdateServiceRequest>,
+    ) -> Result<wire::Service, Status> {
+        let UpdateServiceRequest { service: name, version, spec, registry_login } = request.into_inner();
+        let id = self
+            .change_service(&name, |state, found| {
+                let mut spec = checked(state, spec.clone())?;
+                note_volumes(&mut spec, Some(&found.spec), self.person());
+                let login = login_of(&spec, registry_login.as_ref());
+                let updated = service::update(state, found, version, spec, self.clock.now());
+                let mut transaction = updated.map_err(of_service)?;
+                registry_login::give(state, &mut transaction, &login);
+                Ok(transaction)
+            })
+            .await?;
+        // Programs may do so thousands of times a second, and the record of who did what has it.
+        debug!(service = %id, "service updated");
+        self.answer(id)
+    }
+
+    pub(super) async fn rollback_service(
+        &self,
+        request: Request<RollbackServiceRequest>,
+    ) -> Result<wire::Service, Status> {
+        let RollbackServiceRequest { service: name, revision, with_replicas, version } = request.into_inner();
+        let back = GoBack { to: (revision > 0).then_some(revision), with_replicas };
+        let roll_back = |state: &State, found: &Service| {
+            if version > 0 {
+                service::check_version(found, version).map_err(of_service)?;
+            }
+            service::rollback(state, found, back, self.clock.now()).map_err(of_service)
+        };
+        let id = self.change_service(&name, roll_back).await?;
+        info!(service = %id, "service rolled back");
+        self.answer(id)
+    }
+
+    pub(super) async fn control_rollout(
+        &self,
+        request: Request<ControlRolloutRequest>,
+    ) -> Result<wire::Service, Status> {
+        let request = request.into_inner();
+        let control = match request.action() {
+            Action::Pause => Control::Pause,
+            Action::Resume => Control::Resume,
+            Action::Promote => Control::Promote,
+            Action::Cancel => Control::Cancel,
+            Action::Unspecified => {
+                return Err(Status::invalid_argument("the request does not say what to do to the rollout"));
+            }
+        };
+        let change = |state: &State, found: &Service| {
+            service::control(state, found, control, self.clock.now()).map_err(of_service)
+        };
+        let id = self.change_service(&request.service, change).await?;
+        info!(service = %id, ?control, "rollout changed");
+        self.answer(id)
+    }
+
+    pub(super) async fn start_job(&self, request: Request<StartJobRequest>) -> Result<wire::Service, Status> {
+        let start = |_: &State, found: &Service| cron::start(found, self.clock.now()).map_err(of_service);
+        let id = self.change_service(&request.into_inner().service, start).await?;
+        info!(service = %id, "job started");
+        self.answer(id)
+    }
+
+    pub(super) async fn leave_data(
+        &self,
+        request: Request<LeaveDataRequest>,
+    ) -> Result<wire::Service, Status> {
+        let LeaveDataRequest { service: name, slot } = request.into_inner();
+        let leave = |state: &State, found: &Service| data::leave(state, found, slot).map_err(of_service);
+        let id = self.change_service(&name, leave).await?;
+        info!(service = %id, ?slot, "data left behind");
+        self.answer(id)
+    }
+
+    pub(super) async fn service_history(
+        &self,
+        request: Request<ServiceHistoryRequest>,
+    ) -> Result<ServiceHistoryResponse, Status> {
+        let state = self.state().await?;
+        let service = find::service(&state, &request.into_inner().service).map_err(of_find)?;
+        Ok(ServiceHistoryResponse { revisions: revisions(service) })
+    }
+
+    pub(super) async fn remove_service(
+        &self,
+        request: Request<RemoveServiceRequest>,
+    ) -> Result<RemoveServiceResponse, Status> {
+        let name = request.into_inner().service;
+        let id = self.change_service(&name, |_, found| Ok(service::remove(found, self.clock.now()))).await?;
+        info!(service = %id, "service removed");
+        Ok(RemoveServiceResponse { id: id.to_string() })
+    }
+
+    /// Changes a service. If a loop has touched it at the same moment, the change is made anew, which
+    /// checks the request again.
+    async fn change_service(
+        &self,
+        name: &str,
+        change: impl Fn(&State, &Service) -> Result<Transaction, Status>,
+    ) -> Result<ServiceId, Status> {
+        // What it rests on the change expects, so a state that others may have changed by now will do to make it, and saves
+        // asking the other managers. To refuse it takes one that is up to date.
+        let mut state = self.recent_state().await?;
+        let mut is_current = false;
+        loop {
+            let found = find::service(&state, name).map_err(of_find);
+            let made = found.and_then(|service| Ok((service.id, change(&state, service)?)));
+            let (id, transaction) = match made {
+                Err(refused) if is_current => return Err(refused),
+                Err(_) => {
+                    (state, is_current) = (self.state().await?, true);
+                    continue;
+                }
+                Ok(made) => made,
+            };
+            match self.store.propose(transaction).await {
+                Ok(_) => return Ok(id),
+                Err(ProposeError::Refused(
+                    Refusal::Stale { .. }
+                    | Refusal::NotFound(ObjectId::Network(_) | ObjectId::Payload(_))
+                    | Refusal::PortTaken { .. },
+                )) => {}
+                // Their rights may have changed too.
+                Err(ProposeError::Denied(_)) if !is_current => {}
+                Err(error) => return Err(of_propose(error)),
+            }
+            (state, is_current) = (self.state().await?, true);
+        }
+    }
+
+    fn answer(&self, id: ServiceId) -> Result<wire::Service, Status> {
+        let state = self.store.latest();
+        let service =
+            state.service(id).ok_or_else(|| Status::not_found("the service was removed meanwhile"))?;
+        Ok(counted(&state, service, present_service(service)))
+    }
+}
+
+/// The login that came with one service.
+fn login_of(spec: &ServiceSpec, login: Option<&wire::RegistryLogin>) -> BTreeMap<Name, RegistryLogin> {
+    login.map(|login| (spec.name.clone(), login.clone().into())).into_iter().collect()
+}
+
+/// What a user asks for, with the networks, secrets and configs that are named found.
+fn checked(state: &State, spec: Option<wire::ServiceSpec>) -> Result<ServiceSpec, Status> {
+    let mut spec = spec.ok_or_else(|| Status::invalid_argument("the request has no service"))?;
+    let mut problems = Problems::default();
+    addresses::find_networks(state, &mut spec, &mut problems);
+    payload_uses::find(state, &mut spec, &mut problems);
+    match ServiceSpec::try_from(spec) {
+        Ok(spec) => problems.finish(spec).map_err(of_problems),
+        Err(others) => {
+            problems.0.extend(others.0);
+            Err(of_problems(problems))
+        }
+    }
+}
+
+/// The specs that a service has and had, the newest first, each with what it has changed.
+fn revisions(service: &Service) -> Vec<wire::ServiceRevision> {
+    let present = (&service.revision, &service.spec, service.rollout.as_ref());
+    let before = service.revisions.iter().rev();
+    let before = before.map(|known| (&known.mark, &known.spec, known.rollout.as_ref()));
+    let all: Vec<_> = [present].into_iter().chain(before).collect();
+    let told = all.iter().enumerate().map(|(nth, (mark, spec, rollout))| {
+        let known = all.get(nth + 1);
+        let changed = known.map_or_else(Vec::new, |(_, known, _)| changed_fields(known, spec));
+        wire::ServiceRevision { changed, ..revision(mark, spec, *rollout) }
+    });
+    told.collect()
+}
+
+/// A service with its counts, as people see it.
+pub(super) fn view(state: &State, service: &Arc<Service>) -> wire::Service {
+    counted(state, service, service.as_ref().into())
+}
+
+/// Fills in what is not written down of a service.
+fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Service {
+    let (mut running, mut wanted, mut completed) = (0, 0, 0);
+    for task in state.tasks_of(service.id) {
+        let is_of_run = task.task_version == service.task_version;
+        completed += u32::from(is_of_run && task.status.state == TaskState::Complete);
+        running += u32::from(task.is_runnable() && task.status.state == TaskState::Running);
+        wanted += u32::from(task.is_runnable() && task.desired == DesiredState::Running);
+    }
+    let wanted = match service.spec.mode {
+        ServiceMode::Replicated { .. } => service.replicas().unwrap_or(0),
+        // As many as there are nodes that fit, which is as many as the orchestrator has made.
+        ServiceMode::Global | ServiceMode::GlobalJob => wanted,
+        ServiceMode::ReplicatedJob { .. } if service.job.as_ref().is_none_or(|run| run.end.is_some()) => 0,
+        ServiceMode::ReplicatedJob { total, max_concurrent } => {
+            max_concurrent.min(total.saturating_sub(completed))
+        }
+    };
+    let total = match service.spec.mode {
+        ServiceMode::ReplicatedJob { total, .. } => total,
+        _ => completed + wanted,
+    };
+    let vips = addresses::of_service(state, service);
+    let ports = ports::published(service).map(|port| (&port).into()).collect();
+    let next_at = cron::next_run(service).map(|at| at.0);
+    let cron = told.cron.map(|cron| wire::CronStatus { next_at, ..cron });
+    let job = told.job.map(|run| wire::JobStatus { completed_tasks: completed, total_tasks: total, ..run });
+    wire::Service { running_tasks: running, desired_tasks: wanted, vips, ports, job, cron, ..told }
+}

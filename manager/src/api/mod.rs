@@ -1,0 +1,9 @@
+//! The gRPC services for users and joining nodes.
+
+pub mod ca;
+pub mod container_proxy;
+pub(crate) mod control;
+pub mod event_log;
+pub(crate) mod pending_root;
+pub(crate) mod trust;
+pub(crate) mod users;

@@ -1,0 +1,37 @@
+//! openraft's outside: its types, the state machine it drives, and its conversations between managers.
+
+mod address_book;
+mod append_stream;
+mod appending;
+mod commit_notice;
+mod contacts;
+#[cfg(test)]
+mod damage_tests;
+mod dial;
+mod following;
+mod network;
+mod older_program;
+mod packed;
+mod promises;
+mod runtime;
+#[cfg(test)]
+mod samples;
+mod service;
+mod settings;
+mod snapshot_resume;
+mod state_machine;
+mod types;
+mod written;
+
+pub use address_book::AddressBook;
+pub use contacts::Contacts;
+pub use dial::Dial;
+pub use network::Network;
+pub use older_program::{OlderProgram, check_state};
+pub use promises::{Promises, entry_id, vote_id};
+pub use service::RaftService;
+pub use settings::settings;
+pub(crate) use state_machine::log_audit;
+pub use state_machine::{Changes, Feed, StateMachine, Step};
+pub use types::{Batch, Entry, EntryResults, Member, Raft, RaftId, TypeConfig, incarnation_of, raft_id_of};
+pub use written::Written;
