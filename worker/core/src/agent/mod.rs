@@ -15,10 +15,10 @@
 //!   its logs, for as long as they name it.
 //! * The node's own tasks are for the people on it: managers neither hear of them nor end them.
 
-mod held;
 mod message;
 mod ports;
 mod reports;
+mod task_machine;
 #[cfg(test)]
 mod tests;
 mod work;
@@ -30,13 +30,13 @@ pub use message::{
 pub use reports::{REPORT_INTERVAL, REPORT_TASKS_MAX};
 
 use crate::sequence::{Sequence, Verdict};
-use held::{Origin, TaskMachine};
 use proto::model::{DesiredState, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use reports::Reports;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
     time::Duration,
 };
+use task_machine::{Origin, TaskMachine};
 
 /// Holds the tasks of one node and decides what happens to them next.
 #[derive(Debug, Default)]

@@ -6,7 +6,7 @@
 //!
 //! The node's own tasks wait for nobody and nobody for them, as they may run for ever: who comes second fails.
 
-use super::held::TaskMachine;
+use super::task_machine::TaskMachine;
 use proto::model::{PortProtocol, TaskId};
 use std::{collections::BTreeMap, num::NonZeroU16};
 

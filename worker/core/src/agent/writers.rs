@@ -10,7 +10,7 @@
 //! side goes on as it is: other slots of the same service, services that run with the same volume, and tasks of which both are
 //! wanted to run, as with start-first. The node's own tasks wait for nobody: who starts one is there and sees what runs.
 
-use super::held::TaskMachine;
+use super::task_machine::TaskMachine;
 use crate::volumes::{contested, writes};
 use proto::model::TaskId;
 use std::collections::BTreeMap;

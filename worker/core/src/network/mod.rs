@@ -13,7 +13,7 @@
 //! | [`ports`] | which published ports are added and removed |
 //! | [`ledger`], [`refusal`] | what each task holds, and why it cannot have more |
 //! | [`guard`] | whether foreign forwards are dropped |
-//! | [`hand_over`] | how the host hands published ports to a sandbox |
+//! | [`port_dnat`] | how the host hands published ports to a sandbox |
 //! | [`flow`] | which connections are to be forgotten as ports change |
 //! | [`wiring`] | which links, addresses and routes are missing |
 //! | `isolation` | which rules keep containers from what is not theirs |
@@ -22,18 +22,18 @@
 pub mod addressing;
 pub mod attachment;
 pub mod choice;
+pub mod conntrack_query;
 pub mod flow;
 pub mod guard;
-pub(crate) mod hand_over;
 mod isolation;
 pub mod lease;
 pub mod ledger;
 pub mod names;
 pub(crate) mod nft_table;
+pub(crate) mod port_dnat;
 pub mod ports;
 pub mod refusal;
 pub mod ruleset;
-pub mod sought;
 pub mod subnet;
 pub mod uplink;
 pub mod wiring;
@@ -41,6 +41,7 @@ pub mod wiring;
 pub use addressing::Subnets;
 pub use attachment::{Access, Attachment, InterfaceAddress};
 pub use choice::OwnSubnets;
+pub use conntrack_query::ConntrackQuery;
 pub use flow::Flow;
 pub use guard::Guard;
 pub use ledger::Ledger;
@@ -48,7 +49,6 @@ pub use names::{NameError, NodeShort, TaskShort};
 pub use ports::{Forward, HostPort, Opening, PortChange, PortKey, Protocol};
 pub use refusal::LedgerError;
 pub use ruleset::Ruleset;
-pub use sought::ConntrackQuery;
 pub use subnet::{Ipv4Subnet, Ipv6Subnet, SubnetError};
 pub use uplink::{Occupied, UplinkAddresses};
 pub use wiring::{Leads, LedRoute, LinkShape, PairEnd, Wiring, usual_metric};

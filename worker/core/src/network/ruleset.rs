@@ -7,9 +7,9 @@ use std::fmt::Write as _;
 
 use super::addressing::Subnets;
 use super::guard::Guard;
-use super::hand_over::PortDnat;
 use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK, VXLAN_PORT};
 use super::nft_table::Table;
+use super::port_dnat::PortDnat;
 use super::ports::{Forward, Opening, PortChange};
 
 use super::uplink::UplinkAddresses;

@@ -9,8 +9,8 @@ use ipnet::IpNet;
 
 use super::challenge;
 use super::rules::Rules;
-use crate::network::hand_over::PortDnat;
 use crate::network::nft_table::Table;
+use crate::network::port_dnat::PortDnat;
 use crate::network::{NodeShort, Opening, Subnets, UplinkAddresses};
 
 /// All that the table depends on.
