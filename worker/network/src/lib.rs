@@ -26,20 +26,19 @@
 //! - The text of rules is never read back from the kernel, only compared by its hash.
 //! - What is not ours is never touched; ours are links, tables and namespaces of our names, and all that hangs on them.
 
-mod alarms;
 mod challenge;
 mod config;
 mod conntrack;
 mod conntrack_filter;
 mod container;
 mod destroy;
+mod drift_repair;
 mod dump;
 mod error;
 mod faults;
 mod forwarding;
 mod held;
 mod inbound;
-mod keep;
 mod kept_table;
 mod link_error;
 mod links;
@@ -48,6 +47,7 @@ mod marked;
 pub mod namespace;
 mod neighbours;
 mod netfilter_socket;
+mod netlink_watch;
 mod network;
 mod nft;
 mod nft_change;

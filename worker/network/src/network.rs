@@ -12,7 +12,6 @@ use worker_core::network::{
 };
 use worker_core::overlay::{Container, Interface, Mac};
 
-use crate::alarms::{NetlinkChanges, Watch};
 use crate::config::NetworkConfig;
 use crate::conntrack;
 use crate::container;
@@ -21,6 +20,7 @@ use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::macvlan::Macvlans;
 use crate::namespace::Namespace;
+use crate::netlink_watch::{NetlinkChanges, Watch};
 use crate::nft::Nft;
 use crate::nft_loaded::Loaded;
 use crate::overlay::{OverlayFault, Overlays};

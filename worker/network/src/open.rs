@@ -13,7 +13,6 @@ use worker_core::network::{Forward, Ledger, Ruleset, Subnets, TaskShort};
 use worker_core::overlay::Container;
 use worker_core::overlay::names::network_of_file;
 
-use crate::alarms::{ChangeScope, NetlinkChanges, Watch};
 use crate::config::NetworkConfig;
 use crate::container;
 use crate::error::NetworkError;
@@ -22,6 +21,7 @@ use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::macvlan::Macvlans;
 use crate::namespace::Namespace;
+use crate::netlink_watch::{ChangeScope, NetlinkChanges, Watch};
 use crate::network::{Adopted, Network, NodeTables, Opened};
 use crate::nft::{Nft, NftError};
 use crate::nft_loaded::Loaded;

@@ -2,10 +2,10 @@
 
 use worker_core::network::{Guard, Subnets};
 
-use crate::alarms::NetlinkChanges;
 use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::namespace::Namespace;
+use crate::netlink_watch::NetlinkChanges;
 use crate::overlay::hold::Awaited;
 
 /// The host's part of what networks need.

@@ -5,11 +5,11 @@ use tracing::{info, warn};
 use worker_core::overlay::names::{TUNNEL, UPLINK};
 use worker_core::overlay::{Kernel, differences};
 
-use crate::alarms::{ChangeScope, NetlinkChanges, Watch};
 use crate::link_error::LinkError;
 use crate::links::Links;
 use crate::marked::MarkedTable;
 use crate::namespace::Namespace;
+use crate::netlink_watch::{ChangeScope, NetlinkChanges, Watch};
 use crate::overlay::error::OverlayFault;
 use crate::overlay::mesh::ANSWERS;
 use crate::overlay::observe::{Observed, observe};

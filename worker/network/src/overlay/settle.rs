@@ -10,9 +10,9 @@ use tracing::{debug, info, warn};
 use worker_core::overlay::names::{TUNNEL, container_link, short};
 use worker_core::overlay::{Container, Counters, Hold, Step, View};
 
-use crate::alarms::NetlinkChanges;
 use crate::config::NetworkConfig;
 use crate::namespace::Namespace;
+use crate::netlink_watch::NetlinkChanges;
 use crate::nft::Nft;
 use crate::overlay::applied::{Applied, Work};
 use crate::overlay::error::{OverlayError, OverlayFault};

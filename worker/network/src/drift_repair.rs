@@ -16,9 +16,9 @@ use proto::{error_chain::full_chain, model::NetworkId};
 use tokio::time::sleep;
 use tracing::warn;
 
-use crate::alarms::ChangeScope;
 use crate::error::NetworkError;
 use crate::faults::Faults;
+use crate::netlink_watch::ChangeScope;
 use crate::network::Network;
 
 /// How long a change is left to be followed by others, which also bounds how often is looked.
