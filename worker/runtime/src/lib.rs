@@ -9,7 +9,6 @@
 //! [`shim::main`].
 
 pub mod attach;
-mod call_filters;
 pub mod cgroup;
 pub mod container_dir;
 #[cfg(test)]
@@ -25,7 +24,6 @@ mod left_files;
 pub mod logs;
 mod output;
 mod overlay;
-mod own_users;
 pub mod preflight;
 mod private_mounts;
 pub mod probe;
@@ -36,9 +34,11 @@ mod recovery;
 mod rootfs;
 pub mod running;
 pub mod runtime;
+mod seccomp_cache;
 pub mod shim;
 mod spawn;
 pub mod staged;
+mod user_namespace;
 
 pub use attach::{AttachHandle, Heard, OutputPipes, StartStreams, Stdin};
 pub use cgroup::{CgroupError, CgroupUsage, Hierarchies};
@@ -50,7 +50,6 @@ pub use identity::{IdentityError, identify};
 pub use interfaces::{InterfaceUsage, Traffic};
 pub use left_files::LeftFilesError;
 pub use output::Output;
-pub use own_users::{Namespaces, UserNamespaceError};
 pub use preflight::{Check, preflight};
 pub use probe::Executed;
 pub use processes::ContainerProcess;
@@ -58,6 +57,7 @@ pub use running::{Running, RunningError};
 pub use runtime::{ContainerPresence, ContainerStart, Runtime, RuntimeConfig, RuntimeError};
 pub use spawn::StartError;
 pub use staged::{Beneath, StagedMount, StagedOrigin};
+pub use user_namespace::{Namespaces, UserNamespaceError};
 
 #[cfg(test)]
 #[global_allocator]

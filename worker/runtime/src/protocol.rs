@@ -1,8 +1,8 @@
 //! What is said on a shim's socket: JSON, a line each. Several clients may be connected at once.
 
 use crate::{
-    attach::Stdin, container_dir::ContainerDir, exit_record::ExitRecord, own_users::UserNamespace,
-    staged::StagedMount,
+    attach::Stdin, container_dir::ContainerDir, exit_record::ExitRecord, staged::StagedMount,
+    user_namespace::UserNamespace,
 };
 use oci_spec::runtime::{Mount, Spec};
 use proto::model::{Signal, log::LogConfig};

@@ -2,7 +2,6 @@
 
 use crate::{
     attach::StartStreams,
-    call_filters::SeccompCache,
     cgroup::{CgroupError, CgroupUsage, Hierarchies},
     container_dir::ContainerDir,
     exec::{self, ExecError, Program},
@@ -10,15 +9,16 @@ use crate::{
     fork_server::ForkServer,
     interfaces::{self, InterfaceUsage},
     left_files::{self, LeftFilesError},
-    own_users::{self, Namespaces, UserNamespace, UserNamespaceError},
     probe::{self, Executed},
     processes::{self, ContainerProcess},
     protocol::{self, OciRuntime, ShimConfig},
     recovery::{PATIENCE, Recovery, State},
     running::{Running, RunningError},
+    seccomp_cache::SeccompCache,
     shim::mounts,
     spawn::{self, StartError},
     staged::StagedMount,
+    user_namespace::{self, Namespaces, UserNamespace, UserNamespaceError},
 };
 use oci_spec::runtime::Spec;
 use proto::model::{self, TaskId, log::LogConfig};
@@ -196,7 +196,7 @@ impl Runtime {
         let users = match start.users.clone() {
             None => None,
             Some(map) => {
-                let network = own_users::describe(&mut spec, &mut staged, &dir);
+                let network = user_namespace::describe(&mut spec, &mut staged, &dir);
                 Some(UserNamespace { map, network: network.ok_or(StartError::NetworkOfNode)? })
             }
         };

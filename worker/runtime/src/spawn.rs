@@ -2,11 +2,11 @@
 
 use crate::{
     attach::{self, OutputPipes},
-    call_filters::Program,
     container_dir::ContainerDir,
     exit_record::{ExitRecord, Outcome},
     fork_server::{Errand, ForkServer},
     protocol::{Event, ShimConfig},
+    seccomp_cache::Program,
     shim::exit_code,
 };
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};

@@ -2,7 +2,7 @@
 
 use super::{
     Assignment,
-    audience::AttachClients,
+    attach_clients::AttachClients,
     begin::Beginning,
     cgroup_view, dev,
     executor::ProgramExecutor,
@@ -10,7 +10,7 @@ use super::{
     outputs::Output,
     terminal::{self, Terminal},
 };
-use crate::{attach::Stdin, logs::Stream, own_users::UserNamespace};
+use crate::{attach::Stdin, logs::Stream, user_namespace::UserNamespace};
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
     unistd::{Pid, Uid, fchown},

@@ -5,7 +5,7 @@
 //! [`ExecEvent`]. What the program reads and writes never passes through this process.
 
 use super::{
-    beside, explain, os,
+    exec_start, explain, os,
     supervise::{readable, wait},
 };
 use crate::{
@@ -55,7 +55,7 @@ fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> 
     let (request, streams) = receive(socket).map_err(|error| format!("can't read what to run: {error}"))?;
     env::set_current_dir(container.path())
         .map_err(|error| format!("can't enter the container's folder: {error}"))?;
-    let (program, terminal) = beside::start(container, cgroups, &request, streams)?;
+    let (program, terminal) = exec_start::start(container, cgroups, &request, streams)?;
     let along: Vec<_> = terminal.iter().map(AsFd::as_fd).collect();
     let pid = program.as_raw().unsigned_abs();
     if descriptors::send(socket, &line(&ExecEvent::Started { pid }), &along).is_err() {

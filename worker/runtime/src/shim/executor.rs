@@ -22,7 +22,7 @@ use std::{
 pub(super) struct ProgramExecutor {
     has_init: bool,
     beside: Option<Rc<Beside>>,
-    /// What libcontainer was not told of: see [`crate::call_filters`].
+    /// What libcontainer was not told of: see [`crate::seccomp_cache`].
     filter: Option<Rc<[u8]>>,
 }
 

@@ -1,6 +1,8 @@
 //! Leaves nothing of a container behind but its files and its record.
 
-use super::{Assignment, audience::AttachClients, clients::Clients, hooks, oci_runtime::Commands, supervise};
+use super::{
+    Assignment, attach_clients::AttachClients, clients::Clients, hooks, oci_runtime::Commands, supervise,
+};
 use crate::exit_record::Outcome;
 use jiff::Timestamp;
 use nix::{

@@ -12,15 +12,15 @@
 //!
 //! Whatever goes wrong before the start is told in words and leaves nothing behind.
 
-mod audience;
+mod attach_clients;
 mod begin;
-mod beside;
 mod cgroup_view;
 mod channels;
 mod clients;
 mod create;
 mod dev;
 mod exec;
+mod exec_start;
 mod executor;
 mod explain;
 mod finish;

@@ -293,7 +293,7 @@ fn instruction(bytes: &[u8]) -> libc::sock_filter {
     }
 }
 
-/// What the process holds without `SYS_ADMIN`, if that is not its own: see [`crate::call_filters`].
+/// What the process holds without `SYS_ADMIN`, if that is not its own: see [`crate::seccomp_cache`].
 fn lent_capability() -> rustix::io::Result<Option<CapabilitySets>> {
     let mut held = capabilities(None)?;
     // With no-new-privileges nothing was lent, and the filter may not even allow giving it back.

@@ -1,7 +1,7 @@
 //! Carries what a container writes, to pipes or to its terminal, into its log and to those who hear it.
 
 use super::{
-    audience::{AttachClients, BACKLOG_MAX},
+    attach_clients::{AttachClients, BACKLOG_MAX},
     supervise::{readable, wait},
 };
 use crate::logs::{Stream, splitter::Splitter, writer::LogWriter};

@@ -8,9 +8,9 @@ use super::{
 };
 use crate::{
     overlay::{self, Changes},
-    own_users::UserNamespace,
     private_mounts,
     rootfs::{Owner, Rootfs},
+    user_namespace::UserNamespace,
 };
 use nix::errno::Errno;
 use oci_spec::runtime::{Linux, LinuxNamespaceType, Mount};

@@ -2,7 +2,7 @@
 
 use super::{
     Assignment,
-    audience::AttachClients,
+    attach_clients::AttachClients,
     clients::{Clients, CommandResponse},
     create::Created,
     finish::{self, Leavings},

@@ -2,7 +2,7 @@
 //! folder.
 
 use super::{os, stage};
-use crate::{container_dir::ContainerDir, own_users::UserNamespace};
+use crate::{container_dir::ContainerDir, user_namespace::UserNamespace};
 use nix::{
     mount::{MsFlags, mount},
     sched::{CloneFlags, setns, unshare},

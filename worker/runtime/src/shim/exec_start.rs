@@ -5,11 +5,11 @@ use super::{
     terminal::Terminal, users::Beside,
 };
 use crate::{
-    call_filters::SeccompCache,
     cgroup::Hierarchies,
     container_dir::ContainerDir,
     identity,
     protocol::{self, ExecRequest, ShimConfig},
+    seccomp_cache::SeccompCache,
 };
 use nix::{
     sched::{CloneFlags, setns},
