@@ -11,7 +11,7 @@ use tokio::sync::Mutex;
 use tokio::time::timeout;
 
 use super::answer::{broken, read, refusal};
-use super::pass::{RequestAuth, obtain};
+use super::registry_auth::{RequestAuth, obtain};
 use super::{BasicAuth, PullError, fault};
 use crate::rules::digest::Digest;
 use crate::rules::document::{ACCEPTED, DocumentError, MAX_DOCUMENT};

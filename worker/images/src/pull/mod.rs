@@ -6,11 +6,11 @@ mod endpoint;
 mod fault;
 pub(crate) mod flight;
 pub mod lookup;
-mod pass;
 pub mod progress;
 pub mod push;
 mod recipient;
 mod registry;
+mod registry_auth;
 pub mod tags;
 mod transfer;
 

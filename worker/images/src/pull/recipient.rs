@@ -7,8 +7,8 @@ use oci_client::errors::{self, OciDistributionError};
 use oci_client::secrets::RegistryAuth;
 use oci_client::{Client, RegistryOperation};
 
-use super::pass::RequestAuth;
 use super::registry::{CONNECT_TIMEOUT, Registry, SILENCE_TIMEOUT, USER_AGENT, provide_cryptography};
+use super::registry_auth::RequestAuth;
 use super::{PullError, PullOptions, fault};
 use crate::rules::digest::Digest;
 use crate::rules::reference::Reference;

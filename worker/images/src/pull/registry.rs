@@ -6,7 +6,7 @@ use reqwest::Client;
 use tracing::{debug, warn};
 
 use super::endpoint::{Arriving, Endpoint};
-use super::pass::RequestAuth;
+use super::registry_auth::RequestAuth;
 use super::{PullError, PullOptions};
 use crate::rules::digest::{Digest, DigestMismatch};
 use crate::rules::document::{self, ContentKind};
