@@ -2,7 +2,9 @@
 //! locked, and the worker may have failed.
 
 use crate::{
-    blocking::blocking, payload_files::SecretFiles, task_files::TaskFiles, volumes::Volumes,
+    blocking::blocking,
+    executor::{secret_files::SecretFiles, task_files::TaskFiles},
+    storage::volumes::Volumes,
     worker::WorkerError,
 };
 use proto::error_chain::Chain;

@@ -1,6 +1,6 @@
 //! What a worker is told, and what it is given.
 
-use crate::{connect::Connector, session::Jitter};
+use crate::session::{Jitter, connect::Connector};
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;

@@ -6,8 +6,8 @@ use crate::{
     clock::Clock,
     executor::Executor,
     ledger::{Ledger, LedgerError, Noted},
-    own::{OwnEvents, Wished},
     session::{Incoming, Line},
+    standalone::{OwnEvents, Wished},
 };
 use proto::model::TaskId;
 use std::{future::Future, time::Duration};

@@ -33,62 +33,40 @@
 //! * A container is never started before the ledger says that it is.
 //! * No container ends because the daemon does, or because no manager can be reached.
 
-mod apparmor;
-mod beginnings;
 mod blocking;
 mod board;
 mod clearing;
 mod clock;
 mod config;
-mod connect;
 mod containers;
-mod description;
-mod devices;
-mod disks;
 mod driver;
-mod every_nodes_ports;
 mod executor;
-mod host_servers;
 pub mod ledger;
 mod logs;
-mod name_servers;
-mod network_checks;
-mod network_kernel;
-mod network_states;
-mod networks;
-mod own;
-mod own_network;
-mod payload_files;
-mod payloads;
-mod plugins;
+mod network;
 mod recover;
-mod registry_logins;
-mod remapping;
 mod session;
-mod surroundings;
-mod task_files;
-mod uplink;
-mod volume_plugins;
-mod volumes;
+mod standalone;
+mod storage;
 mod worker;
 
 pub use ::storage::sealed::DataKey;
 pub use board::Board;
 pub use clearing::clear_machine;
 pub use config::{Facilities, WorkerConfig};
-pub use connect::{ConnectError, Connector, ManagerPeer};
 pub use containers::Containers;
-pub use description::describe;
-pub use devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
-pub use own::{Join, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError};
-pub use own_network::own_network;
-pub use plugins::running::RunningPlugins;
-pub use plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
+pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
+pub use executor::userns::{RemapError, users_in};
+pub use network::host_routes::surrounded;
+pub use network::local_subnets::own_network;
 pub use recover::RecoverError;
-pub use remapping::{RemapError, users_in};
 pub use session::Jitter;
-pub use surroundings::surrounded;
-pub use volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
+pub use session::connect::{ConnectError, Connector, ManagerPeer};
+pub use session::description::describe;
+pub use standalone::plugins::RunningPlugins;
+pub use standalone::{Join, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError};
+pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
+pub use storage::volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub use worker::{Handle, Worker, WorkerError, ledger_dir};
 pub use worker_core::{
     disk::DiskMarks, plugin, renewal::Certificate, user_map::Remapping, volumes::needs_volume,

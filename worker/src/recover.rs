@@ -1,9 +1,8 @@
 //! What a daemon that starts finds of the containers it had before.
 
 use crate::{
-    executor::containers_of,
+    executor::{containers_of, task_files::TaskFiles},
     ledger::{Holding, Ledger, LedgerError, OwnTask},
-    task_files::TaskFiles,
 };
 use proto::{
     error_chain::Chain,

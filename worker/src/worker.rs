@@ -1,25 +1,18 @@
 //! A worker from its start to its end.
 
 use crate::{
-    apparmor,
     blocking::blocking,
     board::Board,
     clock::Clock,
     config::{Facilities, WorkerConfig},
     containers::Containers,
     driver::{Driver, Ended},
-    executor::{Executor, Node, networks_of, remove, reopen_name_server},
+    executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::{Ledger, LedgerError, copy_ledger},
-    network_checks::NetworkChecks,
-    network_kernel::NodeKernel,
-    networks::Networks,
-    own::{OwnEvents, StandaloneContainers, Wished},
-    plugins::running::RunningPlugins,
+    network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
-    session::Sessions,
-    surroundings::surrounded,
-    task_files::TaskFiles,
-    uplink::Uplink,
+    session::{Sessions, network_checks::NetworkChecks},
+    standalone::{OwnEvents, StandaloneContainers, Wished, plugins::RunningPlugins, uplink::Uplink},
 };
 use futures::future::{BoxFuture, join_all};
 use proto::{

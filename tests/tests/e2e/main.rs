@@ -81,5 +81,5 @@ mod volumes;
 mod writers;
 
 #[allow(clippy::unwrap_used, dead_code, reason = "a panic fails the test; the worker's tests use the rest")]
-#[path = "../../../worker/src/volume_plugins/testing.rs"]
+#[path = "../../../worker/src/storage/volume_plugins/testing.rs"]
 mod volume_plugin;

@@ -1,7 +1,10 @@
 //! Connects a task's container: to the node's own network, and to those of the cluster.
 
 use super::node::Node;
-use crate::{name_servers::Client, networks::NetworkFault, task_files::TaskFilesError};
+use crate::{
+    executor::task_files::TaskFilesError,
+    network::{dns_servers::Client, networks::NetworkFault},
+};
 use futures::future::try_join_all;
 use proto::model::{NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork};
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};

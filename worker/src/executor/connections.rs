@@ -1,9 +1,7 @@
 //! What is seen of a container's connections: that it listens, and that the last is answered.
 
-use super::{
-    node::Node,
-    ports::{Listeners, PortError, tcp_tables},
-};
+use super::node::Node;
+use crate::network::host_ports::{Listeners, PortError, tcp_tables};
 use proto::{
     error_chain::Chain,
     model::{PublishedPort, Task},

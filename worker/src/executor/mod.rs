@@ -1,29 +1,36 @@
 //! Carries out what the agent decides: a small task of the runtime per task of the cluster.
 
+pub(crate) mod apparmor;
 mod connection;
 mod connections;
+mod container_inputs;
+pub(crate) mod credentials;
+pub(crate) mod devices;
 mod disk_limits;
-mod furnishings;
 mod last_lines;
-mod life;
 mod log;
 mod mounts;
 mod node;
 mod of_node;
 mod oom;
-mod payloads;
-pub(crate) mod ports;
+pub(crate) mod pending_attach;
 mod prepare;
 mod probes;
 mod reconnect;
+pub(crate) mod secret_files;
+mod secret_mounts;
+pub(crate) mod secrets;
+pub(crate) mod task_files;
+mod task_runner;
+pub(crate) mod userns;
 
 pub(crate) use connection::{containers_of, networks_of, reopen_name_server};
-pub(crate) use life::remove;
 pub(crate) use node::Node;
+pub(crate) use task_runner::remove;
 
-use life::{ContainerPhase, Order, TaskRunner};
 use proto::model::{Task, TaskId};
 use std::{collections::HashMap, sync::Arc, time::Duration};
+use task_runner::{ContainerPhase, Order, TaskRunner};
 use tokio::{sync::mpsc, task::JoinSet, time::timeout};
 use tracing::warn;
 use worker_core::agent::Outcome;

@@ -1,6 +1,6 @@
 //! What a task's mounts show, found or made on the node.
 
-use crate::volumes::{Origin, Volume, VolumeError, Volumes};
+use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes};
 use proto::model::{BindOptions, Mount, MountKind, Propagation, TaskId, VolumeOptions, mount::MountError};
 use std::{
     fs, io,

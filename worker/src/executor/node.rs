@@ -1,19 +1,19 @@
 //! What every task of the node is made with: images, network, containers, volumes, the ledger.
 
 use crate::{
-    beginnings::PendingAttaches,
     blocking::blocking,
     config::WorkerConfig,
-    devices::DescribedDevices,
-    disks::Disks,
+    executor::{
+        credentials::CredentialStore,
+        devices::DescribedDevices,
+        pending_attach::PendingAttaches,
+        secret_files::SecretFiles,
+        secrets::SecretStore,
+        task_files::{RESOLV_CONF, TaskFiles},
+    },
     ledger::Ledger,
-    name_servers::DnsServers,
-    networks::Networks,
-    payload_files::SecretFiles,
-    payloads::SecretStore,
-    registry_logins::CredentialStore,
-    task_files::{RESOLV_CONF, TaskFiles},
-    volumes::Volumes,
+    network::{dns_servers::DnsServers, networks::Networks},
+    storage::{disks::Disks, volumes::Volumes},
 };
 use oci_spec::runtime::Capability;
 use proto::{

@@ -1,7 +1,7 @@
 //! What a container has of this node: devices, its name, its kernel's version, and what it may do with its disks.
 
 use super::disk_limits::{self, DiskLimitError};
-use crate::apparmor::{self, AppArmorError};
+use crate::executor::apparmor::{self, AppArmorError};
 use nix::{
     sys::{
         stat::{major, minor},

@@ -6,15 +6,17 @@ use super::{
     mounts::ResolveError,
     node::Node,
     of_node::OfNodeError,
-    payloads::SecretMountsError,
-    ports::{self, PortError},
+    secret_mounts::SecretMountsError,
 };
+use crate::network::host_ports::{self, PortError};
 use crate::{
     blocking::blocking,
-    devices::GiveError,
+    executor::{
+        devices::GiveError,
+        task_files::{Content, NameLookup, TaskFilesError},
+    },
     ledger::Holding,
-    networks::NetworkFault,
-    task_files::{Content, NameLookup, TaskFilesError},
+    network::networks::NetworkFault,
 };
 use proto::model::{Mount, MountKind, ProbeKind, Task, TaskNetwork};
 use std::{
@@ -159,8 +161,8 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             return Err(PrepareError::Pressure(reason));
         }
         let users = self.users()?;
-        let ports = ports::host_ports(&self.task.spec);
-        ports::check_free(self.node.network.host(), &ports).await?;
+        let ports = host_ports::host_ports(&self.task.spec);
+        host_ports::check_free(self.node.network.host(), &ports).await?;
         let image = self.image().await?;
         self.go_on()?;
         (self.progress)("preparing volumes and network".into());

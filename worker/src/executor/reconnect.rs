@@ -4,7 +4,7 @@ use super::{
     connection::{ConnectError, networks_of, open_name_server},
     node::Node,
 };
-use crate::{blocking::blocking, networks::NetworkFault, task_files::NameLookup};
+use crate::{blocking::blocking, executor::task_files::NameLookup, network::networks::NetworkFault};
 use futures::future::try_join_all;
 use proto::model::{NetworkId, Task, TaskConnection};
 use std::{

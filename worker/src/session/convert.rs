@@ -1,7 +1,7 @@
 //! What the agent and the managers say, between the wire's form and the agent's.
 
 use super::message;
-use crate::connect::ManagerPeer;
+use crate::session::connect::ManagerPeer;
 use proto::{
     convert::WireError,
     model::{Role, TaskId, TaskStatus},

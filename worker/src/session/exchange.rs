@@ -2,8 +2,12 @@
 
 use super::{End, Incoming, SessionError, Sessions, convert, message, usage::Meter};
 use crate::{
-    board::Board, connect::Connector, containers::Containers, logs::Demands, network_checks::NetworkChecks,
-    networks::Networks, payloads::SecretStore, registry_logins::CredentialStore,
+    board::Board,
+    containers::Containers,
+    executor::{credentials::CredentialStore, secrets::SecretStore},
+    logs::Demands,
+    network::networks::Networks,
+    session::{connect::Connector, network_checks::NetworkChecks},
 };
 use proto::{
     aligned_timer::ticks,

@@ -7,24 +7,25 @@
 //!                                      '-------> goodbye, when the daemon stops
 //! ```
 
+pub(crate) mod connect;
 mod convert;
+pub(crate) mod description;
 mod exchange;
 mod idle_tasks;
+pub(crate) mod network_checks;
 mod new_connections;
 mod usage;
 
 use crate::{
     board::Board,
-    connect::{ConnectError, Connector},
     containers::Containers,
-    network_checks::NetworkChecks,
-    networks::Networks,
-    own::StandaloneContainers,
-    payloads::SecretStore,
-    registry_logins::CredentialStore,
-    uplink::Uplink,
+    executor::{credentials::CredentialStore, secrets::SecretStore},
+    network::networks::Networks,
+    standalone::{StandaloneContainers, uplink::Uplink},
 };
+use connect::{ConnectError, Connector};
 use exchange::Exchange;
+use network_checks::NetworkChecks;
 use proto::{
     error_chain::Chain,
     model::{DiskCondition, GenericResources, NodeDescription},

@@ -1,7 +1,7 @@
 //! Tells managers how many connections to services begin at this node, where these are scaled by it.
 
 use super::{message, usage::PERIOD_MIN};
-use crate::network_checks::NetworkChecks;
+use crate::session::network_checks::NetworkChecks;
 use proto::{
     error_chain::Chain,
     model::{NetworkId, ServiceId},

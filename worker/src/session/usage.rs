@@ -1,7 +1,7 @@
 //! Tells managers what tasks use, and for how long nobody has been connected to them, where these are scaled by it.
 
 use super::{idle_tasks::IdleTasks, message, new_connections};
-use crate::{containers::Containers, network_checks::NetworkChecks};
+use crate::{containers::Containers, session::network_checks::NetworkChecks};
 use proto::wire::{AgentMessage, TaskUsage, UsageDemand, UsageReport, agent_message};
 use std::{collections::BTreeMap, time::Duration};
 use tokio::{

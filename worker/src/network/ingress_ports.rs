@@ -2,8 +2,8 @@
 
 use crate::{
     blocking::blocking,
-    executor::ports::Listeners,
     ledger::{AnsweredPorts, Ledger},
+    network::host_ports::Listeners,
 };
 use proto::{
     error_chain::Chain,

@@ -1,7 +1,7 @@
 //! Where plugins are: installed on the node, at sockets named after them, or where files say, as docker looks for them.
 
 use super::client::Address;
-use crate::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
+use crate::storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 use http::uri::Authority;
 use proto::model::log::TlsFiles;
 use serde::Deserialize;

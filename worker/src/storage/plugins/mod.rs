@@ -9,11 +9,10 @@
 
 mod installed;
 pub(crate) mod propagation;
-pub(crate) mod running;
 
 pub use installed::{InstalledPlugin, InstalledPlugins};
 
-use crate::volume_plugins::PluginError;
+use crate::storage::volume_plugins::PluginError;
 use proto::model::Problems;
 use std::{io, path::PathBuf};
 use worker_core::plugin::{PluginConfigError, SettingError};

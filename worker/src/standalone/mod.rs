@@ -4,17 +4,18 @@
 mod connecting;
 mod events;
 mod places;
+pub(crate) mod plugins;
 mod publishing;
 mod settling;
 mod started;
+pub(crate) mod uplink;
 
 use crate::{
     blocking::blocking,
     board::Board,
     executor::Node,
     ledger::{LedgerError, OwnTask},
-    uplink::Uplink,
-    volumes::KeepError,
+    storage::volumes::KeepError,
 };
 pub use events::OwnEvents;
 use places::place;
@@ -31,6 +32,7 @@ use std::{
 };
 use tokio::sync::{mpsc, oneshot, watch};
 use tracing::warn;
+use uplink::Uplink;
 use worker_core::{
     agent::LocalCommand,
     cdi::UnknownDevice,

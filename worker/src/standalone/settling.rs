@@ -1,7 +1,7 @@
 //! What the managers know of the node's own containers in networks is brought in line with what is there.
 
 use super::{PlaceError, StandaloneContainers};
-use crate::{blocking::blocking, ledger::LedgerError, uplink::Uplink};
+use crate::{blocking::blocking, ledger::LedgerError, standalone::uplink::Uplink};
 use proto::{
     model::{Alias, Task},
     wire::{AttachContainerRequest, WantedAddress},

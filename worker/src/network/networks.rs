@@ -9,8 +9,10 @@
 use crate::{
     blocking::blocking,
     ledger::Ledger,
-    network_kernel::Kernel,
-    network_states::{NetworkStates, Progress, Usable},
+    network::{
+        kernel::Kernel,
+        states::{NetworkStates, Progress, Usable},
+    },
 };
 use proto::{
     error_chain::Chain,

@@ -2,7 +2,7 @@
 //! made, and the node gives them back once it has ended.
 
 use super::StandaloneContainers;
-use crate::uplink::AskError;
+use crate::standalone::uplink::AskError;
 use proto::{
     model::{Alias, NetworkAddress, NetworkId, ServiceSpec, TaskId, id::IdError},
     wire::{AttachContainerRequest, AttachedPlace, DetachContainersRequest, WantedAddress},

@@ -1,7 +1,7 @@
 //! Secrets and configs of a task: files made before its container starts, and written anew while it runs.
 
 use super::node::Node;
-use crate::{blocking::blocking, payload_files::SecretFilesError};
+use crate::{blocking::blocking, executor::secret_files::SecretFilesError};
 use proto::{
     error_chain::Chain,
     model::{Signal, Task},

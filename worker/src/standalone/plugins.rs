@@ -1,12 +1,12 @@
 //! Plugins that run, each in a container of the node's own: they are started with the node, and anew when they end.
 
-use super::{InstalledPlugin, InstalledPlugins, PluginsError};
+use crate::storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{
     blocking::blocking,
     clock::Clock,
     ledger::OwnTask,
-    own::{Removal, StandaloneContainers, StandaloneError},
-    volume_plugins::{VolumePlugins, await_plugin},
+    standalone::{Removal, StandaloneContainers, StandaloneError},
+    storage::volume_plugins::{VolumePlugins, await_plugin},
 };
 use proto::{
     error_chain::Chain,

@@ -1,6 +1,6 @@
 //! How far each network is carried out on this node.
 
-use crate::network_kernel::{Extent, KernelError};
+use crate::network::kernel::{Extent, KernelError};
 use proto::{
     error_chain::Chain,
     model::{NetworkId, NetworkTable},

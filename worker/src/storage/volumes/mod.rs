@@ -21,7 +21,7 @@ mod shared;
 pub use kept::KeepError;
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 
-use crate::volume_plugins::{PluginError, VolumePlugins};
+use crate::storage::volume_plugins::{PluginError, VolumePlugins};
 use copy::CopyError;
 use device::AddressError;
 use filling::{Unfilled, fill};

@@ -1,6 +1,6 @@
 //! Looks, when managers ask, whether this node's networks are as they told, and how many connections begin in them.
 
-use crate::{executor::Node, network_states::Progress};
+use crate::{executor::Node, network::states::Progress};
 use proto::{
     error_chain::Chain,
     model::{NetworkId, NetworkKind, NetworkTable, ServiceId},

@@ -1,6 +1,6 @@
 //! Which subnets this node gives its own containers: chosen once, and kept for as long as its containers may run.
 
-use crate::surroundings::around;
+use crate::network::host_routes::around;
 use std::{
     fs, io,
     path::{Path, PathBuf},

@@ -3,7 +3,7 @@
 use super::{testing::Plugin, *};
 use crate::{
     InstalledPlugin, InstalledPlugins, NamedVolumes,
-    volumes::{Origin, Volumes},
+    storage::volumes::{Origin, Volumes},
 };
 use proptest::{prelude::*, sample::select};
 use proto::{

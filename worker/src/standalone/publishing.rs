@@ -2,11 +2,9 @@
 
 use crate::{
     blocking::blocking,
-    executor::{
-        Node,
-        ports::{Listeners, PortError, host_ports},
-    },
+    executor::Node,
     ledger::LedgerError,
+    network::host_ports::{Listeners, PortError, host_ports},
 };
 use proto::{
     error_chain::Chain,

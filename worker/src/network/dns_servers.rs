@@ -2,8 +2,10 @@
 
 use crate::{
     blocking::blocking,
-    host_servers::{HostDns, at_port},
-    networks::Networks,
+    network::{
+        host_dns::{HostDns, at_port},
+        networks::Networks,
+    },
 };
 use proto::{
     aligned_timer::nap,
@@ -275,5 +277,5 @@ impl DnsServer {
 }
 
 #[cfg(test)]
-#[path = "name_servers_tests.rs"]
+#[path = "dns_servers_tests.rs"]
 mod tests;

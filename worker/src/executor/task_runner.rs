@@ -4,12 +4,14 @@ use super::{
     connections::{until_drained, until_listening},
     last_lines::last_lines,
     node::Node,
-    oom, payloads, ports,
+    oom,
     prepare::{Preparation, PrepareError, Prepared},
     probes,
     reconnect::{await_connections, reconnect},
+    secret_mounts,
 };
-use crate::{beginnings::PendingAttach, blocking::blocking};
+use crate::network::host_ports;
+use crate::{blocking::blocking, executor::pending_attach::PendingAttach};
 use futures::{
     FutureExt,
     future::{BoxFuture, OptionFuture},
@@ -100,9 +102,9 @@ impl TaskRunner {
                     }
                     // Cancel-safe: what is not taken in now is seen the next time. Fails only when the sender is gone,
                     // which the node holds.
-                    _ = self.known.changed(), if payloads::are_used(self.task.as_deref()) => {
+                    _ = self.known.changed(), if secret_mounts::are_used(self.task.as_deref()) => {
                         if let Some(task) = &self.task {
-                            payloads::refresh(&self.node, task, running).await;
+                            secret_mounts::refresh(&self.node, task, running).await;
                         }
                         continue;
                     }
@@ -201,7 +203,7 @@ impl TaskRunner {
         if let Err(error) = self.node.ledger.check_durable() {
             return self.fail("task cannot be started", &error).await;
         }
-        if let Err(error) = ports::check_free(self.node.network.host(), &ports).await {
+        if let Err(error) = host_ports::check_free(self.node.network.host(), &ports).await {
             return self.fail("task cannot be started", &error).await;
         }
         if !ports.is_empty()

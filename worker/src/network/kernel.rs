@@ -1,6 +1,6 @@
 //! What networks of the cluster are carried out in: this node's kernel, beside programs of its own.
 
-use crate::{every_nodes_ports::IngressPorts, ledger::Ledger};
+use crate::{ledger::Ledger, network::ingress_ports::IngressPorts};
 use proto::model::{NetworkId, NetworkKind, NetworkTable};
 use tokio::sync::Mutex;
 use worker_network::{MacvlanError, Network, OverlayError};

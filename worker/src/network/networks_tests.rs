@@ -1,7 +1,7 @@
 //! What tasks and the kernel see of networks that are told, gone, told again or faulty.
 
 use super::*;
-use crate::network_kernel::{Extent, KernelError};
+use crate::network::kernel::{Extent, KernelError};
 use futures::FutureExt;
 use proto::model::{Id, Ipv4Pool, NetworkInfo, NetworkUpdate};
 use std::{

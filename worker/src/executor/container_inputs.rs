@@ -3,8 +3,8 @@
 use super::{
     mounts::{self, Resolved},
     of_node,
-    payloads::{self, SecretMountsError},
     prepare::{Preparation, PrepareError},
+    secret_mounts::{self, SecretMountsError},
 };
 use crate::blocking::blocking;
 use std::path::PathBuf;
@@ -128,7 +128,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         }
         let files = self.node.payloads.files(self.task, &self.node.description);
         let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;
-        Ok(payloads::write(self.node, self.task, files).await?)
+        Ok(secret_mounts::write(self.node, self.task, files).await?)
     }
 }
 

@@ -1,0 +1,6 @@
+//! The node's storage: volumes, volume plugins and disk pressure.
+
+pub(crate) mod disks;
+pub(crate) mod plugins;
+pub(crate) mod volume_plugins;
+pub(crate) mod volumes;
