@@ -1,12 +1,14 @@
 //! The daemon from its start to its end.
 
 use crate::{
+    api::{
+        docker::{self, DockerError},
+        local_service::LocalService,
+        socket::{self, Access, SocketError, Switch},
+    },
     config::DaemonConfig,
-    docker::{self, DockerError},
-    local_service::LocalService,
     metrics::{self, MetricsError},
     node::{Node, NodeError},
-    socket::{self, Access, SocketError, Switch},
     systemd,
 };
 use futures::future::{LocalBoxFuture, join_all};

@@ -2,7 +2,7 @@
 //!
 //! Workers call the managers, never the other way round. One that was away while all those were replaced that it knew calls in
 //! vain. So the leader connects now and then to where the node was last, at the port that managers have, says nothing and
-//! hangs up. A worker that finds nobody waits for that, and calls back where it came from (`ctl/daemon/src/lost.rs`). An address
+//! hangs up. A worker that finds nobody waits for that, and calls back where it came from (`ctl/daemon/src/node/manager_rediscovery.rs`). An address
 //! proves nothing: TLS tells the worker whether a manager of its cluster is there.
 
 use crate::consensus::{leadership::Leadership, store::Store};

@@ -1,6 +1,9 @@
 //! Why a node could not be brought into or out of a cluster.
 
-use crate::{agent::AgentError, enrol::EnrolError, identity::IdentityError};
+use crate::{
+    identity::{IdentityError, enrol::EnrolError},
+    node::agent::AgentError,
+};
 use manager::{
     StartError,
     recovery::{autolock::VaultError, backup::BackupError, force_new_cluster::ForceNewClusterError},

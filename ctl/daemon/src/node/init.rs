@@ -1,11 +1,11 @@
 //! Making a cluster of which this node is the first manager.
 
 use super::{Node, NodeError, finish, listen};
-use crate::{
+use crate::identity::{
+    Membership,
     address::{self, Addresses},
+    address_change::Given,
     enrol::EnrolError,
-    identity::Membership,
-    moving::Given,
 };
 use manager::{
     Manager,

@@ -2,12 +2,14 @@
 
 use super::{Node, NodeError, finish, listen, say_goodbye};
 use crate::{
-    address::{self, Addresses},
-    agent::clear_machine,
-    enrol::{self, Application, EnrolError},
-    identity::Membership,
+    identity::{
+        Membership,
+        address::{self, Addresses},
+        address_change::Given,
+        enrol::{self, Application, EnrolError},
+    },
     managers::Managers,
-    moving::Given,
+    node::agent::clear_machine,
 };
 use manager::{Manager, StartError};
 use pki::{Credentials, JoinToken, Material, Peer};

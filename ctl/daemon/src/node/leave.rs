@@ -1,7 +1,7 @@
 //! Leaving a cluster.
 
 use super::{Active, Node, NodeError, Parts};
-use crate::{agent::clear_machine, enrol, managers::Managers};
+use crate::{identity::enrol, managers::Managers, node::agent::clear_machine};
 use proto::{
     error_chain::full_chain,
     model::NodeId,

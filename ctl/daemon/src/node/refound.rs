@@ -8,11 +8,8 @@ use super::{
     listen,
 };
 use crate::{
-    address,
-    following::ClusterGeneration,
-    identity::Membership,
+    identity::{Membership, address, address_change::Given, cluster_generation::ClusterGeneration},
     managers::{Managers, remember},
-    moving::Given,
 };
 use manager::{
     Manager, StartError, Successor,

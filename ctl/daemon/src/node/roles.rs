@@ -1,7 +1,10 @@
 //! Becoming a manager and becoming a worker again, as people promote and demote this node.
 
 use super::{Node, NodeError, Parts, init, listen, refound::keep_number};
-use crate::{enrol, follow::ManagerState, identity::Membership};
+use crate::{
+    identity::{Membership, enrol},
+    node::role_reconciler::ManagerState,
+};
 use manager::{Manager, StartError};
 use pki::Material;
 use proto::{error_chain::full_chain, model::Role};

@@ -1,6 +1,13 @@
 //! What a node remembers of its membership: who it is, where the managers are, its certificate.
 
-use crate::{following::ClusterGeneration, moving::Given, sealed_pem};
+pub(crate) mod address;
+pub(crate) mod address_change;
+pub(crate) mod cluster_generation;
+pub(crate) mod enrol;
+pub(crate) mod sealed_pem;
+
+use address_change::Given;
+use cluster_generation::ClusterGeneration;
 use manager::recovery::autolock::{Vault, VaultError};
 use pki::Material;
 use proto::model::{ClusterId, NodeId, Role};

@@ -1,6 +1,6 @@
 //! Sending the node's images to registries.
 
-use crate::registries::Registries;
+use crate::images::registries::Registries;
 use proto::{
     error_chain::full_chain,
     wire::{PullProgress, PushImageRequest},

@@ -1,9 +1,9 @@
 //! What a person asks of this one daemon.
 
 use crate::{
-    containers, image_archives, image_push, images,
+    api::{containers, standalone, volumes},
+    images::{self, archives, push, resolve},
     node::{Initialized, Node, NodeError, Snapshot, Standing},
-    own_containers, resolve, volumes,
 };
 use manager::{
     StartError,
@@ -66,62 +66,62 @@ impl node_local_server::NodeLocal for LocalService {
     }
 
     type StartContainerStream = containers::Outputs;
-    type WatchContainersStream = own_containers::Events;
+    type WatchContainersStream = standalone::Events;
 
     async fn watch_containers(
         &self,
         request: Request<WatchEventsRequest>,
     ) -> Result<Response<Self::WatchContainersStream>, Status> {
-        own_containers::watch(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::watch(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn create_container(
         &self,
         request: Request<CreateContainerRequest>,
     ) -> Result<Response<CreateContainerResponse>, Status> {
-        own_containers::create(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::create(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn start_container(
         &self,
         request: Request<StartContainerRequest>,
     ) -> Result<Response<Self::StartContainerStream>, Status> {
-        own_containers::start(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::start(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn stop_container(
         &self,
         request: Request<StopContainerRequest>,
     ) -> Result<Response<StopContainerResponse>, Status> {
-        own_containers::stop(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::stop(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn wait_container(
         &self,
         request: Request<WaitContainerRequest>,
     ) -> Result<Response<WaitContainerResponse>, Status> {
-        own_containers::wait(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::wait(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_container(
         &self,
         request: Request<RemoveContainerRequest>,
     ) -> Result<Response<RemoveContainerResponse>, Status> {
-        own_containers::remove(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::remove(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn connect_container(
         &self,
         request: Request<ConnectContainerRequest>,
     ) -> Result<Response<ConnectContainerResponse>, Status> {
-        own_containers::connect(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::connect(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     async fn disconnect_container(
         &self,
         request: Request<DisconnectContainerRequest>,
     ) -> Result<Response<DisconnectContainerResponse>, Status> {
-        own_containers::disconnect(&self.node, request.into_inner()).await.map(Response::new)
+        standalone::disconnect(&self.node, request.into_inner()).await.map(Response::new)
     }
 
     type SaveImagesStream = ReceiverStream<Result<SaveImagesResponse, Status>>;
@@ -246,21 +246,21 @@ impl node_local_server::NodeLocal for LocalService {
         request: Request<PruneImagesRequest>,
     ) -> Result<Response<PruneImagesResponse>, Status> {
         let in_use = self.in_use().await?;
-        image_archives::prune(&self.store, request.into_inner().all, in_use).await.map(Response::new)
+        archives::prune(&self.store, request.into_inner().all, in_use).await.map(Response::new)
     }
 
     async fn tag_image(
         &self,
         request: Request<TagImageRequest>,
     ) -> Result<Response<TagImageResponse>, Status> {
-        image_archives::tag(&self.store, request.into_inner()).await.map(Response::new)
+        archives::tag(&self.store, request.into_inner()).await.map(Response::new)
     }
 
     async fn save_images(
         &self,
         request: Request<SaveImagesRequest>,
     ) -> Result<Response<Self::SaveImagesStream>, Status> {
-        let pieces = image_archives::save(&self.store, request.into_inner()).await?;
+        let pieces = archives::save(&self.store, request.into_inner()).await?;
         Ok(Response::new(ReceiverStream::new(pieces)))
     }
 
@@ -269,7 +269,7 @@ impl node_local_server::NodeLocal for LocalService {
         request: Request<PushImageRequest>,
     ) -> Result<Response<Self::PushImageStream>, Status> {
         let registries = self.node.registries();
-        let steps = image_push::push(self.store.clone(), &registries, request.into_inner())?;
+        let steps = push::push(self.store.clone(), &registries, request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
 

@@ -1,8 +1,7 @@
 //! The daemon's unix socket: root on this machine speaks here to the daemon, and through it to the cluster.
 
 use crate::{
-    backups::LocalBackups,
-    local_service::LocalService,
+    api::{backups::LocalBackups, local_service::LocalService},
     node::{Node, Standing},
 };
 use docker_api::RemoteClient;

@@ -1,6 +1,6 @@
 //! Looks up for the cluster's leader what an image's name stands for, as this node reaches registries.
 
-use crate::{config::DaemonConfig, registries::settings};
+use crate::{config::DaemonConfig, images::registries::settings};
 use manager::leader::image_watch::LookUp;
 use manager_core::image_watch::{FoundImage, Look, Request};
 use proto::{error_chain::full_chain, model::Platform};

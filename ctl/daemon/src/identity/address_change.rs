@@ -3,9 +3,9 @@
 //! What people gave when the node came into its cluster is kept as they gave it, and looked up again: an interface may have
 //! another address today. Another `--advertise-addr` of the daemon counts from its next start.
 
-use crate::{
+use crate::identity::{
+    Membership,
     address::{self, Addresses},
-    identity::Membership,
 };
 use proto::model::{Problems, Role};
 use serde::{Deserialize, Serialize};

@@ -11,6 +11,7 @@
 //!
 //! A manager that has been started again may be locked: then it is in its cluster and does nothing until it has the key.
 
+pub(crate) mod agent;
 pub(crate) mod at_work;
 mod error;
 mod init;
@@ -18,19 +19,19 @@ mod join;
 mod kept;
 mod leave;
 mod locked;
+pub(crate) mod manager_rediscovery;
 mod moved;
 mod refound;
+pub(crate) mod role_reconciler;
 mod roles;
 
 use crate::{
-    agent::Agent,
     config::DaemonConfig,
-    follow,
     identity::{IdentityStore, Membership},
-    image_lookup::ImageLookup,
+    images::{lookup::ImageLookup, registries::Registries},
     managers::Managers,
-    registries::Registries,
 };
+use agent::Agent;
 pub use error::NodeError;
 pub use init::Initialized;
 use leave::say_goodbye;
@@ -376,7 +377,7 @@ impl Node {
             keep_number(&parts.managers, manager);
         }
         let mut active = self.active();
-        let follower = Follower(tokio::spawn(follow::run(self.clone(), parts.clone())));
+        let follower = Follower(tokio::spawn(role_reconciler::run(self.clone(), parts.clone())));
         *active = Some(Active { parts, manager, follower });
     }
 }

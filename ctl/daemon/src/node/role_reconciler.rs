@@ -1,9 +1,9 @@
 //! Following what the managers want this node to be and whom to trust, and renewing its certificate in time.
 
 use crate::{
-    enrol, lost,
+    identity::enrol,
     managers::DesiredNodeState,
-    node::{Node, NodeError, Parts},
+    node::{Node, NodeError, Parts, manager_rediscovery},
 };
 use manager::clock::timestamp;
 use pki::{Material, NodeIdentity, key_id};
@@ -233,7 +233,7 @@ async fn wait(
     tokio::select! {
         () = node.manager_failure() => {}
         () = node.manager_recovery(span) => {}
-        () = lost::be_found(&parts.managers, &parts.credentials) => {}
+        () = manager_rediscovery::be_found(&parts.managers, &parts.credentials) => {}
         // All only say "look again". The senders live as long as the node's parts.
         _ = told.changed() => {}
         _ = roots.changed() => {}

@@ -1,6 +1,11 @@
 //! The node's images, as the people on it see them.
 
-use crate::registries::Registries;
+pub(crate) mod archives;
+pub(crate) mod lookup;
+pub(crate) mod push;
+pub(crate) mod registries;
+pub(crate) mod resolve;
+
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
 use proto::{
@@ -10,6 +15,7 @@ use proto::{
         LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
     },
 };
+use registries::Registries;
 use std::io::{self, Read};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};

@@ -1,7 +1,7 @@
 //! What registries say: what an image's name stands for at this moment, so that all nodes run the same, and whether they take
 //! a login.
 
-use crate::{images::of_store, registries::Registries};
+use crate::images::{of_store, registries::Registries};
 use proto::{
     error_chain::full_chain,
     wire::{CheckLoginRequest, CheckLoginResponse, ResolveImageRequest, ResolveImageResponse},

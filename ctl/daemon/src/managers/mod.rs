@@ -1,11 +1,14 @@
 //! The managers a node knows, and dialling one of them.
 
+pub(crate) mod contact_failures;
+pub(crate) mod dial_order;
+
 use crate::{
     config::DEFAULT_PORT,
-    dial_turns::DialOrder,
     identity::{IdentityStore, Membership},
-    silence::ContactFailures,
 };
+use contact_failures::ContactFailures;
+use dial_order::DialOrder;
 use futures::{FutureExt, future::BoxFuture};
 use pki::{Credentials, Peer};
 use proto::model::Role;

@@ -1,7 +1,7 @@
 //! What a person asks of this one daemon about backups.
 
 use crate::{
-    local_service::{made, to_its_end},
+    api::local_service::{made, to_its_end},
     node::Node,
 };
 use manager::recovery::backup::{Folder, Stored};

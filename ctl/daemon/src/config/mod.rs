@@ -1,6 +1,8 @@
 //! The daemon's settings.
 
-use crate::docker_host::DockerConfig;
+pub(crate) mod docker_host;
+
+use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 use worker::{DiskMarks, Remapping};

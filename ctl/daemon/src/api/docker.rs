@@ -1,11 +1,13 @@
 //! The Docker Engine API on sockets of its own, for the clients that people already have.
 
 use crate::{
-    config::DaemonConfig,
-    docker_host::{DockerConfig, DockerHost, addr},
+    api::socket::{self, Access, SocketError, Switch},
+    config::{
+        DaemonConfig,
+        docker_host::{DockerConfig, DockerHost, addr},
+    },
     machine,
     node::{Node, Standing},
-    socket::{self, Access, SocketError, Switch},
     systemd,
 };
 use docker_api::{Backend, ClusterMembership, Door, Listener, RegistryConfig, TlsError};

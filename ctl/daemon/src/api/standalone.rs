@@ -1,7 +1,7 @@
 //! Containers that people run on this node, beside those of services.
 
 use crate::{
-    containers::{Outputs, told},
+    api::containers::{Outputs, told},
     node::{Node, Snapshot, Standing},
 };
 use futures::{Stream, StreamExt};

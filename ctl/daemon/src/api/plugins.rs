@@ -1,10 +1,9 @@
 //! What a person asks of this one daemon about its plugins.
 
 use crate::{
+    api::{local_service::LocalService, standalone::place},
     images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, telling},
-    local_service::LocalService,
     node::Standing,
-    own_containers::place,
 };
 use proto::{
     error_chain::full_chain,

@@ -1,0 +1,10 @@
+//! The daemon's local APIs: gRPC on the unix socket, and the Docker Engine API.
+
+pub(crate) mod backups;
+pub(crate) mod containers;
+pub(crate) mod docker;
+pub(crate) mod local_service;
+pub(crate) mod plugins;
+pub(crate) mod socket;
+pub(crate) mod standalone;
+pub(crate) mod volumes;
