@@ -5,7 +5,7 @@ use crate::{
     conversation::{self, Conversation, ResolvedContainer, find_container},
 };
 use bytes::Bytes;
-use docker_core::container_file::{base, path_stat};
+use docker_core::container::file::{base, path_stat};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderValue, StatusCode};
 use proto::wire::{

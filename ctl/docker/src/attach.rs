@@ -9,7 +9,7 @@ use crate::{
 };
 use bytes::Bytes;
 use docker_core::{
-    container_names::{has_container, is_own, runs},
+    container::names::{has_container, is_own, runs},
     detach_keys::DetachKeys,
     log_frames::{Style, frame},
 };

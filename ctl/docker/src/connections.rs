@@ -2,9 +2,11 @@
 
 use crate::{ApiError, ApiResponse, Backend, Call, conversation::own};
 use docker_core::{
-    container_names::{find, is_own},
-    container_parts::KnownContainer,
-    network_connection::ConnectionBody,
+    container::{
+        names::{find, is_own},
+        parts::KnownContainer,
+    },
+    network::connection::ConnectionBody,
 };
 use http::StatusCode;
 use proto::wire::{

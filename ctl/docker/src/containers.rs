@@ -6,12 +6,12 @@ use crate::{
     system::now_ms,
 };
 use bytes::Bytes;
-use docker_core::{
-    container_inspect::InspectedContainer,
-    container_list::{FILTERS, listed},
-    container_names::{is_own, runs},
-    container_parts::{KnownContainer, slashed_name},
-    container_usage::{Stats, Top},
+use docker_core::container::{
+    inspect::InspectedContainer,
+    list::{FILTERS, listed},
+    names::{is_own, runs},
+    parts::{KnownContainer, slashed_name},
+    usage::{Stats, Top},
 };
 use futures::{FutureExt, stream};
 use http::StatusCode;

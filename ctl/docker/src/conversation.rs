@@ -1,9 +1,9 @@
 //! The way to a container, wherever it is: through the managers, or where they need not or can't be asked to this node's own.
 
 use crate::{ApiError, Backend, ClusterMembership, Door, absent};
-use docker_core::{
-    container_names::{find, has_container, is_own, is_prefix, runs},
-    container_parts::KnownContainer,
+use docker_core::container::{
+    names::{find, has_container, is_own, is_prefix, runs},
+    parts::KnownContainer,
 };
 use proto::wire::{
     ContainerInput, ContainerOutput, ContainerRequest, GetTaskRequest, ListContainersRequest,

@@ -10,7 +10,7 @@ use crate::{
 };
 use bytes::Bytes;
 use docker_core::{
-    container_names::runs,
+    container::names::runs,
     detach_keys::{DetachKeys, Typed},
     exec_config::{ExecConfig, ExecStart, InspectedExec, NOT_RUN, Progress},
 };

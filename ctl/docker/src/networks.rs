@@ -3,8 +3,7 @@
 use crate::{ApiError, ApiResponse, Backend, Call, ClusterMembership, settling};
 use docker_core::{
     matching,
-    network::{InspectedNetwork, Surroundings},
-    network_spec::NetworkBody,
+    network::{InspectedNetwork, Surroundings, spec::NetworkBody},
     predefined::{self, is_predefined},
 };
 use http::StatusCode;

@@ -2,9 +2,12 @@
 
 use crate::{ApiError, ApiResponse, Backend, Call, absent, conversation::find_container};
 use docker_core::{
-    container_create::{self, NewContainer},
-    container_names::{is_own, runs},
-    container_ports, names,
+    container::{
+        create::{self, NewContainer},
+        names::{is_own, runs},
+        ports,
+    },
+    names,
 };
 use http::StatusCode;
 use proto::wire::{
@@ -27,7 +30,7 @@ struct Created {
 
 /// Makes a container, with a name that is made up if there is none. Clients download an image that is missing.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let mut new = container_create::read(call.json().await?)?;
+    let mut new = create::read(call.json().await?)?;
     let container = new.spec.task.as_ref().and_then(|task| task.container.as_ref());
     let image = container.map(|container| container.image.clone()).unwrap_or_default();
     let found = match backend.node().inspect_image(InspectImageRequest { image: image.clone() }).await {
@@ -35,7 +38,7 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         answer => answer?.into_inner(),
     };
     if new.publishes_all {
-        container_ports::publish_all(&found, &mut new.spec.ports);
+        ports::publish_all(&found, &mut new.spec.ports);
     }
     new.spec.name = match call.query.get("name") {
         Some(name) if !name.is_empty() => name.trim_start_matches('/').to_owned(),

@@ -8,11 +8,11 @@ use crate::{
     output::{containers, listing, times},
     parse::filters,
 };
-use docker_core::{
-    container_inspect::InspectedContainer,
-    container_list::{FILTERS, chosen},
-    container_names::find,
-    container_parts::KnownContainer,
+use docker_core::container::{
+    inspect::InspectedContainer,
+    list::{FILTERS, chosen},
+    names::find,
+    parts::KnownContainer,
 };
 use proto::wire::{
     ListContainersRequest, ListContainersResponse, RemoveContainerRequest, StopContainerRequest, Task,

@@ -2,7 +2,7 @@
 
 use super::{exec::ExecFailed, meant};
 use crate::{client::Client, error::CliError};
-use docker_core::container_names;
+use docker_core::container::names;
 use proto::wire::{
     ContainerInput, ContainerOutput, ContainerRequest, ListContainersRequest, container_input,
     container_output::Kind, container_request::Action,
@@ -61,7 +61,7 @@ pub async fn open(client: &Client, target: &str, action: Action) -> Result<Conta
     if matches!(refused.code(), Code::FailedPrecondition | Code::Unavailable | Code::NotFound)
         && let Ok(own) = client.node().list_containers(ListContainersRequest {}).await
         && let own = own.into_inner().containers.into_iter().filter_map(|own| own.task).collect::<Vec<_>>()
-        && let Some(task) = container_names::find_or_first(&own, target)
+        && let Some(task) = names::find_or_first(&own, target)
     {
         return open_here(client, &task.id, action).await;
     }

@@ -14,7 +14,7 @@ use crate::{
         times,
     },
 };
-use docker_core::container_names::find_or_first;
+use docker_core::container::names::find_or_first;
 use proto::wire::{container_output::Kind, container_request::Action};
 
 /// Shows the output of one container as it was written, and that of a service headed by its tasks.

@@ -3,7 +3,7 @@
 use super::exec::ExecFailed;
 use crate::{client::Client, error::CliError};
 use docker_core::{
-    container_names::{find, find_or_first, has_container, is_own, runs},
+    container::names::{find, find_or_first, has_container, is_own, runs},
     task::service_name,
 };
 use proto::{

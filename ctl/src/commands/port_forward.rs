@@ -7,7 +7,7 @@ use super::{
     meant,
 };
 use crate::{args::port_forward::PortForwardArgs, client::Client, error::CliError, host::Host};
-use docker_core::container_names::runs;
+use docker_core::container::names::runs;
 use proto::{
     model::Problems,
     wire::{ForwardRequest, StdinEnd, container_input, container_output::Kind, container_request::Action},

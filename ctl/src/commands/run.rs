@@ -8,7 +8,7 @@ use super::{
     streams::{Joining, Parting, size},
 };
 use crate::{args::run::RunArgs, client::Client, error::CliError, spec, spec::Surroundings};
-use docker_core::{container_ports, names};
+use docker_core::{container::ports, names};
 use proto::{
     model::Problems,
     wire::{
@@ -85,7 +85,7 @@ async fn make(session: &Session, args: &RunArgs) -> Result<Made, CliError> {
         let image = args.image_and_command.first().cloned().unwrap_or_default();
         let found =
             client.node().inspect_image(InspectImageRequest { image }).await.map_err(CliError::node)?;
-        container_ports::publish_all(&found.into_inner(), &mut spec.ports);
+        ports::publish_all(&found.into_inner(), &mut spec.ports);
     }
     let stdin = match (args.interactive, args.detach) {
         (false, _) => ContainerStdin::None,

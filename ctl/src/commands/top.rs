@@ -6,7 +6,7 @@ use crate::{
     error::CliError,
     output::{quote, table, times},
 };
-use docker_core::container_usage::Top;
+use docker_core::container::usage::Top;
 use proto::wire::{ProcessesRequest, container_output::Kind, container_request::Action};
 
 /// Shows the processes of a container, as `ps -ef` does on its node.

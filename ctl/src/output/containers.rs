@@ -4,9 +4,9 @@ use super::{
     listing::{Listing, Row},
     ports, quote, times,
 };
-use docker_core::{
-    container_list::{command, image, mounts, status},
-    container_parts::{KnownContainer, labels, own_ports, slashed_name, state},
+use docker_core::container::{
+    list::{command, image, mounts, status},
+    parts::{KnownContainer, labels, own_ports, slashed_name, state},
 };
 use gotmpl::Value;
 

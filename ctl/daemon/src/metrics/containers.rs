@@ -2,8 +2,10 @@
 
 use super::figures::{Figures, Labels, labels};
 use docker_core::{
-    container_names::has_container,
-    container_parts::{self, state},
+    container::{
+        names::has_container,
+        parts::{self, state},
+    },
     task::full_name,
 };
 use proto::{
@@ -159,7 +161,7 @@ fn who(task: &Task) -> Labels {
     let image = container.map(|container| container.image.as_str()).unwrap_or_default();
     let mut who =
         labels([("id", &format!("/docker/{}", task.id)), ("name", &full_name(task)), ("image", image)]);
-    for (name, value) in container_parts::labels(task) {
+    for (name, value) in parts::labels(task) {
         who.insert(
             format!("container_label_{}", name.replace(|letter: char| !letter.is_ascii_alphanumeric(), "_")),
             value,

@@ -1,8 +1,7 @@
 //! How much room a node's images and volumes take, as docker's API tells it.
 
 use crate::{
-    container_list::image,
-    container_parts::KnownContainer,
+    container::{list::image, parts::KnownContainer},
     image::{ListedImage, is_meant},
     version::ApiVersion,
     volume::InspectedVolume,

@@ -1,6 +1,6 @@
 //! Events as docker's API tells them, and its filters for them.
 
-use crate::{container_names::is_prefix, filters::Filters, times::nanos, version::ApiVersion};
+use crate::{container::names::is_prefix, filters::Filters, times::nanos, version::ApiVersion};
 use proto::wire::ClusterEvent;
 use serde::Serialize;
 use std::collections::BTreeMap;

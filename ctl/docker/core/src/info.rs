@@ -2,8 +2,7 @@
 
 use crate::{
     cluster::ClusterInfo,
-    container_names::runs,
-    container_parts::KnownContainer,
+    container::{names::runs, parts::KnownContainer},
     fields::sorted,
     generic_resource::{GenericResource, offered},
     registry_config::{OWN_REGISTRY_URL, RegistryConfig},

@@ -1,7 +1,7 @@
 //! A task as docker's API describes it, and what it is called.
 
 use crate::{
-    container_names::is_own,
+    container::names::is_own,
     fields::{Head, Version, sorted},
     generic_resource::{GenericResource, offered},
     service::{self, Port},

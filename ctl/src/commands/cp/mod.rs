@@ -6,7 +6,7 @@ mod transfer;
 
 use super::{Session, conversation::open, meant};
 use crate::{args::cp::CpArgs, error::CliError, output::sizes};
-use docker_core::container_file::base;
+use docker_core::container::file::base;
 use place::{End, Landing, landing};
 use proto::wire::{CopyInRequest, CopyOutRequest, container_request::Action};
 use side::{Side, files};

@@ -1,7 +1,7 @@
 //! Where a copy goes, and what it is called there: docker's rules.
 
 use super::CopyFailed;
-use docker_core::container_file::base;
+use docker_core::container::file::base;
 
 /// One of the two ends of a copy, as people write them.
 #[derive(Debug, Clone, PartialEq, Eq)]

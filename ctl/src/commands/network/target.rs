@@ -1,7 +1,7 @@
 //! What a network is connected with: a service, or one task.
 
 use crate::{client::Client, error::CliError};
-use docker_core::container_names;
+use docker_core::container::names;
 use proto::wire::{
     GetNetworkRequest, GetServiceRequest, GetTaskRequest, ListContainersRequest, Network, Service, Task,
 };
@@ -26,9 +26,7 @@ pub async fn own_container(client: &Client, name: &str) -> Option<String> {
     // A daemon that does not tell has none for whoever asks.
     let listed = client.node().list_containers(ListContainersRequest {}).await.ok()?.into_inner();
     let tasks: Vec<Task> = listed.containers.into_iter().filter_map(|container| container.task).collect();
-    container_names::find(&tasks, name)
-        .filter(|task| container_names::is_own(task))
-        .map(|task| task.id.clone())
+    names::find(&tasks, name).filter(|task| names::is_own(task)).map(|task| task.id.clone())
 }
 
 /// Finds a service by its name or id, else a task by its id or as SERVICE.SLOT.

@@ -1,12 +1,12 @@
 //! What `/containers/create` is sent: a container that runs on this node beside the services.
 
 use crate::{
-    container_ports::{PortBinding, bound, publish_each},
+    container::ports::{PortBinding, bound, publish_each},
     health::Healthcheck,
     io_limits::IoLimits,
     merge,
     mount::Mount,
-    network_connection::EndpointConfig,
+    network::connection::EndpointConfig,
     options::{bind, entrypoint, log_driver, log_options, tmpfs},
     task_template::swappiness,
     unsupported::is_given,

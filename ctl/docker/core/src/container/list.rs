@@ -1,8 +1,10 @@
 //! The list of containers.
 
 use crate::{
-    container_names::{is_own, runs},
-    container_parts::{Endpoint, KnownContainer, health, labels, own_ports, slashed_name, state},
+    container::{
+        names::{is_own, runs},
+        parts::{Endpoint, KnownContainer, health, labels, own_ports, slashed_name, state},
+    },
     filters::Filters,
     times::in_words,
     words,

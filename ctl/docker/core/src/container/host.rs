@@ -1,8 +1,7 @@
 //! What a container may use of its node, in docker's names.
 
 use crate::{
-    container::{Ulimit, capabilities, setting, ulimit},
-    container_parts::port_name,
+    container::{Ulimit, capabilities, parts::port_name, setting, ulimit},
     io_limits::IoLimits,
     task_template::log_options,
     words,

@@ -1,11 +1,10 @@
 //! A network as docker's API describes it, and how much of its addresses is used.
 
-use crate::{
-    fields::sorted,
-    network_users::{AttachedService, Container, attached, container, own_container, tasks_in},
-    node::hostname,
-    times,
-};
+pub mod connection;
+pub mod spec;
+pub(crate) mod users;
+
+use crate::{fields::sorted, node::hostname, times};
 use ipnet::{IpNet, Ipv4Net};
 use proto::{
     model::{BLOCK_SIZE, Ipv4Pool, Ipv6Pool},
@@ -13,6 +12,7 @@ use proto::{
 };
 use serde::Serialize;
 use std::{collections::BTreeMap, net::IpAddr};
+use users::{AttachedService, Container, attached, container, own_container, tasks_in};
 
 /// One network.
 #[derive(Debug, Serialize)]

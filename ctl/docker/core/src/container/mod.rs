@@ -5,7 +5,16 @@ use proto::{model, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+pub mod create;
+pub mod file;
+pub mod host;
+pub mod inspect;
+pub mod list;
+pub mod names;
+pub mod parts;
+pub mod ports;
 mod read;
+pub mod usage;
 
 /// What runs in each container.
 #[derive(Debug, Default, Serialize, Deserialize)]

@@ -1,10 +1,12 @@
 //! One container.
 
 use crate::{
-    container_host::{HostConfig, PortBinding, bindings},
-    container_list::{Mount, image, mounts, program},
-    container_names::{is_own, runs},
-    container_parts::{Endpoint, KnownContainer, health, labels, own_ports, slashed_name, state},
+    container::{
+        host::{HostConfig, PortBinding, bindings},
+        list::{Mount, image, mounts, program},
+        names::{is_own, runs},
+        parts::{Endpoint, KnownContainer, health, labels, own_ports, slashed_name, state},
+    },
     times::rfc3339,
 };
 use proto::wire::{ContainerSpec, ContainerStdin, Task, TaskStatus};

@@ -1,7 +1,7 @@
 //! What the list of containers and the view of one have in common. A container is its task's, and has the task's id.
 
 use crate::{
-    container_names::{has_container, is_own, runs},
+    container::names::{has_container, is_own, runs},
     fields::sorted,
     task::{full_name, service_name},
     words,
