@@ -4,8 +4,8 @@ use crate::{
     ApiError, ApiResponse, Backend, Call,
     conversation::{Conversation, ResolvedContainer, find_container, first, open},
     exec::hear,
+    hijack::take_over,
     logs::{has_terminal, media_type, pieces},
-    take_over::take_over,
 };
 use bytes::Bytes;
 use docker_core::{

@@ -1,10 +1,9 @@
 //! The server: connections, and what every answer has in common.
 
 use crate::{
-    ApiError, ApiResponse, Backend, Body, BoxError, Call,
-    guests::RemoteClients,
-    handlers,
+    ApiError, ApiResponse, Backend, Body, BoxError, Call, handlers,
     listener::{Caller, Listener},
+    remote_clients::RemoteClients,
 };
 use bytes::Bytes;
 use docker_core::version::ApiVersion;

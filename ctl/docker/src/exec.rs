@@ -5,8 +5,8 @@ use crate::{
     attach::{piece, size},
     conversation::{Conversation, find_container, first, open},
     execs::{Exec, Execs},
+    hijack::{Said, take_over},
     logs::media_type,
-    take_over::{Said, take_over},
 };
 use bytes::Bytes;
 use docker_core::{
