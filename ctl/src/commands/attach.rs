@@ -2,7 +2,7 @@
 
 use super::{
     Session,
-    conversation::open,
+    container_stream::open,
     exec::ExecFailed,
     streams::{Joining, size},
 };

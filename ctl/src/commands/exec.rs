@@ -2,7 +2,7 @@
 
 use super::{
     Session,
-    conversation::open,
+    container_stream::open,
     streams::{self, Joining},
 };
 use crate::{args::exec::ExecArgs, error::CliError, parse::env};

@@ -2,8 +2,8 @@
 
 use super::{
     Session,
-    conversation::open,
-    meant::{self, ResolvedTarget},
+    container_stream::open,
+    resolve_target::{self, ResolvedTarget},
     service::logs::{Wanted, options, show},
 };
 use crate::{
@@ -24,7 +24,7 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
     let options = options(wanted, times::now_ms())?;
     let client = session.client().await?;
     let style = Style { raw: false, timestamps, resolve: true, task_ids: false, shorten: true };
-    let task = match meant::by(&client, &target).await? {
+    let task = match resolve_target::by(&client, &target).await? {
         ResolvedTarget::Task(task) => task.id,
         ResolvedTarget::Service(tasks) => {
             match show(session, &client, target.clone(), options, style).await {

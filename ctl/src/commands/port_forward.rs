@@ -2,9 +2,9 @@
 
 use super::{
     Session,
-    conversation::{ContainerStream, heard, open, say},
+    container_stream::{ContainerStream, heard, open, say},
     exec::ExecFailed,
-    meant,
+    resolve_target,
 };
 use crate::{args::port_forward::PortForwardArgs, client::Client, error::CliError, host::Host};
 use docker_core::container::names::runs;
@@ -49,7 +49,7 @@ pub async fn run(session: &Session, args: PortForwardArgs) -> Result<(), CliErro
     let ports =
         args.ports.iter().filter_map(|text| problems.take("LOCAL:REMOTE", parse(text))).collect::<Vec<_>>();
     let ports = problems.finish(ports)?;
-    let task = meant::one(&session.client().await?, &args.target).await?;
+    let task = resolve_target::one(&session.client().await?, &args.target).await?;
     if !runs(&task) {
         let reason = format!("container {} is not running: see 'shoal service ps'", args.target);
         return Err(ExecFailed::Refused { reason, code: 1 }.into());

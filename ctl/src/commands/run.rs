@@ -2,7 +2,7 @@
 
 use super::{
     Session, attach,
-    conversation::{ContainerStream, open_here},
+    container_stream::{ContainerStream, open_here},
     exec::ExecFailed,
     image::pull,
     streams::{Joining, Parting, size},

@@ -1,6 +1,6 @@
 //! `stats`.
 
-use super::{Session, conversation::open, exec::ExecFailed, meant};
+use super::{Session, container_stream::open, exec::ExecFailed, resolve_target};
 use crate::{
     args::views::StatsArgs,
     client::Client,
@@ -89,7 +89,7 @@ impl Watch {
     async fn look(&mut self) -> Result<(), CliError> {
         let mut tasks = Vec::new();
         for target in &self.targets {
-            let running = meant::by(&self.client, target).await?.running();
+            let running = resolve_target::by(&self.client, target).await?.running();
             if running.is_empty() && self.containers.is_empty() {
                 let reason = format!("no container of {target} is running: see 'shoal service ps'");
                 return Err(ExecFailed::Refused { reason, code: 1 }.into());
@@ -97,7 +97,7 @@ impl Watch {
             tasks.extend(running);
         }
         if self.targets.is_empty() {
-            tasks = meant::all_running(&self.client).await?;
+            tasks = resolve_target::all_running(&self.client).await?;
         }
         if tasks.len() > CONTAINERS_MAX {
             let reason = format!(

@@ -2,9 +2,9 @@
 
 use super::{
     Session,
-    conversation::{ContainerStream, say},
+    container_stream::{ContainerStream, say},
     exec::ExecFailed,
-    steering::SignalProxy,
+    signal_proxy::SignalProxy,
 };
 use crate::{
     error::CliError,

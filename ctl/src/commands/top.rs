@@ -1,6 +1,6 @@
 //! `top`.
 
-use super::{Session, conversation::open, exec::ExecFailed};
+use super::{Session, container_stream::open, exec::ExecFailed};
 use crate::{
     args::views::TopArgs,
     error::CliError,

@@ -4,7 +4,7 @@ mod place;
 mod side;
 mod transfer;
 
-use super::{Session, conversation::open, meant};
+use super::{Session, container_stream::open, resolve_target};
 use crate::{args::cp::CpArgs, error::CliError, output::sizes};
 use docker_core::container::file::base;
 use place::{End, Landing, landing};
@@ -84,7 +84,7 @@ async fn copy_out(
     }
     let client = session.client().await?;
     // All is asked of the same container, whatever its service does meanwhile.
-    let task = meant::one(&client, container).await?.id;
+    let task = resolve_target::one(&client, container).await?.id;
     let there = Side::There { client: &client, task: &task };
     let (path, name) = (there.source(path.clone(), args.follow_link).await?, base(&path).to_owned());
     let found = there.look(&path).await?.ok_or_else(|| CopyFailed::Missing(args.source.clone()))?;
@@ -120,7 +120,7 @@ async fn copy_in(
     path: String,
 ) -> Result<u64, CliError> {
     let client = session.client().await?;
-    let task = meant::one(&client, container).await?.id;
+    let task = resolve_target::one(&client, container).await?.id;
     let there = Side::There { client: &client, task: &task };
     let (target, at) = there.follow(path).await?;
     let at = at.map(|at| at.is_folder());

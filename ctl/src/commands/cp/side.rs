@@ -3,7 +3,7 @@
 use super::{CopyFailed, place::parent};
 use crate::{
     client::Client,
-    commands::{conversation::open, exec::ExecFailed},
+    commands::{container_stream::open, exec::ExecFailed},
     error::CliError,
 };
 use proto::wire::{LookRequest, container_output::Kind, container_request::Action};

@@ -2,7 +2,7 @@
 
 use super::CopyFailed;
 use crate::{
-    commands::conversation::{ContainerStream, heard},
+    commands::container_stream::{ContainerStream, heard},
     error::CliError,
 };
 use proto::wire::{ContainerInput, StdinEnd, container_input, container_output::Kind};

@@ -1,6 +1,6 @@
 //! Conversations with containers, on whichever node they are.
 
-use super::{exec::ExecFailed, meant};
+use super::{exec::ExecFailed, resolve_target};
 use crate::{client::Client, error::CliError};
 use docker_core::container::names;
 use proto::wire::{
@@ -46,7 +46,7 @@ impl ContainerRoute {
 
 /// Begins one, by way of the managers. Where they can't be asked the containers of this node can still be reached.
 pub async fn open(client: &Client, target: &str, action: Action) -> Result<ContainerStream, CliError> {
-    if let Some(task) = meant::called_so_here(client, target).await {
+    if let Some(task) = resolve_target::called_so_here(client, target).await {
         return open_here(client, &task.id, action).await;
     }
     let (inputs, request) = begin(target, action.clone());

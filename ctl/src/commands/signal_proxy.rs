@@ -1,7 +1,7 @@
 //! What a program in a container is told beside its input: signals, and the size of the terminal.
 
 use super::{
-    conversation::{ContainerRoute, say},
+    container_stream::{ContainerRoute, say},
     streams::size,
 };
 use proto::wire::{ContainerInput, SignalRequest, container_input::Kind, container_request::Action};
