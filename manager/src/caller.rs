@@ -1,4 +1,4 @@
-//! Who a caller is.
+//! Identity of an RPC's caller.
 
 use crate::clock::timestamp;
 use http::{HeaderMap, header::AUTHORIZATION};

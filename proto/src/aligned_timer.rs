@@ -1,4 +1,4 @@
-//! Waiting without hurry, and waking together.
+//! Coarse timers, aligned to a shared one-second tick so that periodic tasks wake up together.
 //!
 //! Whoever looks at something now and then wakes a thread for it, which in a daemon that has nothing else to do costs more than
 //! the look itself. So they all do it at the same moments, one a second.

@@ -1,4 +1,4 @@
-//! What HTTP/2 says in one go, sent in one go.
+//! Write coalescing for HTTP/2: frames that are written back to back are sent in a single flush.
 //!
 //! A call's headers, its message and its end are written one by one, and each is flushed at once. Each would be a TLS record, a
 //! packet, and a wake-up at the other end. So a flush waits until the connection's task has been polled again with nothing

@@ -1,4 +1,5 @@
-//! What a client is told when it does not get what it asked for: docker's status codes, and the words clients look for.
+//! Error responses of the Docker Engine API: Docker's status codes, and the message strings that clients
+//! match.
 
 use crate::ApiResponse;
 use docker_core::{query::QueryError, routing::RouteError};

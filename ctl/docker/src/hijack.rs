@@ -1,4 +1,4 @@
-//! Connections that clients take over for a program's streams, as docker's do for `exec` and `attach`.
+//! HTTP connection hijacking for a process's streams, as Docker clients use it for `exec` and `attach`.
 
 use crate::{ApiResponse, BoxError, Call};
 use bytes::Bytes;

@@ -1,4 +1,4 @@
-//! Clients that come over a network: who they are, and how much they may do.
+//! Authentication, connection limits and rate limits for clients that connect over the network.
 //!
 //! Whoever gets in may do everything. But strangers must not keep clients from getting in, and a program that runs wild must
 //! not take all that the daemon has.

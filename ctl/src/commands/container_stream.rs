@@ -1,4 +1,4 @@
-//! Conversations with containers, on whichever node they are.
+//! Bidirectional streams to containers, on whichever node they run.
 
 use super::{exec::ExecFailed, resolve_target};
 use crate::{client::Client, error::CliError};

@@ -1,4 +1,4 @@
-//! Which tasks people mean by the name of a service, of a slot or of a task.
+//! Resolves a service, slot or task name to the tasks that it refers to.
 
 use super::exec::ExecFailed;
 use crate::{client::Client, error::CliError};

@@ -1,4 +1,4 @@
-//! What a program in a container is told beside its input: signals, and the size of the terminal.
+//! Forwards signals and terminal size changes to a process in a container, alongside its stdin.
 
 use super::{
     container_stream::{ContainerRoute, say},

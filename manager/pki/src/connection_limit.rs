@@ -1,4 +1,5 @@
-//! How many connections others than nodes may have: people and strangers must not use up what a manager can hold.
+//! Connection limits for clients other than nodes, so that users and unauthenticated clients cannot exhaust a
+//! manager's connections.
 
 use std::{
     collections::HashMap,

@@ -1,4 +1,4 @@
-//! Letting nodes in, and renewing their certificates.
+//! CA service: admits joining nodes and renews their certificates.
 
 use crate::{
     caller::{Caller, CallerKind, caller_of},

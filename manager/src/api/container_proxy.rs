@@ -1,4 +1,4 @@
-//! The RPC by which people do something with a container, wherever it is.
+//! Proxy RPC through which users operate on a container, on whichever node it runs.
 
 use crate::{
     consensus::{author::Author, store::Store},

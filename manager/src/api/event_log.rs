@@ -1,4 +1,4 @@
-//! The last events of the cluster, for people who follow them.
+//! Buffer of recent cluster events, for clients that stream them.
 //!
 //! Every manager keeps them, so that a new leader knows what happened under the one before it. Readers take them from here
 //! each at their own pace: nobody waits for a slow one, who is told when something was forgotten before it came to it.

@@ -1,5 +1,5 @@
-//! The root certificate that is to take the place of the cluster's: made here or brought by people, vouched for by the present one,
-//! and tried before any node is told of it.
+//! Pending root certificate of a CA rotation: generated here or supplied by an operator, cross-signed by the
+//! current root, and tested before it is sent to any node.
 
 use crate::{
     clock::new_secret,

@@ -1,4 +1,5 @@
-//! The RPCs about who is let into the cluster, and by which root certificate its nodes know each other.
+//! RPCs for join tokens and the root CA: who may join the cluster, and the root certificate by which its
+//! nodes authenticate each other.
 
 use crate::{
     api::pending_root,

@@ -1,4 +1,4 @@
-//! The RPCs about people and about what they did.
+//! RPCs for user management and the audit log.
 
 use crate::{
     clock::{Clock, new_id, new_secret},

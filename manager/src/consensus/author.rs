@@ -1,4 +1,5 @@
-//! In whose name changes are made: what they may change, and what is written down of it.
+//! Identity on whose behalf changes are proposed: what it is authorized to change, and what the audit log
+//! records.
 
 use crate::{
     clock::Clock,

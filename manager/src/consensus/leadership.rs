@@ -1,4 +1,4 @@
-//! Who leads the cluster at present, as seen from this manager.
+//! Tracks the cluster's current leader, as seen from this manager.
 
 use crate::consensus::raft::{AddressBook, Contacts, Dial, Member, Network, Raft, RaftId};
 use manager_core::{liveness::LATE, state::State};

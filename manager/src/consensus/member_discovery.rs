@@ -1,4 +1,4 @@
-//! Looking for members of the consensus group that have moved.
+//! Rediscovers Raft members whose addresses have changed.
 //!
 //! One that moves tells the others (see [`crate::consensus::raft::AddressBook`]). If all move at once nobody can be told; then they are looked
 //! for where people say that managers are now.

@@ -1,4 +1,4 @@
-//! Which members the consensus group is to lose, and whom it may take in.
+//! Raft membership checks: which members are to be removed, and which managers may be added.
 
 use crate::consensus::raft::{RaftId, incarnation_of};
 use manager_core::{cluster::fence, state::State};

@@ -1,4 +1,5 @@
-//! One manager's part in the consensus group: its log, its state, its way to the others, and when it stands for election.
+//! Raft member of one manager: its log, its state machine, its transport to the peers, and its election
+//! timing.
 //!
 //! All that is put in from outside is a disk, a network and the settings, so that a simulation runs this very code.
 

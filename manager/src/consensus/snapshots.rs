@@ -1,5 +1,5 @@
-//! Taking snapshots: when the log has grown by as many entries as the cluster's settings say, or has become large, and when the
-//! cluster's feature level has risen.
+//! Triggers Raft snapshots: when the log has grown by the number of entries in the cluster's settings or has
+//! become large, and when the cluster's feature level has risen.
 
 use crate::consensus::{raft::Raft, store::Store};
 use manager_core::state::State;

@@ -1,4 +1,4 @@
-//! Lets few sessions at a time find out what is new for their agents.
+//! Limits how many agent sessions compute assignment deltas concurrently.
 
 use std::{
     sync::{

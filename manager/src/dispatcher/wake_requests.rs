@@ -1,4 +1,5 @@
-//! Services that clients wait for, as the nodes tell that hold their connections.
+//! Wake requests: the services that clients are waiting for, as reported by the nodes that hold their
+//! connections.
 
 use manager_core::networks::Tables;
 use proto::{

@@ -1,4 +1,4 @@
-//! Knocking at nodes that are down.
+//! Probes nodes that are down, so that they can rediscover the managers.
 //!
 //! Workers call the managers, never the other way round. One that was away while all those were replaced that it knew calls in
 //! vain. So the leader connects now and then to where the node was last, at the port that managers have, says nothing and

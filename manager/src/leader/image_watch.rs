@@ -1,4 +1,5 @@
-//! Follows the images of services while this manager leads: asks registries, and carries out what comes of their answers.
+//! Watches the images of services while this manager is the leader: polls registries and applies the
+//! resulting service updates.
 
 use crate::{
     clock::{Clock, RandomIds},

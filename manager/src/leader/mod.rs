@@ -1,4 +1,4 @@
-//! What runs only while this manager leads: the decisions, and the changes of the managers' group.
+//! Leader-only loops: orchestration decisions and Raft membership changes.
 
 pub(crate) mod autoscaling;
 pub(crate) mod down_node_probe;

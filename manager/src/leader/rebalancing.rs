@@ -1,4 +1,5 @@
-//! How often the leader looks whether tasks should be moved: it has to look at all of them.
+//! Rate limit for the leader's rebalancing checks, since each has to scan all tasks to decide whether any
+//! should move.
 
 use crate::clock::RandomIds;
 use manager_core::{

@@ -1,4 +1,4 @@
-//! What a cluster begins with: itself, its first node, and the ingress network.
+//! Initial state of a new cluster: the cluster object, its first node and the ingress network.
 
 use crate::clock::new_id;
 use manager_core::{

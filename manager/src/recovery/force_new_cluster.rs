@@ -1,4 +1,4 @@
-//! Founding a cluster anew: writing a database whose consensus group is this one manager.
+//! Force-new-cluster and restore: writes a database in which this manager is the only Raft member.
 //!
 //! What goes into it comes from the database of a manager that is left ([`go_on_alone`]), or from a backup ([`restore`]).
 //! The new group begins with a snapshot, under a term and at a place in the log that come after all that this manager knows of the

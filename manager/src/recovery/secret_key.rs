@@ -1,4 +1,4 @@
-//! Keys that people keep outside of the cluster, as text.
+//! String encoding of the keys that operators keep outside the cluster.
 
 use crate::clock::new_secret;
 use sha2::{Digest, Sha256};

@@ -1,4 +1,5 @@
-//! Noticing that the cluster was founded anew without this manager.
+//! Detects that this manager belongs to a stale generation: the cluster was re-created without it, by
+//! force-new-cluster or a restore.
 //!
 //! Managers that were given up for lost may come back, and be a majority of the old group. Whoever leads it, or finds no
 //! leader, asks at the addresses of those members that don't answer. One with which the cluster was founded anew has no such

@@ -1,5 +1,5 @@
-//! The gate before every service: it finds out who calls, checks that they may, and passes the call
-//! on to the leader (`forward`) if it is to be answered there.
+//! Auth middleware in front of every gRPC service: authenticates the caller, authorizes the RPC, and forwards
+//! it to the leader (`forward`) if it must be served there.
 
 use crate::{
     caller::{Caller, CallerKind, Shown},

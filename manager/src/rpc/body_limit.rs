@@ -1,4 +1,4 @@
-//! Reading requests whole, in bounded memory.
+//! Buffers whole request bodies in bounded memory.
 //!
 //! Whoever has a connection can send a request of megabytes before anybody knows whether they may. So all that callers who are no
 //! nodes have sent, and that is not answered yet, has to fit into a room: one for those who are known, one for the rest.

@@ -1,4 +1,4 @@
-//! Passes calls on to the leader.
+//! Forwards RPCs to the leader.
 //!
 //! A call is passed on as it is, streams included, with the caller's identity in two headers. Those
 //! are believed only from another manager, and a call that was passed on is not passed on again.

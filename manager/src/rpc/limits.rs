@@ -1,5 +1,6 @@
-//! How often callers from the network are answered, and how much they may send at once. Nodes are not counted: what they send
-//! grows with the cluster, and they are let in by its people. Who was removed and comes with a certificate that has ended is a stranger.
+//! Rate limits for remote callers, and limits on how much they may send at once. Nodes are exempt, since
+//! their traffic grows with the cluster and its operators admitted them; a removed node with an expired
+//! certificate counts as unauthenticated.
 
 use crate::{
     caller::{Caller, CallerKind},

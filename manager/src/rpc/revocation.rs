@@ -1,4 +1,4 @@
-//! Ending what a person follows once they are removed: output of programs, logs, events.
+//! Closes a user's open streams (process output, logs, events) when the user is removed.
 
 use bytes::Bytes;
 use http::{HeaderMap, Response};

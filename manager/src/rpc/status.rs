@@ -1,4 +1,4 @@
-//! Turning failures into gRPC statuses, with sentences that say what to do.
+//! Maps errors to gRPC statuses, with messages that name the next step.
 
 use crate::consensus::{author::Author, store::ProposeError};
 use manager_core::{

@@ -1,4 +1,4 @@
-//! Answering calls that come in at a unix socket.
+//! Serves RPCs on a Unix socket.
 //!
 //! What HTTP/2 takes for each of them is generic code, which is compiled where somebody asks for it. There may be thousands of calls a
 //! second, and the daemon is built small: so it asks here.

@@ -1,4 +1,4 @@
-//! Join tokens that are good for a while, or for some nodes.
+//! Join tokens with an expiry time or a limited number of uses.
 
 use super::{Role, Timestamp, TokenDigest};
 use serde::{Deserialize, Serialize};

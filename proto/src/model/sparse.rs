@@ -1,4 +1,4 @@
-//! Collections that are empty in most objects, of which there may be millions.
+//! Pointer-sized storage for collections that are empty in most objects, of which there may be millions.
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use std::{

@@ -1,4 +1,4 @@
-//! What is said of a task, for people.
+//! Human-readable status message of a task.
 
 use serde::{Deserialize, Serialize};
 use std::{fmt, ops::Deref};

@@ -1,4 +1,4 @@
-//! People who work with the cluster: how they are known, and what they may do.
+//! Users of the cluster: how they authenticate, and the roles that authorize them.
 
 use super::{Name, PersonId, Timestamp};
 use serde::{Deserialize, Serialize};

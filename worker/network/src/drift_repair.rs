@@ -1,4 +1,4 @@
-//! Keeps the networks as they should be: what something else takes away or changes is put back.
+//! Repairs network drift: restores whatever another process removes or changes.
 //!
 //! Changes are looked into as they are noticed, once those that belong together are made; an audit now and then finds what
 //! was not noticed. Files of namespaces are looked at every now and then, since nobody tells of them. What can't be put back

@@ -1,4 +1,4 @@
-//! Changes of a namespace are noticed as they are made, whoever makes them.
+//! Watches a network namespace over netlink, to detect changes as they happen, whoever makes them.
 //!
 //! The kernel tells of changes of links, addresses, routes, neighbours, policy rules, nft tables
 //! and of settings for forwarding. What it tells is not

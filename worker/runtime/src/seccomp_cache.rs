@@ -1,4 +1,4 @@
-//! Filters of system calls, compiled once for all containers that have the same.
+//! Cache of seccomp filters, each compiled once for all containers that share it.
 //!
 //! Libseccomp takes a third of the time in which a container starts, and does the same work each time. What it makes is kept
 //! here and put into the container's folder, and libcontainer is told of no filter: `shim/executor.rs` has the kernel take

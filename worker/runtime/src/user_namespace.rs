@@ -1,4 +1,4 @@
-//! Containers whose users are others on the node.
+//! User namespaces: containers whose user IDs map to different IDs on the node.
 //!
 //! Such a container has a user namespace. Its network namespace belongs to that one, or root in the container could neither
 //! listen on port 80 nor see its network in `/sys`. So the two are made first, by a process of their own ([`Namespaces`]), and the

@@ -1,4 +1,4 @@
-//! Loads the AppArmor profile that containers run under, on nodes whose kernel runs AppArmor.
+//! Loads the AppArmor profile for containers, on nodes whose kernel has AppArmor enabled.
 
 use std::{
     fs,

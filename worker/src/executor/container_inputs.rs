@@ -1,4 +1,5 @@
-//! What a container has of its image and its node, besides its networks: layers, users, mounts, devices, secrets.
+//! Inputs that a container gets from its image and its node, other than networks: layers, users, mounts,
+//! devices and secrets.
 
 use super::{
     mounts::{self, Resolved},

@@ -1,4 +1,4 @@
-//! Logins of registries for the images of this node's tasks, in memory only.
+//! Memory-only store of registry credentials for the images of this node's tasks.
 
 use proto::{
     model::{RegistryLogin, TaskId},

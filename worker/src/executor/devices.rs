@@ -1,4 +1,4 @@
-//! The devices of a node that are described for containers (Container Device Interface), as its files have them at the moment.
+//! Container Device Interface (CDI) devices of the node, as its spec files currently describe them.
 
 use crate::{
     blocking::blocking,

@@ -1,4 +1,4 @@
-//! Carries out what the agent decides: a small task of the runtime per task of the cluster.
+//! Executes the agent's decisions, with one lightweight async task per cluster task.
 
 pub(crate) mod apparmor;
 mod connection;

@@ -1,4 +1,5 @@
-//! What containers of the node's own are to begin with beside what they were made from: who hears them, and what they read.
+//! Pending attachments of standalone containers, needed at start in addition to the spec: the clients that
+//! receive their output, and their stdin.
 
 use proto::model::TaskId;
 use std::{

@@ -1,4 +1,4 @@
-//! Files of tasks' secrets and configs, in memory only, from which containers have them.
+//! Memory-only (tmpfs) files of tasks' secrets and configs, which are mounted into their containers.
 //!
 //! ```text
 //! <data>/payloads               a tmpfs, there as long as any task has something in it

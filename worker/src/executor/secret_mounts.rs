@@ -1,4 +1,5 @@
-//! Secrets and configs of a task: files made before its container starts, and written anew while it runs.
+//! Secret and config mounts of one task: the files are created before its container starts and rewritten
+//! while it runs.
 
 use super::node::Node;
 use crate::{blocking::blocking, executor::secret_files::SecretFilesError};

@@ -1,4 +1,4 @@
-//! Secrets and configs of this node's tasks, as the managers tell them: in memory only.
+//! Memory-only store of the secrets and configs that the managers send for this node's tasks.
 
 use proto::model::{NodeDescription, Task};
 use std::time::Duration;

@@ -1,4 +1,5 @@
-//! Files made for one task: its `hosts`, `hostname` and `resolv.conf`, how it is probed, and what is sent of its log.
+//! Files generated for one task: its `hosts`, `hostname` and `resolv.conf`, its probe configuration, and its
+//! log shipping state.
 //!
 //! ```text
 //! <data>/task-files/<task>/hosts  hostname  resolv.conf  probes.json  log.json  log-sent.json

@@ -1,4 +1,4 @@
-//! One task carried out: its steps one after the other, and the wait for its container's end.
+//! Runs one task: executes its steps in order and waits for its container to exit.
 
 use super::{
     connections::{until_drained, until_listening},

@@ -1,4 +1,5 @@
-//! Which users of the machine those of containers are: read when the daemon starts.
+//! User namespace remapping (`userns-remap`): the host IDs that container users map to, read at daemon
+//! startup.
 
 use std::{
     fs::{self, File},

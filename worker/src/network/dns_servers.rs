@@ -1,4 +1,4 @@
-//! The name servers of containers: one for each container that is in a network of the cluster.
+//! Embedded DNS servers: one for each container that is attached to a cluster network.
 
 use crate::{
     blocking::blocking,

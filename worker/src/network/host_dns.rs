@@ -1,4 +1,4 @@
-//! The name servers of the host, as its `resolv.conf` names them at the moment.
+//! DNS servers of the host, as its `resolv.conf` currently lists them.
 
 use proto::error_chain::Chain;
 use std::{

@@ -1,4 +1,4 @@
-//! The ports of the node that a task publishes: refused if a program of the node listens there.
+//! Host ports that a task publishes. A port is rejected if a host process listens on it.
 
 use proto::model::{HostIp, PublishedPort, ServiceSpec};
 use std::{

@@ -1,4 +1,4 @@
-//! What this node's host reaches and has, which networks had better leave alone.
+//! Routes and addresses of the host, which networks should not overlap.
 
 use ipnet::IpNet;
 use nix::ifaddrs::{InterfaceAddress, getifaddrs};

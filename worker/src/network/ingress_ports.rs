@@ -1,4 +1,5 @@
-//! The ports that every node answers for: not taken from programs of this node that listened there before.
+//! Ingress ports, which every node serves. A port is not taken from a host process that was already listening
+//! on it.
 
 use crate::{
     blocking::blocking,

@@ -1,4 +1,4 @@
-//! What networks of the cluster are carried out in: this node's kernel, beside programs of its own.
+//! Backend to which cluster networks are applied: this node's kernel, shared with the host's own processes.
 
 use crate::{ledger::Ledger, network::ingress_ports::IngressPorts};
 use proto::model::{NetworkId, NetworkKind, NetworkTable};

@@ -1,4 +1,5 @@
-//! Which subnets this node gives its own containers: chosen once, and kept for as long as its containers may run.
+//! Node-local subnets for this node's containers: chosen once, and kept for as long as its containers may be
+//! running.
 
 use crate::network::host_routes::around;
 use std::{

@@ -1,4 +1,4 @@
-//! The networks this node takes part in: what the managers tell of them is carried into the kernel.
+//! Cluster networks that this node participates in: applies the managers' network assignments to the kernel.
 //!
 //! ```text
 //! session --take--> known --follow--> kernel --> carried out --> tasks that wait for a network

@@ -1,4 +1,4 @@
-//! How far each network is carried out on this node.
+//! Tracks how far each network has been applied on this node.
 
 use crate::network::kernel::{Extent, KernelError};
 use proto::{

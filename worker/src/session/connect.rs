@@ -1,4 +1,5 @@
-//! How the agent reaches a manager; whoever composes the daemon supplies it, with mTLS inside.
+//! Interface through which the agent connects to a manager. The code that assembles the daemon supplies the
+//! implementation, including mTLS.
 
 use futures::future::BoxFuture;
 use proto::model::{NodeId, Role};

@@ -1,4 +1,4 @@
-//! What this node says of itself.
+//! Node description that this node reports to the managers.
 
 use nix::unistd::gethostname;
 use proto::model::{DiskCondition, GenericResources, NodeDescription, cluster::FEATURE_LEVEL};

@@ -1,4 +1,4 @@
-//! Holds to the managers: one session after another, with whichever of them can be reached.
+//! Agent sessions: keeps the node connected by opening one session after another, with any reachable manager.
 //!
 //! ```text
 //!            .---------- back-off ----------.

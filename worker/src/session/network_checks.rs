@@ -1,4 +1,5 @@
-//! Looks, when managers ask, whether this node's networks are as they told, and how many connections begin in them.
+//! Checks, at the managers' request, whether this node's networks match their assignments, and counts new
+//! connections in them.
 
 use crate::{executor::Node, network::states::Progress};
 use proto::{

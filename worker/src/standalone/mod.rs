@@ -1,5 +1,5 @@
-//! The node's own containers: people on it run them beside the services. The managers know of them only what they have in
-//! networks of the cluster.
+//! Standalone containers, which users run on this node outside of services. The managers know only of their
+//! attachments to cluster networks.
 
 mod connecting;
 mod events;

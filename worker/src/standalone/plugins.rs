@@ -1,4 +1,5 @@
-//! Plugins that run, each in a container of the node's own: they are started with the node, and anew when they end.
+//! Supervises running plugins, each in a standalone container: they start with the node and are restarted
+//! when they exit.
 
 use crate::storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{

@@ -1,4 +1,4 @@
-//! What the node itself asks of the managers, beside what is said in its session.
+//! RPCs that the node itself sends to the managers, outside its session stream.
 
 use proto::wire::{
     AttachContainerRequest, AttachedPlace, DetachContainersRequest, NetworkAddress,

@@ -1,4 +1,5 @@
-//! Keeps the node's disks from filling up: unused images make room, and new tasks are refused while one is nearly full, or memory.
+//! Disk and memory pressure: removes unused images to keep the node's disks from filling up, and rejects new
+//! tasks while a disk or memory is nearly full.
 //!
 //! What is decided is in [`worker_core::disk`] and [`worker_core::memory`]. What runs is left alone.
 

@@ -1,4 +1,4 @@
-//! What a person asks of this one daemon about backups.
+//! Local RPCs for backups, served by this daemon.
 
 use crate::{
     api::local_service::{made, to_its_end},

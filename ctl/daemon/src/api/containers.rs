@@ -1,4 +1,4 @@
-//! This node's own containers, for who is on the node: they can be reached also while no manager can.
+//! Local access to the containers on this node, which works even while no manager is reachable.
 
 use crate::node::Node;
 use docker_api::RemoteClient;

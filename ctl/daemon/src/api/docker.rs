@@ -1,4 +1,4 @@
-//! The Docker Engine API on sockets of its own, for the clients that people already have.
+//! Serves the Docker Engine API on dedicated sockets, for existing Docker clients.
 
 use crate::{
     api::socket::{self, Access, SocketError, Switch},

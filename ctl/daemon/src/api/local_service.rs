@@ -1,4 +1,4 @@
-//! What a person asks of this one daemon.
+//! Local gRPC service: user requests addressed to this daemon rather than to the cluster.
 
 use crate::{
     api::{containers, standalone, volumes},

@@ -1,4 +1,4 @@
-//! What a person asks of this one daemon about its plugins.
+//! Local RPCs that manage this daemon's plugins.
 
 use crate::{
     api::{local_service::LocalService, standalone::place},

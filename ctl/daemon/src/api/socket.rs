@@ -1,4 +1,4 @@
-//! The daemon's unix socket: root on this machine speaks here to the daemon, and through it to the cluster.
+//! Unix socket of the daemon, through which local root reaches the daemon and, via the daemon, the cluster.
 
 use crate::{
     api::{backups::LocalBackups, local_service::LocalService},

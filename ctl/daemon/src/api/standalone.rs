@@ -1,4 +1,4 @@
-//! Containers that people run on this node, beside those of services.
+//! Local API for standalone containers, which users run on this node alongside those of services.
 
 use crate::{
     api::containers::{Outputs, told},

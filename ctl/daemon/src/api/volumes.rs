@@ -1,4 +1,4 @@
-//! The node's own volumes, as the people on it see them.
+//! Local API for this node's volumes.
 
 use crate::node::{Node, Snapshot, Standing};
 use manager::Manager;

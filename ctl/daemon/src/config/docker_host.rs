@@ -1,4 +1,4 @@
-//! The addresses at which docker's clients find the daemon.
+//! Listen addresses of the Docker Engine API, at which Docker clients reach the daemon.
 
 use docker_api::TlsFiles;
 use std::{

@@ -1,4 +1,4 @@
-//! The daemon's settings.
+//! Configuration of the daemon.
 
 pub(crate) mod docker_host;
 

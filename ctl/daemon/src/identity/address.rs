@@ -1,4 +1,4 @@
-//! The addresses a node listens on and is known by.
+//! Listen and advertise addresses of a node.
 
 use crate::config::DEFAULT_PORT;
 use nix::{ifaddrs::getifaddrs, net::if_::InterfaceFlags};

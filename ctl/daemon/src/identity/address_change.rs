@@ -1,4 +1,4 @@
-//! A node whose own addresses change: by DHCP, in another network, or because people say so.
+//! Handles changes of a node's own addresses: by DHCP, a move to another network, or an operator's request.
 //!
 //! What people gave when the node came into its cluster is kept as they gave it, and looked up again: an interface may have
 //! another address today. Another `--advertise-addr` of the daemon counts from its next start.

@@ -1,4 +1,4 @@
-//! Which founding of its cluster a node follows.
+//! Tracks which generation of its cluster a node follows. Force-new-cluster and restore each start a new one.
 //!
 //! A cluster may be founded anew, by a manager that is left of it or from a backup. Managers of the old group may be there
 //! still, or come back, and some nodes may reach only them. Whoever has heard of the later generation never goes back.

@@ -1,4 +1,5 @@
-//! Getting a certificate: in exchange for a join token, and anew before it ends.
+//! Certificate enrolment: obtains a certificate in exchange for a join token, and renews it before it
+//! expires.
 
 use pki::{Credentials, JoinToken, Material, material::MaterialError, request, token::TokenError, transport};
 use proto::{

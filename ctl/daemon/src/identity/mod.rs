@@ -1,4 +1,4 @@
-//! What a node remembers of its membership: who it is, where the managers are, its certificate.
+//! Persisted cluster membership of a node: its identity, the managers' addresses and its certificate.
 
 pub(crate) mod address;
 pub(crate) mod address_change;

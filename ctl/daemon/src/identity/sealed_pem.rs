@@ -1,4 +1,5 @@
-//! A private key as a node keeps it: encrypted, and still beside its certificate in one file that people can look at.
+//! On-disk format of a node's private key: encrypted, yet stored with its certificate in one PEM file that
+//! operators can inspect.
 
 use manager::recovery::autolock::{Vault, VaultError};
 

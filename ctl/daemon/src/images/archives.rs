@@ -1,4 +1,4 @@
-//! Saving, tagging and pruning the node's images.
+//! Saves, tags and prunes the node's images.
 
 use crate::images::of_store;
 use proto::{

@@ -1,4 +1,4 @@
-//! Looks up for the cluster's leader what an image's name stands for, as this node reaches registries.
+//! Resolves image references for the cluster's leader, using this node's registry settings.
 
 use crate::{config::DaemonConfig, images::registries::settings};
 use manager::leader::image_watch::LookUp;

@@ -1,4 +1,4 @@
-//! The node's images, as the people on it see them.
+//! Local API for this node's images.
 
 pub(crate) mod archives;
 pub(crate) mod lookup;

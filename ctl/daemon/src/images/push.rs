@@ -1,4 +1,4 @@
-//! Sending the node's images to registries.
+//! Pushes the node's images to registries.
 
 use crate::images::registries::Registries;
 use proto::{

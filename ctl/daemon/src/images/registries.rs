@@ -1,4 +1,4 @@
-//! How people on this node speak to registries: as its settings say, and with whose login.
+//! Registry access for users on this node: the node's registry settings, and the choice of credentials.
 
 use crate::config::DaemonConfig;
 use manager::Manager;

@@ -1,5 +1,5 @@
-//! What registries say: what an image's name stands for at this moment, so that all nodes run the same, and whether they take
-//! a login.
+//! Registry queries: resolves an image reference to its current digest, so that all nodes run the same image,
+//! and verifies credentials.
 
 use crate::images::{of_store, registries::Registries};
 use proto::{

@@ -1,4 +1,5 @@
-//! How long and how often a node has called the managers in vain, and what that says.
+//! Tracks how long and how often a node has failed to reach the managers, to judge whether they are gone for
+//! good.
 
 use std::time::{Duration, Instant};
 

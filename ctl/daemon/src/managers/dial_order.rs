@@ -1,4 +1,4 @@
-//! Whose turn it is to be dialled.
+//! Round-robin order in which manager addresses are dialled.
 
 /// Goes through the managers' addresses in their order, which may be others each time.
 #[derive(Debug, Default)]

@@ -1,4 +1,4 @@
-//! The managers a node knows, and dialling one of them.
+//! Tracks the managers that a node knows, and dials one of them.
 
 pub(crate) mod contact_failures;
 pub(crate) mod dial_order;

@@ -1,4 +1,4 @@
-//! The worker's agent of this node, as long as the node is in a cluster.
+//! Runs this node's worker agent for as long as the node is in a cluster.
 
 use crate::{config::DaemonConfig, managers::Managers};
 use proto::{

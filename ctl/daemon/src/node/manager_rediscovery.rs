@@ -1,4 +1,5 @@
-//! A worker that finds no manager any more: all that it knew may have been replaced while it was away.
+//! Manager rediscovery for a worker that cannot reach any: all the managers it knew may have been replaced
+//! while it was offline.
 //!
 //! The leader knocks at nodes that are down (`manager/src/leader/down_node_probe.rs`). So the worker listens for that at the port that a
 //! manager of its own would have, and calls back. Others may knock too: they are called once, and can't answer as a leader of this

@@ -1,4 +1,4 @@
-//! A node's life: outside of any cluster, made the first of one, joined to one, resumed, left.
+//! Node lifecycle: outside any cluster, initializing one, joining one, resuming after a restart, and leaving.
 //!
 //! ```text
 //!              init, join                    leave

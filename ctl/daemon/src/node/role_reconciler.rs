@@ -1,4 +1,5 @@
-//! Following what the managers want this node to be and whom to trust, and renewing its certificate in time.
+//! Reconciles this node's role and trusted root CAs with the managers' desired state, and renews its
+//! certificate before it expires.
 
 use crate::{
     identity::enrol,

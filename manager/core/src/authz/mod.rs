@@ -1,4 +1,4 @@
-//! People: what they may change, and what they see.
+//! Authorization of users: which objects they may change, and which they can see.
 //!
 //! What a person may do is looked at twice. Which calls they may make goes by their role. Which objects they may do it to is
 //! decided here from the changes that come of the call, whichever call it is: so there is none that forgets to ask.

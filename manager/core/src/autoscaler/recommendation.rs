@@ -1,4 +1,4 @@
-//! What one figure wishes for: so many tasks that each would meet its target.
+//! Replica recommendation for one metric: the number of tasks at which each would meet the metric's target.
 
 /// What is known of one task's use.
 #[derive(Debug, Clone, Copy, PartialEq)]

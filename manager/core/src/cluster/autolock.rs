@@ -1,4 +1,4 @@
-//! The key that managers ask for after a restart.
+//! Autolock: the unlock key that managers require after a restart.
 //!
 //! It is in the state, so each manager that runs can seal its data key under it. A manager that was off while the key was
 //! changed still asks for the one of that time, and takes the new one when it is back.

@@ -1,4 +1,4 @@
-//! When the managers write a backup of the state.
+//! Backup scheduling: decides when the managers write a backup of the state.
 //!
 //! The time of the last one is in the state, so every manager learns of it and writes a file of its own: a disk that is lost
 //! takes no backup with it that the others do not have.

@@ -1,4 +1,4 @@
-//! When a manager stands for election, and whom it would vote for.
+//! Raft election policy: when a manager campaigns, and which candidates it would vote for.
 //!
 //! A leader whose process is gone is replaced at once, and one that nobody hears within two seconds. One that is
 //! only late never is: it is asked first whether it still leads, and nobody stands whom a majority would not vote for,

@@ -1,4 +1,4 @@
-//! Features: the level of a cluster rises once all its managers run a program that understands more.
+//! Feature level of the cluster, which rises once all managers run a version that supports a higher one.
 //!
 //! Managers that joined by then hold nobody up: one whose program is older than the cluster's level is not promoted
 //! (see [`crate::cluster::membership`]).

@@ -1,4 +1,4 @@
-//! Who may speak for a manager in the consensus group.
+//! Fencing of removed managers: decides who may act as a manager in the Raft group.
 //!
 //! A certificate outlives the membership it was made for: a manager that was let go while it was off would stand for
 //! election with it when it comes back, under any number it likes. So the cluster keeps of each node the last number under which

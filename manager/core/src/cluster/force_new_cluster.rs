@@ -1,4 +1,4 @@
-//! A cluster founded anew: what is left of its state goes on with one manager.
+//! State changes for force-new-cluster and restore: the surviving state continues with a single manager.
 //!
 //! Services, tasks, addresses, workers, people and the certificate authority stay as they are. The managers there were
 //! are workers from now on, and nobody listens to them as managers any more: some of them may come back. Join tokens of a backup

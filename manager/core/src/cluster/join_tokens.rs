@@ -1,4 +1,4 @@
-//! Letting newcomers in: which join token is good, for what, and for how long.
+//! Join token validation: which token admits a new node, in which role, and until when.
 
 use crate::state::Transaction;
 use proto::model::{Cluster, Role, Timestamp, TokenDigest};

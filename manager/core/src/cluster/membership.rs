@@ -1,4 +1,4 @@
-//! Membership: which nodes may be promoted, demoted or removed, and which managers vote.
+//! Membership rules: which nodes may be promoted, demoted or removed, and which managers are Raft voters.
 //!
 //! A node's role is what people want; the consensus group follows. A change of roles is refused if it
 //! would leave the group without a majority that can be reached, because nothing could be changed any

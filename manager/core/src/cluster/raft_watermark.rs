@@ -1,4 +1,5 @@
-//! What a manager has promised the others, by which one is found out whose disk was set back to an older copy.
+//! Raft watermark: the vote and log position that a manager has acknowledged to its peers, used to detect a
+//! disk that was rolled back to an older copy.
 //!
 //! A manager never takes a vote back, and as long as it stays with a leader it never gives up what it has acknowledged to that
 //! one. So promises only rise, first by the vote and then by the log, and one that shows less than others have of it has

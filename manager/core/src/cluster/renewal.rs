@@ -1,4 +1,4 @@
-//! Which certificates get their node another one though they have ended.
+//! Renewal policy for expired certificates: which of them a node may still exchange for a new one.
 //!
 //! No time is too long: the whole cluster may have been off, and a node's key says who it is however old it is. What has to end is
 //! the use of older copies of its disk. So each renewal ends that of all certificates before the one that was shown: once they

@@ -1,4 +1,4 @@
-//! Putting another root certificate in place of the cluster's own, while everything runs.
+//! Root CA rotation: replaces the cluster's root certificate without downtime.
 //!
 //! ```text
 //! begin:  the new root signs all new certificates; nodes are told to trust both, then get themselves a certificate by it

@@ -1,4 +1,5 @@
-//! Who signs certificates: the managers with the root's key, or external authorities in their place. Somebody always has to.
+//! Certificate signers: the managers with the root CA's key, or external CAs in their place. The cluster must
+//! always have a signer.
 
 use proto::model::{Cluster, ClusterSpec, RootCa};
 

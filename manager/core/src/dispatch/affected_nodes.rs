@@ -1,4 +1,4 @@
-//! Audience: which nodes may have to be told something after a change, and of which tasks.
+//! Computes which nodes may need an update after a state change, and for which tasks.
 //!
 //! Most changes concern one node, or none. Were all of them looked at for each, a cluster of ten thousand would do little else.
 //! What is new in networks has an audience of its own ([`network_news`](crate::dispatch::network_updates)).

@@ -1,5 +1,4 @@
-//! Assignments: what a node is told of its tasks and its networks, whole at first and then only what is
-//! different.
+//! Assignments: the tasks and networks sent to a node, first as a complete set and then as deltas.
 //!
 //! A node is told of every task that was assigned to it until the managers forget the task. That of one
 //! that has ended tells the node to keep what is left of it, such as its output. That a task is to stop

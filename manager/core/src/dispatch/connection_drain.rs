@@ -1,4 +1,5 @@
-//! When a task that gets connections may be stopped: once every node that balances has let go of it.
+//! Connection draining: a task that receives connections may be stopped only once every load-balancing node
+//! has removed it from its backends.
 //!
 //! ```text
 //! desired: shutdown --> draining in the tables --> each node carries that out and says so --> told to stop

@@ -1,4 +1,5 @@
-//! What a session's node was told of networks, and how much of that it said is in its kernel.
+//! Tracks the network updates sent to a session's node, and which of them it has acknowledged as applied to
+//! its kernel.
 
 use proto::model::{CarriedOut, NetworkId};
 use std::collections::{BTreeSet, VecDeque};

@@ -1,4 +1,5 @@
-//! What nodes are to know of networks under one leadership, and which tasks are held until they do.
+//! Network updates for nodes during one leadership term, and the tasks that must not stop until the nodes
+//! have applied them.
 
 use crate::{
     dispatch::{connection_drain::ConnectionDrains, network_acks::Reached},

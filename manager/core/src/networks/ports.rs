@@ -1,4 +1,4 @@
-//! Ports that services publish: their numbers, and who holds them.
+//! Allocation of published ports: their numbers, and which service holds each.
 //!
 //! A port of every node is one service's in the whole cluster, at whichever addresses it is published. Ports of the tasks'
 //! own nodes are leased by the scheduler, but nobody can publish the same one on every node. While an update may still be

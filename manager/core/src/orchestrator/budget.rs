@@ -1,4 +1,4 @@
-//! Disruption budgets: how many tasks of a service may be taken down just now.
+//! Disruption budgets: how many tasks of a service may be taken down right now.
 //!
 //! A service that is to keep some of its tasks up has so many to spare as run beyond that number. Whoever takes a task
 //! down before its replacement runs asks here first; a replacement that starts first costs nothing, nor does what does not

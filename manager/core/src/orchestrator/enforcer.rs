@@ -1,4 +1,4 @@
-//! Enforcer: moves tasks of replicated services off nodes where they may not stay.
+//! Constraint enforcer: evicts tasks of replicated services from nodes where they may no longer run.
 //!
 //! A task has to leave a node that is drained, or that is active and has stopped to meet the task's
 //! constraints or has a taint that drives it away (`taints`). A paused node keeps what it has. Moves follow the service's update policy, so that a

@@ -1,5 +1,5 @@
-//! Whether a node is one that a service's tasks can run on: it satisfies the constraints, is of a platform that the image is
-//! for, and has the runtime and the plugins of its volumes.
+//! Placement filters: a node can run a service's tasks if it satisfies the constraints, matches a platform of
+//! the image, has the runtime and the volume plugins, and supports the resource limits.
 
 use crate::orchestrator::taints;
 use proto::model::{

@@ -1,4 +1,4 @@
-//! Taints: which tasks they keep away from a node, and when those leave that are there.
+//! Taints and tolerations: which tasks a taint keeps off a node, and when tasks already there are evicted.
 //!
 //! | Effect | New tasks | Tasks that are there |
 //! | --- | --- | --- |

@@ -1,4 +1,5 @@
-//! Focus: what is remembered from one pass to the next, so that each looks only at what is different since.
+//! Incremental reconciliation: the state kept from one pass to the next, so that each pass examines only what
+//! has changed.
 //!
 //! A pass ends with a state in which nothing is left to do, if all that it decided comes about. The next one looks at what differs from
 //! that, whether it came about or not, and at what asked to be woken by now. All of it is looked at when somebody has set the machine's clock.

@@ -1,4 +1,4 @@
-//! Company: the tasks that rules look at, those of the state and those that were placed since.
+//! Tasks that affinity rules are evaluated against: those in the state, and those placed since it was read.
 
 use super::{
     node_capacity::NodeCapacity,

@@ -1,4 +1,4 @@
-//! What a node has left for tasks.
+//! Remaining capacity of a node for tasks.
 
 use super::filter::Need;
 use crate::{

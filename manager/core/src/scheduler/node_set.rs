@@ -1,4 +1,5 @@
-//! All nodes with what they have left, and how many tasks each has of the service whose turn it is.
+//! Node set of the scheduler: all nodes with their remaining capacity, and each one's task count for the
+//! service being scheduled.
 //!
 //! A service's tasks are counted when its turn comes, so nothing has to be kept of where all others have theirs.
 

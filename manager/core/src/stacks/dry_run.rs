@@ -1,5 +1,5 @@
-//! What will come of a state if every task does as it is told: which tasks are started and replaced, in which order, and
-//! where they go. A plan shows it before anything is done.
+//! Dry run: predicts which tasks are started and replaced, in which order and on which nodes, if every task
+//! reaches its desired state. A plan shows the result before anything is applied.
 //!
 //! The loops themselves are asked, on a copy, again and again, with agents that obey at once and a clock that goes
 //! forward when nothing else does.

@@ -1,5 +1,5 @@
-//! Followers: services whose tasks are placed by where tasks of others are, or of their own. An index, so that placing a service's
-//! task need not look at the rules of all others.
+//! Index of services with affinity or anti-affinity rules, which refer to tasks of other services or to their
+//! own. Placing a service's task thus need not scan the rules of all other services.
 
 use super::State;
 use proto::model::{AffinityTo, Service, ServiceId, TasksOf};

@@ -1,4 +1,5 @@
-//! Who holds the numbers of networks: an index, kept up to date with what the objects say.
+//! IPAM index: the owner of each allocated address (host index) of a network, kept in sync with the objects
+//! in the state.
 //!
 //! A task holds its numbers from when it is assigned until its end is confirmed, a service its virtual
 //! addresses, a node the number of its router, a container beside the services what it was attached with.

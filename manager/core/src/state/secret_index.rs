@@ -1,4 +1,4 @@
-//! Which services have to do with which secrets and configs, so that the others need not be looked at.
+//! Index from secrets and configs to the services that may use them, which avoids scanning all services.
 
 use super::State;
 use crate::payloads;

@@ -1,4 +1,4 @@
-//! The state as a value that can be written down: what a snapshot holds.
+//! Serializable form of the state: the content of a snapshot.
 
 use super::{AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit};
 use proto::model::{

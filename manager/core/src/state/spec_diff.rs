@@ -1,5 +1,5 @@
-//! What is different between two specs, or two services, field by field: people change a little of a spec at a time, and only
-//! that is written to every manager's log. The record of who did what names the fields.
+//! Field-by-field diff of two specs or two services: users change little of a spec at a time, and only the
+//! diff is written to every manager's Raft log. The audit log names the changed fields.
 
 use proto::model::{
     AddressPools, Autoscale, Autoscaling, Availability, ClusterSpec, Confinement, Constraint, ContainerSpec,

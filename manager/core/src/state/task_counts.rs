@@ -1,5 +1,6 @@
-//! Where the tasks of large services are: an index, kept up to date with the tasks, so that who places one of ten thousand need not
-//! count the others. Those of a small service are counted when somebody asks, which takes no memory.
+//! Index of task counts per node for large services, kept in sync with the tasks, so that placing one task of
+//! ten thousand need not count the others. Tasks of a small service are counted on demand, which takes no
+//! memory.
 
 use super::{
     State,

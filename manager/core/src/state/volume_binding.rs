@@ -1,4 +1,5 @@
-//! Homes: on which node each slot has the data of its volumes, which is where its task last ran. The next one returns there.
+//! Volume bindings: the node that holds each slot's volume data, which is where its task last ran. The slot's
+//! next task is scheduled there.
 //!
 //! A home outlives the service, as the volume does: who removes a service and creates it again finds its data again.
 

@@ -1,4 +1,5 @@
-//! A cluster in memory: a state, a clock that stands still unless moved, and agents that obey.
+//! Test harness for an in-memory cluster: a state, a manually advanced clock, and fake agents that bring
+//! tasks to their desired state.
 
 use super::{NodeBuilder, ServiceBuilder, StackBuilder, agents, cluster};
 use crate::{

@@ -1,4 +1,4 @@
-//! What people and their tools ask of the cluster, a file per noun.
+//! Control API: the RPCs that users and their tools send to the cluster, one file per resource.
 
 mod addresses;
 mod clusters;

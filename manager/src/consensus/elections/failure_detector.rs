@@ -1,4 +1,5 @@
-//! What this manager notices of the leader: when it has last heard one, who hangs up, and what came of asking.
+//! Failure detector for the leader: when this manager last heard from one, which peers disconnected, and the
+//! result of probing the leader.
 
 use manager_core::cluster::elections::Leader;
 use proto::model::NodeId;

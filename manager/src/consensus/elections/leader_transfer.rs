@@ -1,4 +1,4 @@
-//! Handing the lead over, so that a leader that stops is missed by nobody.
+//! Leadership transfer, so that a leader can stop without disrupting the cluster.
 //!
 //! The leader takes no more calls, waits until its successor has the whole log, and asks it to take over. That one stands for
 //! election like any other. Nothing here can do harm: who has not got everything is not elected.

@@ -1,5 +1,6 @@
-//! Standing for election: carries out what `manager_core::cluster::elections` decides, in the place of openraft's own timers, which
-//! know neither whether a leader is gone or late nor whether anyone would vote for this manager.
+//! Election loop: applies the decisions of `manager_core::cluster::elections`. It replaces openraft's
+//! election timers, which know neither whether a leader is dead or only slow, nor whether any peer would vote
+//! for this manager.
 
 mod failure_detector;
 mod leader_transfer;

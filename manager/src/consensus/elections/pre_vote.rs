@@ -1,4 +1,4 @@
-//! What the managers ask each other before one stands for election.
+//! Raft pre-vote, which openraft 0.9 lacks: the queries that managers exchange before one campaigns.
 
 use super::{FailureDetector, failure_detector::LeaderProbe, rollback_guard::RollbackGuard};
 use crate::consensus::raft::{Member, Network, Raft, RaftId, entry_id};

@@ -1,4 +1,5 @@
-//! A manager whose disk was set back to an older copy: a restored snapshot of its machine, or a copied folder.
+//! Guards elections against a manager whose disk was rolled back to an older copy, such as a restored machine
+//! snapshot or a copied directory.
 //!
 //! It has forgotten entries that it had acknowledged, and votes, by which others go all the same. They tell it with each message
 //! what it is bound to. Until it has got the entries again it votes only for who has them, as it would if it had them

@@ -1,4 +1,4 @@
-//! News of what is committed, told along with the next entries.
+//! Piggybacks commit index updates on the next log entries.
 //!
 //! Whenever more is committed, openraft tells every follower in a message of its own, and sends no entries before that is
 //! answered. On a busy leader the next entries come in a moment and tell the same. So such a message waits for them a little,

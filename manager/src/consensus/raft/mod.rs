@@ -1,4 +1,5 @@
-//! openraft's outside: its types, the state machine it drives, and its conversations between managers.
+//! Integration with openraft: its type configuration, the state machine it drives, and the Raft transport
+//! between managers.
 
 mod address_book;
 mod append_stream;

@@ -1,4 +1,4 @@
-//! The pieces of a snapshot that other managers have already.
+//! Resumable snapshot transfer: tracks the chunks that other managers have already received.
 //!
 //! openraft gives a snapshot up once five pieces in a row have failed, as when the link is cut for some seconds, and whenever the group
 //! changes, and begins at the first one again. The other manager still has what had come, so that is not sent a second time. If it has

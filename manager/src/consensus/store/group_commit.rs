@@ -1,4 +1,4 @@
-//! How long changes are gathered for the next entry.
+//! Group commit: how long changes are batched for the next Raft log entry.
 //!
 //! An entry costs the managers some processor time and two syncs whatever is in it. Where a few clients ask, each change should be made at
 //! once. Where many do, there are more in the next entry if that waits for as long as the last one took, and all of them are

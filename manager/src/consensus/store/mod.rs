@@ -1,4 +1,4 @@
-//! The one door to the replicated state: read a snapshot, watch it, propose changes.
+//! Single entry point to the replicated state: read a snapshot, watch it, propose changes.
 
 mod entry_size;
 mod group_commit;

@@ -1,5 +1,5 @@
-//! Reads that see every change that was acknowledged before them: the leader makes sure that it still leads, once for all
-//! reads that wait for it.
+//! Linearizable reads (Raft read index), which see every change acknowledged before them: the leader confirms
+//! its leadership once for all waiting reads.
 
 use super::ProposeError;
 use crate::consensus::raft::Raft;

@@ -1,4 +1,4 @@
-//! Has services follow their load for as long as this manager leads.
+//! Autoscaler loop: scales services with their load while this manager is the leader.
 
 mod prometheus;
 

@@ -1,4 +1,4 @@
-//! Who takes part in the consensus group: taking managers in, and letting them go.
+//! Raft membership changes: adds managers to the group and removes them.
 
 mod rpc;
 

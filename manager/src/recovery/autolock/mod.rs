@@ -1,5 +1,5 @@
-//! Locked managers: what a node keeps is sealed under its data key, and that under a key that only people and the running
-//! managers have.
+//! Autolock of managers: a node's data is encrypted with its data key, and the data key with an unlock key
+//! that only operators and running managers hold.
 //!
 //! ```text
 //! the cluster's unlock key --> each manager: its data key, sealed on its disk --> the key of its database

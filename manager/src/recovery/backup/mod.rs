@@ -1,4 +1,4 @@
-//! Backups: the whole state in one encrypted file.
+//! Backups: the whole cluster state in one encrypted file.
 //!
 //! ```text
 //! leader: it is time --> state: last_at --> each manager: writes a file into its folder, removes the oldest

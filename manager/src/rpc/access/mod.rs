@@ -1,4 +1,5 @@
-//! Who may call what: a list of rules a service, and who a caller is.
+//! Access control: one list of rules per gRPC service for who may call which RPC, based on the caller's
+//! identity.
 
 mod backup;
 mod ca;

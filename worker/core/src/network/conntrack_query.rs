@@ -1,4 +1,4 @@
-//! Which of a namespace's connections are looked at, so that not all of them have to be listed.
+//! Filters for a namespace's conntrack entries, which avoid dumping the whole table.
 
 use std::net::IpAddr;
 

@@ -1,4 +1,4 @@
-//! The part of a host's table that hands published ports to a sandbox.
+//! DNAT rules in the host's nftables table that forward published ports to a sandbox.
 //!
 //! A port of all addresses is an element of one set, a port of some addresses of another, which has ranges of addresses
 //! of one family: so a packet is looked up twice, however many ports there are.

@@ -1,4 +1,5 @@
-//! What a registry wants to see before it answers: nothing, a login, or a token that it gives out for one.
+//! Registry authentication: anonymous, basic credentials, or a bearer token that the registry issues for
+//! them.
 
 use http_auth::ChallengeParser;
 use oci_client::errors::OciDistributionError;

@@ -1,4 +1,4 @@
-//! Those who hear what a container writes while it does, beside its log.
+//! Attached clients, which receive a container's output live, in addition to its log.
 
 use super::{os, supervise::wait};
 use crate::{descriptors, logs::Stream};

@@ -1,4 +1,4 @@
-//! Starts one more program in a container that runs.
+//! Starts an exec process in a running container.
 
 use super::{
     begin::Beginning, create::give_to, executor::ProgramExecutor, explain, oci_runtime::Commands, os,

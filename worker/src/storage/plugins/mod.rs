@@ -1,5 +1,5 @@
-//! Plugins that come as images: volume drivers that `docker plugin install` takes. Each runs in a container of the node's own
-//! for as long as it is enabled; `volume_plugins` asks it as any other.
+//! Managed plugins: volume drivers distributed as images, as accepted by `docker plugin install`. Each runs
+//! in a standalone container while it is enabled, and `volume_plugins` calls it like any other plugin.
 //!
 //! ```text
 //! <data>/plugins/<id>/plugin.json   what it is, how it is set, and whether it is enabled

@@ -1,4 +1,4 @@
-//! Volumes of programs beside the daemon, which speak docker's protocol for volume plugins.
+//! Volumes provided by external processes that implement Docker's volume plugin protocol.
 //!
 //! A plugin is told of each task that comes to have a volume, and when it has it no more; it counts by itself. So what was
 //! asked of it is written down first:

@@ -1,4 +1,4 @@
-//! The node's volumes: folders that outlive containers, filled from the image when they are made.
+//! Volumes of the node: directories that outlive containers, populated from the image on creation.
 //!
 //! ```text
 //! <data>/volumes/<name>/_data          a named volume; empty if it shows something else than its folder, or is a plugin's

@@ -1,4 +1,4 @@
-//! What `/containers/create` is sent: a container that runs on this node beside the services.
+//! Request body of `/containers/create`: a standalone container, which runs on this node outside of services.
 
 use crate::{
     container::ports::{PortBinding, bound, publish_each},

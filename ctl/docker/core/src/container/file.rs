@@ -1,4 +1,4 @@
-//! A file in a container, as `docker cp` is told of it.
+//! Metadata of a file in a container, as reported to `docker cp`.
 
 use crate::times::rfc3339;
 use base64::{Engine, engine::general_purpose::STANDARD};

@@ -1,4 +1,4 @@
-//! What a container may use of its node, in docker's names.
+//! Docker's `HostConfig`: the node resources that a container may use.
 
 use crate::{
     container::{Ulimit, capabilities, parts::port_name, setting, ulimit},

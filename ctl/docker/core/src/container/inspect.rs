@@ -1,4 +1,4 @@
-//! One container.
+//! Response body for inspecting one container.
 
 use crate::{
     container::{

@@ -1,4 +1,4 @@
-//! The list of containers.
+//! Response body for listing containers.
 
 use crate::{
     container::{

@@ -1,4 +1,4 @@
-//! A container's spec as docker's API describes it.
+//! Container spec in the Docker Engine API's format.
 
 use crate::{confinement::Confinement, fields::sorted, health::Healthcheck, mount::Mount, times::nanos};
 use proto::{model, wire};

@@ -1,4 +1,4 @@
-//! What containers are called: a container is its task's, and has the task's id.
+//! Container names and IDs: a container belongs to its task and has the task's ID.
 
 use crate::task::{full_name, name, service_name};
 use proto::wire::{DesiredState, Task, TaskState, TaskStatus};

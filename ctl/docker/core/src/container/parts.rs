@@ -1,4 +1,5 @@
-//! What the list of containers and the view of one have in common. A container is its task's, and has the task's id.
+//! Fields shared by the container list and inspect responses. A container belongs to its task and has the
+//! task's ID.
 
 use crate::{
     container::names::{has_container, is_own, runs},

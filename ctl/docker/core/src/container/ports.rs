@@ -1,4 +1,5 @@
-//! The ports of a node that are to lead to a container: those that its people name, and with `-P` one for each that it listens on.
+//! Port bindings from the node to a container: those the user specifies and, with `-P`, one for each exposed
+//! port.
 
 use proto::{
     model::Problems,

@@ -1,4 +1,4 @@
-//! What runs in a container, and what it uses.
+//! Processes (`top`) and resource usage (`stats`) of a container.
 
 use crate::times::rfc3339;
 use jiff::{Timestamp, tz::TimeZone};

@@ -1,4 +1,4 @@
-//! Reading which container a client connects to a network, or disconnects.
+//! Parses network connect and disconnect requests, which name the container to attach or detach.
 
 use crate::fields::null_is_default;
 use proto::{

@@ -1,4 +1,4 @@
-//! A network as docker's API describes it, and how much of its addresses is used.
+//! Network in the Docker Engine API's format, with the usage of its address space.
 
 pub mod connection;
 pub mod spec;

@@ -1,4 +1,4 @@
-//! Reading the network that a client asks for.
+//! Parses the network spec in a client's create request.
 
 use crate::fields::null_is_default;
 use proto::{

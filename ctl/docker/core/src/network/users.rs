@@ -1,4 +1,4 @@
-//! Who has an address in a network: services, and their tasks.
+//! Services and their tasks that have an address in a network.
 
 use crate::{network::Surroundings, node::hostname, task::full_name};
 use proto::wire::{AttachedContainer, Network, NetworkAddress, PublishedPort, Task, TaskState};

@@ -1,4 +1,5 @@
-//! Replacing a manager that is down: a worker that people have named for it becomes a manager in its place.
+//! Automatic replacement of a manager that is down: a worker that operators designated for this is promoted
+//! in its place.
 //!
 //! Only if the cluster's settings say after which time. The lost one stays a manager until its successor can vote, which may never
 //! come about, as with a closed port: without both there would be fewer that can be lost than before. Nor do both have a vote at the

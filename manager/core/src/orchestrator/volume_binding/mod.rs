@@ -1,4 +1,4 @@
-//! Which volumes bind a slot to the node where its task ran.
+//! Volume binding rules: which volumes pin a slot to the node where its task ran.
 //!
 //! A named volume is a folder of one node, so a task that moves finds another, empty one. That is the end of a database. So
 //! the next task of a slot returns to where the one before ran, and waits while it can't. Free are

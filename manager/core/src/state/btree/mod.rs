@@ -1,4 +1,4 @@
-//! Ordered maps and sets that are cloned at no cost, for states of millions of entries.
+//! Copy-on-write ordered maps and sets with constant-time clones, for states of millions of entries.
 //!
 //! They are B+ trees. Entries lie side by side in leaves, which takes a fraction of the memory of a tree with one node each, and
 //! of the time to find one. Clones share all parts; what changes is copied, once, if somebody else still has it.

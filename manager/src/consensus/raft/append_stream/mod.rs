@@ -1,4 +1,5 @@
-//! One call that carries the leader's entries and heartbeats to a follower, one after the other.
+//! Long-lived streaming RPC that carries the leader's log entries and heartbeats to a follower, one at a
+//! time.
 //!
 //! A call of its own for each has headers both ways, tasks at both ends and a way through the gate. So the call is kept while the
 //! follower answers. Whatever goes wrong ends it, as does a caller that gives up: an answer never reaches another than who has

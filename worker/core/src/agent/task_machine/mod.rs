@@ -1,4 +1,4 @@
-//! One task that the agent holds: how events and wishes move it on.
+//! State machine of one task on the agent: the transitions that events and local commands cause.
 
 mod connecting;
 mod own;
