@@ -1,11 +1,16 @@
-//! A manager: one of the nodes that keep the cluster's state, decide and answer.
+//! A manager: one of the nodes that replicate the cluster's state, run its control loops and serve its API.
 //!
-//! What is decided is in `manager-core`; this crate carries it out. [`consensus::raft`] replicates the state, [`consensus`] takes part in that,
-//! [`consensus::store`] is the one door to it, [`leader`] runs the decisions while this manager leads,
-//! [`dispatcher`] talks to the agents, [`api::control`] to people, [`api::ca`] to nodes that want a
-//! certificate. [`api::event_log`] remembers what happened. [`rpc::auth_layer`] stands before all of them: it checks who calls and passes calls on to the
-//! leader. [`rpc::unix_server`] serves a socket of this machine. [`manager`] puts them together. [`recovery::backup`] and [`recovery::force_new_cluster`] are for the day when there is no majority any more,
-//! [`recovery::autolock`] for the day when a disk is stolen.
+//! The rules are in `manager-core`; this crate does their I/O. [`manager`] assembles the directories below. Each of
+//! them imports only those that are listed after it.
+//!
+//! | Directory | Contents |
+//! | --- | --- |
+//! | [`api`] | the gRPC services for users and joining nodes |
+//! | [`leader`] | the loops that run only on the leader |
+//! | [`dispatcher`] | sessions with the agents |
+//! | [`recovery`] | bootstrap, backups, forcing a new cluster, autolock |
+//! | [`rpc`] | authentication, rate limits, forwarding to the leader, error statuses |
+//! | [`consensus`] | Raft, elections, and the store through which all state changes go |
 
 pub mod api;
 pub mod caller;

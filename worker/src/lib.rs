@@ -1,4 +1,4 @@
-//! Carries out what a node decides: holds to the managers, runs their tasks, survives their absence.
+//! A node's agent: keeps a session with a manager, runs its tasks, and keeps them running without one.
 //!
 //! ```text
 //!   managers <-- session --> driver --> executor --> images, network, volumes, containers
@@ -8,30 +8,25 @@
 //!
 //! # Layout
 //!
-//! * [`Worker`]: from its start to its end; [`Handle`]: how others ask it.
-//! * `session`: one session after another with some manager, over the [`Connector`].
-//! * `driver`: tells `worker_core::agent` what happens and does what it wants.
-//! * `executor`: performs the steps of each task.
-//! * `clearing`: ends what is left of containers when the node leaves its cluster.
-//! * [`ledger`]: what survives a restart; `recover`: what a restart finds.
-//! * `networks`: carries out what the managers tell of networks, and `network_states` how far each is; `name_servers`: the
-//!   containers' DNS, with the host's servers (`host_servers`) behind it.
-//! * `network_checks`: looks whether networks are as the managers told, when they ask.
-//! * `surroundings`: what is around the node; `own_network`: which subnets its own containers have.
-//! * `own`: containers that people run on this node beside the services; `beginnings`: what those are started with; `uplink`: what
-//!   the node asks the managers for them.
-//! * `devices`: what vendors' programs say of the node's devices, which tasks get one by one.
-//! * `disks`: makes room when they fill up, and says when there is none for new tasks.
-//! * `apparmor`: loads the profile that containers run under; `remapping`: whom their users are on the machine, where they are
-//!   others there.
-//! * `volumes`, `task_files`: what containers are given besides their image; `volume_plugins`: volumes of other programs;
-//!   `plugins`: those of them that come as images.
-//! * `logs`: sends output that managers ask for; `containers`: runs programs beside a container's own, for people.
+//! The rules are in `worker-core`; this crate does their I/O. [`Worker`] assembles the modules below, and [`Handle`] is
+//! its interface to the daemon. Each directory imports only those that are listed after it.
 //!
-//! # What is never done
+//! | Module | Contents |
+//! | --- | --- |
+//! | `driver` | feeds events to `worker_core::agent` and executes its actions |
+//! | `session` | the session with a manager, over the [`Connector`] |
+//! | `containers`, `logs` | exec, attach, copy, stats and log streams that users request |
+//! | `standalone` | containers that belong to no service, and those of plugins |
+//! | `executor` | the steps of each task, and its devices, secrets and files |
+//! | `network` | cluster networks, DNS servers, published ports |
+//! | `storage` | volumes, volume plugins, disk pressure |
+//! | [`ledger`] | the task store, which survives a restart; `recover` matches it with the running containers |
+//! | `clearing` | removes leftover containers when the node leaves its cluster |
 //!
-//! * A container is never started before the ledger says that it is.
-//! * No container ends because the daemon does, or because no manager can be reached.
+//! # Invariants
+//!
+//! * A container is never started before the ledger records the start.
+//! * No container stops because the daemon does, or because no manager is reachable.
 
 mod blocking;
 mod board;

@@ -1,8 +1,16 @@
-//! One node of a cluster: the worker's agent always, and a manager for as long as people want one here.
+//! One node of a cluster: always a worker's agent, and also a manager while it has that role.
 //!
-//! [`run`] is the daemon from start to end; [`node`] is the node's life in and out of clusters;
-//! [`node::role_reconciler`] makes it a manager or a worker when people promote or demote it. [`api::socket`] is where
-//! root on this machine speaks to it.
+//! [`run`] is the daemon's entry point. Each directory imports only those that are listed after it.
+//!
+//! | Directory | Contents |
+//! | --- | --- |
+//! | `api` | gRPC on the unix socket, and the Docker Engine API |
+//! | `metrics` | the Prometheus endpoint |
+//! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
+//! | `images` | the node's images, and access to registries |
+//! | `managers` | the known managers, and connecting to one |
+//! | `identity` | the node's certificate, addresses and membership record |
+//! | `config` | the daemon's settings |
 
 mod api;
 mod config;

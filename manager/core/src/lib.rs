@@ -7,45 +7,25 @@
 //!
 //! | Module | Decides |
 //! | --- | --- |
-//! | [`liveness`] | which nodes are up, down or lost for good |
-//! | `moment` | how long is waited from a time that a clock ahead has written |
-//! | [`updater`] | how a new spec, or the previous one, gets to a service's tasks |
-//! | [`orchestrator`] | which tasks there are, when one is replaced, when a replacement starts |
-//! | [`cron`] | when a job on a schedule runs |
-//! | [`orchestrator::enforcer`] | which tasks have to leave their node |
-//! | [`orchestrator::taints`] | which tasks a node does not take, or not for long |
-//! | [`rebalancer`] | which tasks are better off on another node |
-//! | `budget` | how many tasks of a service may be taken down just now |
-//! | [`allocator`] | when a service has what the cluster hands out |
+//! | [`requests`] | whether an API request is valid, and the transaction that it becomes |
+//! | [`authz`] | what a user may read and change |
+//! | [`liveness`] | which nodes are ready, down or lost |
+//! | [`orchestrator`] | which tasks exist; restarts, evictions, taints, disruption budgets, volume bindings |
+//! | [`updater`] | rolling updates and rollbacks |
+//! | [`allocator`], [`ipam`] | the addresses and other resources that services and tasks get |
 //! | [`scheduler`] | which node a task goes to, or why to none |
-//! | [`stacks`] | what of a stack waits for what, and what of it goes |
-//! | [`orchestrator::volume_binding`] | which volumes a task has to find again |
-//! | [`image_watch`] | when an image's tag is looked up, and what a new digest leads to |
-//! | [`reaper`] | what is forgotten |
-//! | [`cluster::join_tokens`] | whom a join token lets in |
-//! | [`authz`] | what a person may change and see |
-//! | [`payloads`] | who needs which content of secrets and configs |
-//! | [`networks::ports`] | which ports services hold, and which one they get that name none |
-//! | [`ipam`] | which addresses a network has, and who gets which |
-//! | [`networks`] | what a node knows of the networks it takes part in |
-//! | [`dispatch::assignments`] | what a node is told |
-//! | [`dispatch::affected_nodes`] | which nodes may have to be told something |
-//! | [`dispatch::connection_drain`] | when a task that gets connections may be stopped |
-//! | [`dispatch::network_acks`] | how far a node is with what it was told of networks |
-//! | [`dispatch::network_updates`] | both for all nodes of a leadership |
-//! | [`events`] | what people are told of what happened |
-//! | [`cluster::backups`] | when the next backup is due |
-//! | [`cluster::autolock`] | what managers are unlocked with after a restart |
-//! | [`cluster::replacement`] | who becomes a manager in the place of one that is down |
-//! | [`cluster::force_new_cluster`] | what is left of a cluster that goes on with one manager |
-//! | [`cluster::renewal`] | which certificates get their node another one though they have ended |
-//! | [`cluster::root_rotation`] | when another root certificate has taken the place of the cluster's |
-//! | [`cluster::signers`] | who signs certificates |
-//! | [`cluster::features`] | what changes the state may be given, going by the oldest manager |
-//! | [`cluster::elections`] | when a manager stands for election, and who leads after one that stops |
-//! | [`cluster::raft_watermark`] | which manager has forgotten what it had acknowledged |
-//! | [`cluster::membership`] | who may be promoted, demoted or removed, and who votes |
-//! | [`requests`] | what a person may do, and what comes of it |
+//! | [`rebalancer`] | which tasks move to another node |
+//! | [`autoscaler`] | how many replicas a service needs |
+//! | [`cron`] | when a scheduled job runs |
+//! | [`image_watch`] | when an image's tag is resolved, and what a new digest leads to |
+//! | [`stacks`] | the start order within a stack, and what is removed with it |
+//! | [`payloads`] | which versions of secrets and configs are in use |
+//! | [`networks`] | each node's view of its networks, and published ports |
+//! | [`reaper`] | which finished tasks and services are deleted |
+//! | [`dispatch`] | the assignments and network updates that each node is sent |
+//! | [`cluster`] | membership, elections, certificates, backups, feature levels |
+//! | [`events`] | the events between two states |
+//! | `moment` | how long to wait from a timestamp that a fast clock wrote |
 
 pub mod allocator;
 mod amounts;

@@ -16,7 +16,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
     Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins, StandaloneContainers, Worker,
-    WorkerConfig, WorkerError, describe, ledger::LedgerError, network::local_subnets, users_in,
+    WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network, users_in,
 };
 use worker_images::{Hold, ImageId, ImageStore, StoreError};
 

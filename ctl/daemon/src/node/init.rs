@@ -24,7 +24,7 @@ use proto::{
 };
 use std::time::SystemTime;
 use tracing::info;
-use worker::{network::local_subnets, surrounded};
+use worker::{own_network, surrounded};
 
 /// What init answers.
 pub struct Initialized {

@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::{args::swarm::UnlockKeyArgs, client::Client, error::CliError};
-use ::daemon::lock::UnlockKey;
+use ::daemon::autolock::UnlockKey;
 use proto::wire::{GetUnlockKeyRequest, RotateUnlockKeyRequest};
 
 /// Shows or changes the key.

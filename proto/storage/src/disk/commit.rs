@@ -1,6 +1,6 @@
 //! Writes to sled that are on the device when they return.
 
-use super::{DiskError, EngineError, files::Files, guarded::guarded, integrity::Reach};
+use super::{DiskError, EngineError, files::Files, guarded::guarded, integrity::IntegrityMarker};
 use crate::sabotage::Sabotage;
 use std::fs::File;
 
@@ -9,7 +9,7 @@ pub(super) fn commit(
     db: &sled::Db,
     log: &File,
     files: &Files,
-    reach: &mut Reach,
+    reach: &mut IntegrityMarker,
     mut rows: sled::Batch,
 ) -> Result<(), DiskError> {
     reach.advance(&mut rows);

@@ -29,14 +29,14 @@ const EPOCH_ROW: &[u8] = b"\0epoch";
 
 /// How far a database has come.
 #[derive(Debug)]
-pub(super) struct Reach {
+pub(super) struct IntegrityMarker {
     file: File,
     batches: u64,
     sum: u64,
     epoch: Option<u64>,
 }
 
-impl Reach {
+impl IntegrityMarker {
     /// Walks through all rows, and refuses a database that has less than it had.
     pub fn open(file: File, db: &sled::Db) -> Result<Self, EngineError> {
         let noted = noted(&file);

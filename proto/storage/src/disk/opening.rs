@@ -5,9 +5,9 @@ use super::{
     commit::{commit, write_failed},
     files::Files,
     guarded::guarded,
-    integrity::Reach,
+    integrity::IntegrityMarker,
     sled_disk::{DISK_FORMAT, new_epoch},
-    wal::{Journal, Puts},
+    wal::{Puts, Wal},
 };
 use std::{
     fs::File,
@@ -58,7 +58,7 @@ pub(super) fn open_journal(
     log: &File,
     files: &Files,
     reach: File,
-) -> Result<(Journal, Puts, Reach), DiskError> {
+) -> Result<(Wal, Puts, IntegrityMarker), DiskError> {
     let damaged = |source| DiskError::Damaged { path: files.dir().to_owned(), source };
     let (format, empty) = guarded(|| Ok((db.get(FORMAT_ROW)?, db.is_empty()))).map_err(damaged)?;
     if format.is_none() && !empty {
@@ -70,11 +70,11 @@ pub(super) fn open_journal(
     if let Some(found) = format.filter(|&found| found > DISK_FORMAT) {
         return Err(DiskError::Newer { path: files.dir().to_owned(), found, known: DISK_FORMAT });
     }
-    let mut reach = guarded(|| Reach::open(reach, db)).map_err(damaged)?;
+    let mut reach = guarded(|| IntegrityMarker::open(reach, db)).map_err(damaged)?;
     let epoch = match reach.epoch() {
         Some(epoch) => epoch,
         None => {
-            let made = Journal::create(&files.journal()).and_then(|()| File::open(files.dir())?.sync_all());
+            let made = Wal::create(&files.journal()).and_then(|()| File::open(files.dir())?.sync_all());
             made.map_err(|source| write_failed(files, source.into()))?;
             let epoch = new_epoch().map_err(|source| write_failed(files, source))?;
             let mut rows = sled::Batch::default();
@@ -84,7 +84,7 @@ pub(super) fn open_journal(
             epoch
         }
     };
-    let opened = Journal::open(&files.journal(), epoch);
+    let opened = Wal::open(&files.journal(), epoch);
     let (journal, puts) = opened.map_err(|source| match source {
         // It may work the next time.
         EngineError::Io(source) if source.kind() != io::ErrorKind::NotFound => {

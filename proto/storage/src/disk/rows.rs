@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::{
     EngineError, KeyRange, KeyValue, Op, Table,
-    integrity::Reach,
+    integrity::IntegrityMarker,
     layout::{self, Stem},
 };
 
@@ -29,7 +29,7 @@ pub(super) fn plan(
     tree: &sled::Tree,
     before: BTreeMap<Stem, Vec<u8>>,
     ops: Vec<Op>,
-    reach: &mut Reach,
+    reach: &mut IntegrityMarker,
 ) -> Result<sled::Batch, EngineError> {
     // sled's batch keeps no order, so what becomes of each key in the end is found here.
     let mut outcome: BTreeMap<Stem, Option<Vec<u8>>> =

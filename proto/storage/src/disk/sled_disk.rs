@@ -29,13 +29,13 @@ use super::{
     error::show,
     files::Files,
     guarded::guarded,
-    integrity::Reach,
+    integrity::IntegrityMarker,
     layout::Stem,
     op,
     opening::{FORMAT_ROW, open_journal, open_sled},
     recent::Recent,
     rows::{self, Fault},
-    wal::{JOURNAL_BYTES, Journal, Puts, payload},
+    wal::{JOURNAL_BYTES, Puts, Wal, payload},
 };
 use tracing::warn;
 
@@ -65,11 +65,11 @@ pub struct SledDisk {
 struct State {
     /// Set when a write has failed: what is in memory may then not be what is on disk.
     stopped: bool,
-    journal: Journal,
+    journal: Wal,
     /// What the journal holds.
     recent: Recent,
     /// Of the database without the journal.
-    reach: Reach,
+    reach: IntegrityMarker,
 }
 
 impl SledDisk {
@@ -123,7 +123,7 @@ impl SledDisk {
         &self,
         state: &mut State,
         ops: Vec<Op>,
-        mark: impl FnOnce(&mut Reach, &mut sled::Batch),
+        mark: impl FnOnce(&mut IntegrityMarker, &mut sled::Batch),
     ) -> Result<(), DiskError> {
         let State { recent, reach, .. } = state;
         let before = recent.take();

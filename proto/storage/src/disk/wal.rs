@@ -36,7 +36,7 @@ pub(super) type Puts = Vec<(Stem, Vec<u8>)>;
 
 /// An open journal.
 #[derive(Debug)]
-pub(super) struct Journal {
+pub(super) struct Wal {
     file: File,
     epoch: u64,
     /// Of the next record.
@@ -45,7 +45,7 @@ pub(super) struct Journal {
     end: usize,
 }
 
-impl Journal {
+impl Wal {
     /// Makes an empty one, in place of any that is there, and waits until its room is its own.
     pub fn create(path: &Path) -> io::Result<()> {
         let mut file = OpenOptions::new().create(true).truncate(true).write(true).mode(0o600).open(path)?;
@@ -180,31 +180,31 @@ mod tests {
     fn journal() -> (TempDir, PathBuf) {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("journal");
-        Journal::create(&path).unwrap();
+        Wal::create(&path).unwrap();
         (dir, path)
     }
 
     #[test]
     fn what_was_written_in_an_epoch_is_found_in_order_and_in_no_other() {
         let (_dir, path) = journal();
-        let (mut journal, found) = Journal::open(&path, 7).unwrap();
+        let (mut journal, found) = Wal::open(&path, 7).unwrap();
         assert!(found.is_empty());
         let puts: Puts = (0..5).map(|number| put(number, usize::from(number) * 700)).collect();
         puts.iter().for_each(|put| journal.append(&payload([put])).unwrap());
-        let (mut journal, found) = Journal::open(&path, 7).unwrap();
+        let (mut journal, found) = Wal::open(&path, 7).unwrap();
         assert!(found == puts);
         journal.append(&payload([&put(9, 1)])).unwrap();
-        assert_eq!(Journal::open(&path, 7).unwrap().1.len(), 6);
+        assert_eq!(Wal::open(&path, 7).unwrap().1.len(), 6);
         journal.begin(8);
-        assert!(Journal::open(&path, 8).unwrap().1.is_empty());
+        assert!(Wal::open(&path, 8).unwrap().1.is_empty());
         journal.append(&payload([&put(1, 1)])).unwrap();
-        assert!(Journal::open(&path, 8).unwrap().1 == [put(1, 1)]);
+        assert!(Wal::open(&path, 8).unwrap().1 == [put(1, 1)]);
     }
 
     #[test]
     fn it_has_room_for_as_much_as_fits() {
         let (_dir, path) = journal();
-        let (mut journal, _) = Journal::open(&path, 1).unwrap();
+        let (mut journal, _) = Wal::open(&path, 1).unwrap();
         let mut half = vec![0; JOURNAL_BYTES / 2 - HEAD_BYTES];
         assert!(journal.has_room(&half));
         journal.append(&half).unwrap();
@@ -223,7 +223,7 @@ mod tests {
             lengths in prop::collection::vec(0usize..3000, 1..8), damaged in 0usize..8, place in 0usize..3000,
         ) {
             let (_dir, path) = journal();
-            let (mut journal, _) = Journal::open(&path, 3).unwrap();
+            let (mut journal, _) = Wal::open(&path, 3).unwrap();
             let (mut places, mut puts) = (vec![0], Vec::new());
             for (number, &length) in lengths.iter().enumerate() {
                 puts.push(put(number as u8, length));
@@ -235,11 +235,11 @@ mod tests {
             let mut bytes = fs::read(&path).unwrap();
             bytes[places[damaged] + place % written] ^= 1;
             fs::write(&path, &bytes).unwrap();
-            prop_assert!(Journal::open(&path, 3).is_err(), "a record follows each of them");
+            prop_assert!(Wal::open(&path, 3).is_err(), "a record follows each of them");
             // The power went before the empty one was written back.
             bytes[journal.end..][..SECTOR].fill(0);
             fs::write(&path, &bytes).unwrap();
-            match Journal::open(&path, 3) {
+            match Wal::open(&path, 3) {
                 Ok((_, found)) => {
                     prop_assert_eq!(damaged, lengths.len() - 1);
                     prop_assert!(found == puts[..damaged]);

@@ -158,7 +158,7 @@ impl InstalledPlugins {
     }
 
     /// Takes off what a plugin has mounted that does not run any more.
-    pub(super) fn withdraw(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
+    pub(crate) fn withdraw(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
         let folder = self.places(&plugin.id).propagated;
         propagation::withdraw(&folder).map_err(|errno| failed("unmount", &folder)(errno.into()))
     }
@@ -170,7 +170,7 @@ impl InstalledPlugins {
     }
 
     /// Makes a plugin's folders ready, and says what its container is.
-    pub(super) fn prepare(&self, plugin: &InstalledPlugin) -> Result<ServiceSpec, PluginsError> {
+    pub(crate) fn prepare(&self, plugin: &InstalledPlugin) -> Result<ServiceSpec, PluginsError> {
         let places = self.places(&plugin.id);
         let Places { sockets, propagated } = &places;
         // Many don't start where the socket of an earlier run is left.

@@ -24,7 +24,7 @@ pub(super) fn share(folder: &Path) -> nix::Result<()> {
 }
 
 /// Takes off everything that is mounted at and below a folder that was shared.
-pub(super) fn withdraw(folder: &Path) -> nix::Result<()> {
+pub(crate) fn withdraw(folder: &Path) -> nix::Result<()> {
     // Nothing is asked of the folder: who answers for what is mounted there may have ended.
     loop {
         match umount2(folder, MntFlags::MNT_DETACH | MntFlags::UMOUNT_NOFOLLOW) {
