@@ -213,7 +213,7 @@ impl LeaderLoop {
         // A new leader looks at everything.
         let mut is_long = true;
         loop {
-            // What connections have put off on this thread (`proto::gathered`) goes first.
+            // What connections have put off on this thread (`proto::h2_coalesce`) goes first.
             yield_now().await;
             let state = states.borrow_and_update().clone();
             let now = self.clock.now();

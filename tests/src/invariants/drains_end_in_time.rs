@@ -1,7 +1,7 @@
 //! When the time is over that a drain was given, everything on the node is told to stop, whatever keeps it there until then:
 //! a budget, an order, a replacement that finds no place. The leader sees to it that it is awake at that time.
 //!
-//! Seen red: without the wakes of services in `reconcile::focus`, and without `enforcer::stop_overdue`.
+//! Seen red: without the wakes of services in `reconcile::incremental`, and without `enforcer::stop_overdue`.
 
 use super::{Broken, Kept, holds_node, named};
 use manager_core::state::State;

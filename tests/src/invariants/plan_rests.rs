@@ -1,7 +1,7 @@
 //! A leader that looks at what has changed overlooks nothing: what it decides applies to what it was decided from, a pass over
 //! everything finds nothing left to do after that, nor would it be awake sooner.
 //!
-//! Seen red: without the services on nodes that changed in `reconcile::focus`, and without `View::ask_to_be_woken`.
+//! Seen red: without the services on nodes that changed in `reconcile::incremental`, and without `View::ask_to_be_woken`.
 
 use super::{Broken, Kept};
 use manager_core::{liveness::Liveness, reconcile, state::State};

@@ -13,7 +13,7 @@
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - [`macvlan`]: networks on a link of the node, without a sandbox
 //! - clients: `inbound` finds who is connected, `overlay::hold` has those wait whom no task serves yet
-//! - what others change: `alarms` notices it, `nft_loaded` and `wiring` tell what is missing, `keep`, `own`,
+//! - what others change: `netlink_watch` notices it, `nft_loaded` and `wiring` tell what is missing, `drift_repair`, `own`,
 //!   `overlay::audit` and `kept_table` put it back, `faults` and `repairs` remember what failed and what was done
 //! - the kernel: [`namespace`], `links`, `routes`, `present`, `dump`, `policy`, `marked`, `neighbours`, `sysctl`, `nft`,
 //!   `nft_change`, `nft_dump`, `nft_counters`, `conntrack`, `conntrack_filter`, `tracked`, `challenge`; `traffic` counts what is sent there

@@ -1,7 +1,7 @@
 //! The autoscaler: how many tasks a service is to have by what they have to do.
 //!
 //! The rule is that of Kubernetes' `HorizontalPodAutoscaler`. Each thing that is looked at has a target, and wishes for so many
-//! tasks that each of them would meet it (`wish`); the largest wish counts. From it to the number that there is to be lead
+//! tasks that each of them would meet it (`recommendation`); the largest counts. From it to the number that there is to be lead
 //! windows, in which the most careful wish counts, and limits of how fast the number may change (`history`). What is not
 //! known of tasks never makes a change larger: see [`Reading`]. The same is true of connections that a node says nothing of
 //! (`connections`). Bounds may be higher at certain times (`schedules`), and are kept at once.

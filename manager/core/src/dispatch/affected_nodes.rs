@@ -1,7 +1,7 @@
 //! Computes which nodes may need an update after a state change, and for which tasks.
 //!
 //! Most changes concern one node, or none. Were all of them looked at for each, a cluster of ten thousand would do little else.
-//! What is new in networks has an audience of its own ([`network_news`](crate::dispatch::network_updates)).
+//! Network changes have their own set of affected nodes ([`network_updates`](crate::dispatch::network_updates)).
 
 use crate::state::{Event, EventKind, ObjectId, State};
 use proto::model::{ManagerStatus, NodeId, TaskId};

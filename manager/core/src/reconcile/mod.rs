@@ -3,7 +3,7 @@
 //! The loops run in order on a scratch copy of the state, each one on what those before it left, so
 //! that one pass takes a new service to assigned tasks. Then they run again, until none has anything
 //! left to do. So applying what a pass answers and passing again yields nothing. What is kept from one
-//! pass to the next saves work and decides nothing (`focus`): it makes no difference whether the same leader makes it.
+//! pass to the next saves work and decides nothing (`incremental`): it makes no difference whether the same leader makes it.
 
 mod backlog;
 mod incremental;

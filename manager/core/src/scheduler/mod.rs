@@ -15,7 +15,7 @@
 //!
 //! Nodes that rejected a task of the version, or on which several have failed lately, are taken only if no other fits.
 //!
-//! Rules about where other tasks are, and about nodes that are only preferred, are in `rules`, `company` and `choice`.
+//! Rules about where other tasks are, and about nodes that are only preferred, are in `rules`, `affinity_peers` and `choice`.
 //!
 //! A task whose slot has data in a volume of a node returns there, or waits (`returning`).
 //!

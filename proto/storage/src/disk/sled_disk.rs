@@ -14,7 +14,7 @@
 //! writes as it reads, so the file system is told to sync each write to the log (see `files.rs`).
 //!
 //! The log does not grow without end: it stayed below six times the most that was alive at once, plus
-//! 8 MiB (see `tests/bounds.rs`), so there is nothing to compact.
+//! 8 MiB (see `tests/integration/bounds.rs`), so there is nothing to compact.
 
 use std::{
     fs::File,
