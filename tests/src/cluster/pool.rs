@@ -68,6 +68,14 @@ impl TestCluster {
             let running = self.names().into_iter().map(|node| self.containers_running(&node));
             Ok(running.sum::<Result<u32>>()? == 0)
         })?;
+        for kind in ["secret", "config"] {
+            let left = self.shoal(&[kind, "ls", "-q"])?;
+            ensure!(left.is_empty(), "a test that leaves a {kind} needs a cluster of its own: {left}");
+        }
+        for node in self.names() {
+            let left = self.shoal_on(&node, &["volume", "ls", "-q"])?;
+            ensure!(left.is_empty(), "a test that leaves a volume needs a cluster of its own: {left}");
+        }
         // Before the marker: once it exists, the cluster is no longer this test's to remove.
         await_gone(self.dir.path())?;
         fs::write(marker, "")?;

@@ -167,7 +167,7 @@ fn files(folder: &Path, found: &mut Vec<PathBuf>) -> Result<()> {
 
 #[test]
 fn no_secret_is_on_a_disk_in_a_log_or_in_a_backup() -> Result<()> {
-    let level = "info,daemon=debug,manager=debug,worker=debug,docker_api=debug";
+    let level = "info,daemon=debug,manager=debug,storage=debug,worker=debug,docker_api=debug";
     let cluster = TestCluster::start_with(1, 1, &["--log-level", level])?;
     cluster.load_busybox()?;
     let content = "planted-content-of-a-secret";
