@@ -237,6 +237,32 @@ fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Pat
     cluster.check_agreement(&MANAGERS)
 }
 
+/// Removes all services and the networks that the backup lacks. After a restore, nodes keep networks that it does not know for ten
+/// minutes, which the final audit would report.
+fn remove_workloads(cluster: &TestCluster) -> Result<()> {
+    for service in cluster.shoal(&["service", "ls", "--format", "{{.Name}}"])?.lines() {
+        cluster.shoal(&["service", "rm", service])?;
+    }
+    cluster.wait_until("the services and the later networks are removed", SOON, || {
+        let networks = cluster.shoal(&["network", "ls", "--format", "{{.Name}}"])?;
+        for network in networks.lines().filter(|name| name.starts_with("network-")) {
+            cluster.shoal(&["network", "rm", network])?;
+        }
+        Ok(cluster.shoal(&["service", "ls", "-q"])?.is_empty())
+    })?;
+    for name in WORKERS {
+        let node = cluster.node(name);
+        cluster.wait_until(&format!("{name} has left its networks"), SOON, || {
+            let namespaces: Vec<_> =
+                fs::read_dir(node.socket().with_file_name("netns"))?.collect::<Result<_, _>>()?;
+            Ok(!namespaces.iter().any(|entry| entry.file_name().to_string_lossy().starts_with("net-")))
+        })?;
+        // A graceful stop flushes the ledger.
+        cluster.on(node.stop())?;
+    }
+    Ok(())
+}
+
 /// Powers every node off, deletes the managers' data, and restores `released.backup` on m1. The workers keep their volumes.
 fn restore(cluster: &TestCluster, current: &Path) -> Result<()> {
     let nodes = cluster.shoal(&["node", "ls", "--format", "{{.ID}} {{.Hostname}}"])?;
@@ -290,6 +316,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
 
     let verified = cli(&cluster, &current, "swarm backup verify --key-file released.key released.backup")?;
     ensure!(verified.contains("can be restored") && verified.contains("services: 3,"), "{verified}");
+    remove_workloads(&cluster)?;
     restore(&cluster, &current)?;
     let restored = objects(&cluster)?;
     ensure!(restored == backed_up, "the backup had {backed_up:#?}, but {restored:#?} was restored");
