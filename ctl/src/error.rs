@@ -179,6 +179,18 @@ pub enum CliError {
     /// Ctrl-C can't be listened for.
     #[error("cannot listen for Ctrl-C")]
     Signal(#[source] io::Error),
+    /// `status` found problems, and has printed them.
+    #[error("the cluster is not healthy")]
+    Unhealthy,
+    /// The man pages cannot be written.
+    #[error("cannot write the man pages to {}", directory.display())]
+    ManPages {
+        /// The target directory.
+        directory: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
 }
 
 /// A service that did not become what was asked for.
@@ -285,9 +297,9 @@ impl CliError {
         }
     }
 
-    /// Whether the status says all: a command in a container has said the rest itself.
+    /// Whether the failure has been printed already, so that only the exit status is left to report.
     pub fn is_told(&self) -> bool {
-        matches!(self, CliError::Exec(ExecFailed::Ended(_)))
+        matches!(self, CliError::Exec(ExecFailed::Ended(_)) | CliError::Unhealthy)
     }
 
     /// Formats the error with its causes.

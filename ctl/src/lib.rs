@@ -42,13 +42,13 @@ pub fn run() -> ExitCode {
         let session = Session { host: Host::Usual, printer: Printer::from_environment("shoal") };
         return finish(&session, commands::daemon::run(args));
     }
-    let matches = args::examples::arguments(convert::identity);
+    let matches = args::help::parse(convert::identity);
     run_with("shoal", &matches, |_| own_host(&matches))
 }
 
 /// Runs a command as docker's client, which finds the daemon by other variables and files.
 pub fn run_docker() -> ExitCode {
-    let matches = args::examples::arguments(docker_link::grammar);
+    let matches = args::help::parse(docker_link::grammar);
     run_with("docker", &matches, |host| docker_link::host(&matches, host))
 }
 
@@ -74,7 +74,12 @@ fn own_host(matches: &ArgMatches) -> Result<Host, CliError> {
 fn asks_nobody(command: &Command) -> bool {
     matches!(
         command,
-        Command::Context(_) | Command::Completion(_) | Command::Daemon(_) | Command::Up(_) | Command::Down(_)
+        Command::Context(_)
+            | Command::Completion(_)
+            | Command::Man(_)
+            | Command::Daemon(_)
+            | Command::Up(_)
+            | Command::Down(_)
     )
 }
 

@@ -1,5 +1,7 @@
 //! Reading a map key by key: what has the wrong form, or is not known, is noted with its place.
 
+#[cfg(test)]
+use crate::reference::{self, Support};
 use crate::{
     node::{Map, Node, Value},
     place::{At, KeyPath, SourceLocation},
@@ -44,6 +46,8 @@ impl<'a> Fields<'a> {
 
     /// The value of a key; nothing is as if it were not given.
     pub fn get(&self, key: &'static str) -> Option<&'a Node> {
+        #[cfg(test)]
+        reference::record(&self.path, key, Support::Yes);
         self.known.borrow_mut().insert(key);
         self.map.get(key).filter(|node| !node.is_null())
     }
@@ -187,11 +191,15 @@ impl<'a> Fields<'a> {
 
     /// The keys of a key's value.
     pub fn fields(&self, key: &'static str) -> Option<Fields<'a>> {
+        #[cfg(test)]
+        reference::record_section(&self.at(key));
         Fields::of(self.get(key)?, self.at(key), self.report)
     }
 
     /// The maps of a list.
     pub fn list(&self, key: &'static str) -> Vec<Fields<'a>> {
+        #[cfg(test)]
+        reference::record_section(&self.at(key).nth(0));
         let Some(node) = self.get(key) else { return Vec::new() };
         let Some(list) = node.as_list() else {
             self.wrong(key, node, "a list");
@@ -222,6 +230,8 @@ impl<'a> Fields<'a> {
     /// Warns of keys that are known and not honoured.
     pub fn not_honoured(&self, keys: &[(&'static str, &str)]) {
         for (key, why) in keys {
+            #[cfg(test)]
+            reference::record(&self.path, key, Support::No((*why).to_owned()));
             self.known.borrow_mut().insert(key);
             if let Some((key, node)) = self.map.entry(key)
                 && !means_nothing(node)
@@ -233,6 +243,8 @@ impl<'a> Fields<'a> {
 
     /// Accepts keys that need no doing.
     pub fn accepted(&self, keys: &[&'static str]) {
+        #[cfg(test)]
+        keys.iter().for_each(|key| reference::record(&self.path, key, Support::NoEffect));
         self.known.borrow_mut().extend(keys);
     }
 

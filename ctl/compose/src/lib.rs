@@ -17,6 +17,8 @@ mod merge;
 pub mod model;
 mod node;
 mod place;
+#[cfg(test)]
+mod reference;
 mod report;
 mod variables;
 pub mod words;

@@ -1,7 +1,6 @@
-//! The grammar of the command line: docker's commands and options, as far as the cluster carries them.
+//! The command-line definitions, which follow docker's commands and flags.
 //!
-//! Values are kept as text here. [`crate::parse`] reads them, so that everything that is wrong with a
-//! command can be said at once.
+//! Values stay strings here. [`crate::parse`] parses them, so that all errors of a command are reported together.
 
 mod advice;
 pub mod container;
@@ -10,20 +9,24 @@ pub mod cp;
 pub mod daemon;
 pub mod dev;
 pub mod events;
-pub mod examples;
 pub mod exec;
+pub mod help;
 pub mod image;
 pub mod job;
 pub mod list;
+pub mod manual;
 pub mod network;
 pub mod node;
 pub mod payload;
 pub mod plugin;
 pub mod port_forward;
+#[cfg(test)]
+mod reference;
 pub mod registry;
 pub mod run;
 pub mod service;
 pub mod stack;
+pub mod status;
 pub mod swarm;
 pub mod system;
 pub mod user;
@@ -32,15 +35,15 @@ pub mod volume;
 
 use clap::{Args, Parser, Subcommand};
 
-/// Runs services on a cluster of machines, as Docker Swarm does.
+/// Run containers and services on a cluster of Linux hosts.
 #[derive(Debug, Parser)]
 #[command(name = "shoal", version, arg_required_else_help = true, max_term_width = 100)]
-#[command(after_help = "Run 'shoal COMMAND --help' for more on a command.")]
+#[command(after_help = "Run 'shoal COMMAND --help' for details and examples.")]
 pub struct Cli {
-    /// Whom to ask.
+    /// The daemon to connect to.
     #[command(flatten)]
     pub target: Target,
-    /// What to do.
+    /// The command to run.
     #[command(subcommand)]
     pub command: Command,
 }
@@ -49,20 +52,20 @@ pub struct Cli {
 #[derive(Debug, Args)]
 #[group(skip)]
 pub struct Target {
-    /// Daemon to talk to: unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT [default: /run/shoal/shoal.sock, else a
-    /// development cluster's]
+    /// Daemon to connect to: unix:///PATH, ssh://[USER@]HOST or tcp://HOST:PORT [default: /run/shoal/shoal.sock, or
+    /// else the development cluster]
     // Before the command only, as in docker: services have a --host of their own.
     #[arg(short = 'H', long, env = "SHOAL_HOST", value_name = "ADDRESS", hide_env_values = true)]
     pub host: Option<String>,
-    /// Context whose cluster to talk to, made by 'context create'
+    /// Context to use, from 'context create'
     #[arg(short, long, env = "SHOAL_CONTEXT", value_name = "NAME", hide_env_values = true)]
     pub context: Option<String>,
 }
 
-/// The nouns, and docker's short forms.
+/// The top-level commands.
 #[derive(Debug, Subcommand)]
 pub enum Command {
-    /// Make, join and manage the cluster
+    /// Create, join and manage the cluster
     #[command(subcommand)]
     Swarm(swarm::SwarmCommand),
     /// Manage nodes
@@ -71,108 +74,113 @@ pub enum Command {
     /// Manage services
     #[command(subcommand)]
     Service(service::ServiceCommand),
-    /// Run commands to their end
+    /// Manage one-off and scheduled jobs
     #[command(
         subcommand,
-        after_help = "A job is a service: 'shoal service ps', 'logs', 'inspect', 'update' and 'rm' take jobs too."
+        after_help = "A job is a service, so 'shoal service ps', 'logs', 'inspect', 'update' and 'rm' accept jobs too."
     )]
     Job(job::JobCommand),
-    /// Run a command in a container that runs, on any node
+    /// Run a command in a running container
     Exec(Box<exec::ExecArgs>),
-    /// Run a command in a new container of this node
+    /// Create and run a standalone container
     Run(Box<run::RunArgs>),
-    /// List the containers of this node
+    /// List containers
     Ps(container::PsArgs),
-    /// Stop containers that were run here
+    /// Stop standalone containers
     Stop(container::StopArgs),
-    /// Remove containers that were run here
+    /// Remove standalone containers
     Rm(container::RmArgs),
-    /// Wait until containers that were run here have ended, and print their exit codes
+    /// Wait for standalone containers to exit, and print their exit codes
     Wait(container::WaitArgs),
-    /// Show everything about containers of this node
+    /// Show detailed information about containers
     Inspect(container::ContainerInspectArgs),
-    /// Show the output of a service or of one container
+    /// Show the logs of a service or container
     Logs(views::LogsArgs),
-    /// Join a container's main process: what it writes and, where it reads, what it is told
+    /// Attach to a container's stdin, stdout and stderr
     Attach(views::AttachArgs),
-    /// Show what runs in a container
+    /// List the processes of a container
     Top(views::TopArgs),
-    /// Show what containers use, again and again
+    /// Stream CPU, memory, network and disk usage of containers
     Stats(views::StatsArgs),
-    /// Copy files out of a container, or into it
+    /// Copy files between a container and the local filesystem
     Cp(cp::CpArgs),
-    /// Make ports of a container reachable on this machine
+    /// Forward local ports to a container
     PortForward(port_forward::PortForwardArgs),
-    /// The commands for containers by docker's longer names, such as 'container ls'
+    /// Manage containers (long forms, such as 'container ls')
     #[command(subcommand)]
     Container(container::ContainerCommand),
-    /// Manage stacks: services and networks from Compose files
+    /// Deploy and manage stacks from Compose files
     #[command(subcommand)]
     Stack(stack::StackCommand),
     /// Manage networks
     #[command(subcommand)]
     Network(network::NetworkCommand),
-    /// Manage secrets, which only the containers they are for can read
+    /// Manage secrets
     #[command(subcommand)]
     Secret(payload::SecretCommand),
-    /// Manage configs, which containers find as files
+    /// Manage configs
     #[command(subcommand)]
     Config(payload::ConfigCommand),
-    /// Manage the images of this node
+    /// Manage images
     #[command(subcommand)]
     Image(image::ImageCommand),
-    /// Manage the logins that the cluster pulls images with
+    /// Manage the cluster's registry credentials
     #[command(subcommand)]
     Registry(registry::RegistryCommand),
-    /// Manage the volumes of this node
+    /// Manage volumes
     #[command(subcommand)]
     Volume(volume::VolumeCommand),
-    /// Manage the plugins of this node, which have volumes elsewhere
+    /// Manage volume plugins
     #[command(subcommand)]
     Plugin(plugin::PluginCommand),
-    /// Manage who may work with the cluster from elsewhere
+    /// Manage users and their roles for remote access
     #[command(subcommand)]
     User(user::UserCommand),
-    /// Manage ways to clusters from this machine
+    /// Manage contexts, the saved connections to clusters
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Look at this node
+    /// Inspect the daemon and check host requirements
     #[command(subcommand)]
     System(system::SystemCommand),
-    /// Show what happens in the cluster
+    /// Show cluster health: quorum, nodes, services, rollouts and certificates
+    #[command(after_help = "Exits with status 1 if any problem is reported.")]
+    Status(status::StatusArgs),
+    /// Stream cluster events
     Events(events::EventsArgs),
     /// List images (same as 'image ls')
     Images(image::LsArgs),
-    /// Load an image from an archive (same as 'image load')
+    /// Load images from a tar archive (same as 'image load')
     Load(image::LoadArgs),
-    /// Write images to an archive (same as 'image save')
+    /// Save images to a tar archive (same as 'image save')
     Save(image::SaveArgs),
-    /// Download an image from a registry (same as 'image pull')
+    /// Pull an image from a registry (same as 'image pull')
     Pull(image::PullArgs),
-    /// Send an image to the registry of its name (same as 'image push')
+    /// Push an image to a registry (same as 'image push')
     Push(image::PushArgs),
-    /// Give an image a further name (same as 'image tag')
+    /// Add a tag to an image (same as 'image tag')
     Tag(image::TagArgs),
-    /// Show how an image came about (same as 'image history')
+    /// Show the layer history of an image (same as 'image history')
     History(image::HistoryArgs),
     /// Remove images (same as 'image rm')
     Rmi(image::RmArgs),
-    /// Show what this node is (same as 'system info')
+    /// Show node and cluster information (same as 'system info')
     Info(system::InfoArgs),
-    /// Show the versions of client and daemon
+    /// Show the client and daemon versions
     Version(system::VersionArgs),
-    /// Start a development cluster on this machine
+    /// Start a development cluster on this host
     Up(dev::UpArgs),
-    /// Remove every trace of the development cluster
+    /// Stop and remove the development cluster
     Down(dev::DownArgs),
-    /// Run this node's daemon
+    /// Run the daemon
     Daemon(daemon::DaemonArgs),
-    /// Print a completion script for a shell
+    /// Print a shell completion script
     #[command(after_help = "\
 bash: add the line 'source <(shoal completion bash)' to ~/.bashrc
 zsh:  add the line 'source <(shoal completion zsh)' to ~/.zshrc
 fish: shoal completion fish > ~/.config/fish/completions/shoal.fish")]
     Completion(system::CompletionArgs),
+    /// Write the man pages to a directory
+    Man(manual::ManArgs),
 }
 
 #[cfg(test)]
@@ -183,12 +191,6 @@ mod tests {
     #[test]
     fn the_grammar_contradicts_itself_nowhere() {
         Cli::command().debug_assert();
-    }
-
-    #[test]
-    fn the_help_names_every_command() {
-        let help = Cli::command().term_width(100).render_help().to_string();
-        assert_eq!(help, include_str!("help.golden.txt"));
     }
 
     #[test]

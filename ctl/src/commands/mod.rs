@@ -15,6 +15,7 @@ pub mod image;
 mod inspection;
 pub mod job;
 pub mod logs;
+pub mod man;
 pub mod network;
 pub mod node;
 pub mod payload;
@@ -29,6 +30,7 @@ mod several;
 mod signal_proxy;
 pub mod stack;
 pub mod stats;
+pub mod status;
 mod streams;
 pub mod swarm;
 pub mod system;
@@ -91,6 +93,7 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::User(command) => user::run(session, command).boxed_local(),
         Command::Context(command) => context::run(session, command).boxed_local(),
         Command::System(command) => system::run(session, command).boxed_local(),
+        Command::Status(args) => status::run(session, args).boxed_local(),
         Command::Events(args) => events::run(session, args).boxed_local(),
         Command::Images(args) => image::ls::run(session, args).boxed_local(),
         Command::Load(args) => image::load::run(session, args).boxed_local(),
@@ -107,5 +110,6 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         // Taken care of before there was a runtime.
         Command::Daemon(_) => ready(Ok(())).boxed_local(),
         Command::Completion(args) => ready(completion::run(session, &args)).boxed_local(),
+        Command::Man(args) => ready(man::run(&args)).boxed_local(),
     }
 }

@@ -214,6 +214,7 @@ pub fn network(name: &str) -> wire::Network {
 pub fn node(number: u32) -> wire::Node {
     let first = number == 1;
     wire::Node {
+        certificate: None,
         drain_until: None,
         replaces: None,
         taint_ages: Vec::new(),

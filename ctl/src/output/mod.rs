@@ -37,6 +37,7 @@ pub mod stack_changes;
 pub mod stack_progress;
 pub mod stacks;
 pub mod stats;
+pub mod status;
 pub mod table;
 pub mod tasks;
 pub mod template;

@@ -1,7 +1,10 @@
 //! What a certificate says about its holder.
 
 use crate::authority::BACKDATE;
-use proto::model::{ClusterId, NodeId, PersonId, Role};
+use proto::{
+    model::{ClusterId, NodeId, PersonId, Role},
+    wire::CertificateValidity,
+};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use x509_parser::{
@@ -140,6 +143,17 @@ impl NodeIdentity {
         let life = self.not_after.duration_since(self.issued).unwrap_or(Duration::ZERO);
         self.issued + life.mul_f64(share.clamp(0.0, 1.0))
     }
+}
+
+/// Returns the validity period of the first certificate in a PEM string, or `None` if it cannot be parsed.
+pub fn validity(pem: &str) -> Option<CertificateValidity> {
+    let der = CertificateDer::from_pem_slice(pem.as_bytes()).ok()?;
+    let (_, cert) = X509Certificate::from_der(&der).ok()?;
+    let issued = issued(&cert).duration_since(UNIX_EPOCH).ok()?;
+    Some(CertificateValidity {
+        issued_at: i64::try_from(issued.as_millis()).ok()?,
+        expires_at: cert.validity().not_after.timestamp().checked_mul(1000)?,
+    })
 }
 
 /// Names a certificate, which may be of any authority, for people: whom it is of, and the number that its authority gave it.

@@ -29,7 +29,7 @@ pub mod transport;
 pub use authority::Authority;
 pub use connection_limit::{ConnectionLimit, Permit, site};
 pub use handshakes::Handshakes;
-pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words};
+pub use identity::{Identity, NodeIdentity, PersonIdentity, certificate_in_words, validity};
 pub use issue::{Issue, IssueToPerson, Wanted};
 pub use key_id::{issuer_key_id, key_id};
 pub use listener::{Known, PeerInfo, incoming};

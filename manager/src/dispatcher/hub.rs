@@ -16,7 +16,7 @@ use manager_core::{
 };
 use proto::{
     model::{NodeId, TaskId, Timestamp},
-    wire::ManagerMessage,
+    wire::{CertificateValidity, ManagerMessage},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -74,6 +74,8 @@ struct Known {
     goodbye: bool,
     /// It left the cluster: whatever its agent still says, it is not ready.
     left: bool,
+    /// From its last heartbeat.
+    certificate: Option<CertificateValidity>,
     session: Option<Handle>,
 }
 
@@ -117,8 +119,15 @@ impl Hub {
     ) -> Seat {
         let seat = Seat::default();
         let session = Some(Handle { number, seat: seat.clone(), outbound });
-        let known =
-            Known { last_heard: now, period: Duration::ZERO, via, goodbye: false, left: false, session };
+        let known = Known {
+            last_heard: now,
+            period: Duration::ZERO,
+            via,
+            goodbye: false,
+            left: false,
+            certificate: None,
+            session,
+        };
         if let Some(before) = self.nodes().insert(node, known)
             && let Some(session) = before.session
         {
@@ -137,6 +146,18 @@ impl Hub {
             self.note_change();
         }
         (known.last_heard, known.period) = (now, period);
+    }
+
+    /// Records the certificate validity that a node reported in a heartbeat.
+    pub fn set_certificate(&self, node: NodeId, certificate: Option<CertificateValidity>) {
+        if let Some(known) = self.nodes().get_mut(&node) {
+            known.certificate = certificate;
+        }
+    }
+
+    /// Returns the certificate validity that a node last reported.
+    pub fn certificate(&self, node: NodeId) -> Option<CertificateValidity> {
+        self.nodes().get(&node)?.certificate
     }
 
     fn note_change(&self) {

@@ -249,6 +249,7 @@ impl Session {
 
     /// Notes what has changed of the node, such as its disks.
     async fn take_heartbeat(&self, heartbeat: Heartbeat) {
+        self.service.hub.set_certificate(self.node, heartbeat.certificate);
         let noted = registration::record_heartbeat(&self.service.store, self.node, heartbeat);
         if let Err(status) = self.attending(noted).await {
             // The next heartbeat says it again.

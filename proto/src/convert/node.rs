@@ -117,9 +117,10 @@ impl From<&Replacement> for wire::Replacement {
 }
 
 impl From<&Node> for wire::Node {
-    /// Leaves `leader` and `reachable` of a manager false: the answering manager fills them in.
+    /// Leaves `certificate`, and a manager's `leader` and `reachable`, unset: the leader fills them in.
     fn from(node: &Node) -> Self {
         wire::Node {
+            certificate: None,
             id: node.id.to_string(),
             version: node.version,
             spec_version: node.spec_version,

@@ -145,6 +145,7 @@ impl SimulatedNode {
                     disk: Some((&DiskCondition::default()).into()),
                     volume_plugins: Some(PluginNames::default()),
                     generic: None,
+                    certificate: None,
                 })),
                 () = sleep_until(self.next_at()) => self.go_on(line)?,
             }

@@ -1,11 +1,11 @@
-//! Every example of the help is a command that works.
+//! Runs the examples of the help and of the getting-started page.
 
 use anyhow::{Context, Result, ensure};
-use std::process::Command;
+use std::{fs, path::Path, process::Command};
 use tests::cluster::{TestCluster, program};
 
-/// The examples in the order in which they can be run.
-const STORY: &str = include_str!("../../../ctl/src/args/examples.txt");
+const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
+const HELP_EXAMPLES: &str = include_str!("../../../ctl/src/args/examples.txt");
 
 const COMPOSE: &str = "\
 services:
@@ -16,40 +16,58 @@ services:
     image: example:1
 ";
 
-#[test]
-fn the_examples_of_the_help_are_run_from_the_first_to_the_last() -> Result<()> {
-    let cluster = TestCluster::start(1, 2)?;
+/// Runs a shell script in a directory, with `shoal` connected to the first manager. Any failing command fails it.
+fn run(cluster: &TestCluster, directory: &Path, script: &str) -> Result<()> {
+    let program = program()?;
+    ensure!(program.ends_with("shoal"), "the examples run `shoal`, but the binary is {}", program.display());
+    let path =
+        format!("{}:/usr/bin:/bin", program.parent().context("the binary has no directory")?.display());
+    let output = Command::new("sh")
+        .args(["-exc", script])
+        .current_dir(directory)
+        .env("PATH", &path)
+        .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
+        .output()?;
+    let [stdout, stderr] = [&output.stdout, &output.stderr].map(|bytes| String::from_utf8_lossy(bytes));
+    ensure!(output.status.success(), "{stdout}{stderr}");
+    Ok(())
+}
+
+fn start(managers: u8, workers: u8) -> Result<TestCluster> {
+    let cluster = TestCluster::start(managers, workers)?;
     for version in ["1", "2"] {
         cluster.load_example(version)?;
     }
-    let folder = cluster.dir().join("examples");
-    std::fs::create_dir(&folder)?;
-    std::fs::copy(tests::images::example("1")?, folder.join("app.tar"))?;
+    fs::create_dir(cluster.dir().join("examples"))?;
+    Ok(cluster)
+}
+
+#[test]
+fn the_examples_of_the_help_are_run_from_the_first_to_the_last() -> Result<()> {
+    let cluster = start(1, 2)?;
+    let directory = cluster.dir().join("examples");
+    fs::copy(tests::images::example("1")?, directory.join("app.tar"))?;
     for (name, text) in [
         ("password.txt", "hunter2"),
         ("new-password.txt", "hunter3"),
         ("site.conf", "a=1\n"),
         ("compose.yaml", COMPOSE),
     ] {
-        std::fs::write(folder.join(name), text)?;
+        fs::write(directory.join(name), text)?;
     }
-    let program = program()?;
-    let shoal = program.file_name().and_then(|name| name.to_str()).context("a program has a name")?;
-    ensure!(shoal == "shoal", "the examples name `shoal`, and this is {shoal}");
-    let path = format!("{}:/usr/bin:/bin", program.parent().context("it is in a folder")?.display());
-    for example in STORY.lines() {
-        let ran = Command::new("sh")
-            .args(["-c", example])
-            .current_dir(&folder)
-            .env("PATH", &path)
-            .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
-            .output()?;
-        ensure!(
-            ran.status.success(),
-            "{example}\n{}{}",
-            String::from_utf8_lossy(&ran.stdout),
-            String::from_utf8_lossy(&ran.stderr)
-        );
+    for example in HELP_EXAMPLES.lines() {
+        run(&cluster, &directory, example)?;
     }
+    cluster.finish()
+}
+
+/// The page's `sh` blocks are run; its `console` blocks start and stop the cluster.
+#[test]
+fn the_commands_of_the_getting_started_page_succeed() -> Result<()> {
+    let blocks = GETTING_STARTED.split("```sh\n").skip(1);
+    let script: String = blocks.filter_map(|rest| Some(rest.split_once("```")?.0)).collect();
+    ensure!(script.contains("shoal service create"), "the page has no commands: {script}");
+    let cluster = start(3, 2)?;
+    run(&cluster, &cluster.dir().join("examples"), &script)?;
     cluster.finish()
 }

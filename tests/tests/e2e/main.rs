@@ -73,6 +73,7 @@ mod service;
 mod soak;
 mod stack_secrets;
 mod stacks;
+mod status;
 mod trust;
 mod upgrade;
 mod usage;

@@ -1,7 +1,9 @@
-//! Figures for Prometheus, as a node tells them.
+//! The Prometheus endpoint, and the reference page that is generated from it.
 
 use anyhow::{Context, Result, ensure};
+use proto::testing::{assert_generated, markdown_text};
 use std::{
+    collections::{BTreeMap, BTreeSet},
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
     time::Duration,
@@ -29,6 +31,40 @@ fn value(page: &str, name: &str, words: &[&str]) -> Result<f64> {
     };
     let line = page.lines().find(is_it).with_context(|| format!("no {name} {words:?} in {page}"))?;
     Ok(line.rsplit(' ').next().unwrap_or_default().parse()?)
+}
+
+const REFERENCE_HEAD: &str = "# Metrics
+
+<!-- Generated from a running cluster by `SHOAL_WRITE=1 cargo test -p tests --test e2e metrics::`, as root. Do not edit. -->
+
+A daemon that is started with `--metrics-addr` serves these metrics at `/metrics`; see
+[Monitoring](../operations/monitoring.md). The names are those of Docker, cAdvisor and the Prometheus clients, so existing
+dashboards work. Only managers serve `swarm_manager_*`. Each `container_*` series also has the labels `id`, `name` and
+`image`, and one `container_label_*` for each label of the container.
+
+| Metric | Type | Labels | Description |
+| --- | --- | --- | --- |
+";
+
+/// Renders the reference page from scraped responses.
+fn reference(responses: &[&str]) -> String {
+    let lines = || responses.iter().flat_map(|response| response.lines());
+    let comments = |prefix: &str| -> BTreeMap<&str, &str> {
+        lines().filter_map(|line| line.strip_prefix(prefix)?.split_once(' ')).collect()
+    };
+    let types = comments("# TYPE ");
+    let row = |(name, help): (&str, &str)| {
+        let series = lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
+        let labels =
+            series.flat_map(|line| line.split("\",")).filter_map(|pair| Some(pair.split_once('=')?.0));
+        let is_common =
+            |label: &&str| ["id", "name", "image"].contains(label) || label.starts_with("container_label_");
+        let labels: BTreeSet<String> =
+            labels.filter(|label| !is_common(label)).map(|label| format!("`{label}`")).collect();
+        let labels = Vec::from_iter(labels).join(", ");
+        format!("| `{name}` | {} | {labels} | {} |\n", types[name], markdown_text(help))
+    };
+    REFERENCE_HEAD.to_owned() + &comments("# HELP ").into_iter().map(row).collect::<String>()
 }
 
 #[test]
@@ -80,5 +116,6 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(value(&of_worker, "engine_daemon_container_states_containers", &["running"])? == 1.0);
     ensure!(ask(&cluster, "w1", "GET /")?.contains("404"));
     ensure!(ask(&cluster, "w1", "POST /metrics")?.contains("405"));
+    assert_generated("docs/reference/metrics.md", &reference(&[&of_manager, &of_worker]));
     cluster.finish()
 }

@@ -2,7 +2,10 @@
 //! implementation, including mTLS.
 
 use futures::future::BoxFuture;
-use proto::model::{NodeId, Role};
+use proto::{
+    model::{NodeId, Role},
+    wire::CertificateValidity,
+};
 use std::{error::Error, time::Duration};
 use tonic::{Status, transport::Channel};
 
@@ -51,6 +54,11 @@ pub trait Connector: Send + Sync + 'static {
     /// The key identifier of the root that has signed this node's certificate; empty if it does not trust that root.
     fn certificate_issuer(&self) -> String {
         String::new()
+    }
+
+    /// Returns the validity period of this node's certificate, if it has one.
+    fn certificate_validity(&self) -> Option<CertificateValidity> {
+        None
     }
 
     /// Takes the root certificates to trust (PEM), the one that signs new certificates first.

@@ -200,7 +200,8 @@ impl Exchange {
         let names = self.volume_plugins.borrow().clone();
         let volume_plugins = names.map(|names| PluginNames { names: names.into_iter().collect() });
         let generic = Some((&*self.generic.borrow()).into());
-        let heartbeat = Heartbeat { certificate_issuer, disk, volume_plugins, generic };
+        let certificate = self.connector.certificate_validity();
+        let heartbeat = Heartbeat { certificate_issuer, disk, volume_plugins, generic, certificate };
         self.send(agent_message::Kind::Heartbeat(heartbeat));
     }
 

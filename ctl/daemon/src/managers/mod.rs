@@ -11,7 +11,7 @@ use contact_failures::ContactFailures;
 use dial_order::DialOrder;
 use futures::{FutureExt, future::BoxFuture};
 use pki::{Credentials, Peer};
-use proto::model::Role;
+use proto::{model::Role, wire::CertificateValidity};
 use std::sync::{
     Arc, Mutex, MutexGuard, PoisonError,
     atomic::{AtomicBool, Ordering},
@@ -319,6 +319,10 @@ impl Connector for Managers {
 
     fn certificate_issuer(&self) -> String {
         self.inner.credentials.issuer()
+    }
+
+    fn certificate_validity(&self) -> Option<CertificateValidity> {
+        pki::validity(&self.inner.credentials.material().cert_pem)
     }
 
     fn on_roots(&self, roots_pem: String) {

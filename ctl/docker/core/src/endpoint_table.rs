@@ -1,35 +1,29 @@
-//! The table of endpoints as people read it, in `ctl/docker/ENDPOINTS.md`.
+//! Generates `docs/reference/docker-api.md` from the routing table.
 
 use crate::endpoints::{ENDPOINTS, Row, Support};
+use proto::testing::{assert_generated, markdown_text};
 
-const HEAD: &str = "# Docker's API, endpoint by endpoint
+const HEAD: &str = "# Docker API
 
-Written by `SHOAL_WRITE=1 cargo test -p docker-core endpoint_table` from the table that decides where a call goes.
-What is not supported is answered with the status 501 and the hint given here.
+<!-- Generated from the routing table by `SHOAL_WRITE=1 cargo test -p docker-core reference`. Do not edit. -->
 
-| endpoint | supported | |
+This page lists the endpoints of the Docker Engine API and how far Shoal supports each. An unsupported endpoint responds with
+status 501 and the note shown here. See [Docker clients](../guides/docker-clients.md) for how to connect.
+
+| Endpoint | Supported | Note |
 | --- | --- | --- |
 ";
 
-/// The whole page.
-fn page() -> String {
+#[test]
+fn the_reference_page_is_current() {
     let line = |row: &Row| {
         let (supported, note) = match row.support {
             Support::Yes => ("yes", ""),
             Support::Partly(missing) => ("partly", missing),
             Support::No(instead) => ("no", instead),
         };
-        format!("| `{} {}` | {supported} | {note} |\n", row.method, row.path)
+        format!("| `{} {}` | {supported} | {} |\n", row.method, row.path, markdown_text(note))
     };
-    ENDPOINTS.iter().map(line).fold(HEAD.to_owned(), |page, line| page + &line)
-}
-
-#[test]
-fn the_documentation_has_the_table_as_it_is() {
-    let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../ENDPOINTS.md");
-    if std::env::var_os("SHOAL_WRITE").is_some() {
-        std::fs::write(path, page()).unwrap();
-    }
-    let written = std::fs::read_to_string(path).unwrap_or_default();
-    assert!(written == page(), "write it anew: SHOAL_WRITE=1 cargo test -p docker-core endpoint_table");
+    let rows: String = ENDPOINTS.iter().map(line).collect();
+    assert_generated("docs/reference/docker-api.md", &format!("{HEAD}{rows}"));
 }

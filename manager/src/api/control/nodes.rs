@@ -75,9 +75,9 @@ impl ControlService {
         Ok(RemoveNodeResponse {})
     }
 
-    /// A node as people see it: with who leads and who is reachable, which is not in the state.
+    /// Converts a node for clients, adding what is not replicated: leadership, reachability and certificate validity.
     fn node_view(&self, node: &Node) -> wire::Node {
-        let mut view = wire::Node::from(node);
+        let mut view = wire::Node { certificate: self.hub.certificate(node.id), ..wire::Node::from(node) };
         if let Some(manager) = &mut view.manager {
             manager.leader = self.leadership.leader_id() == Some(manager.raft_id);
             manager.reachable = self.leadership.is_reachable(manager.raft_id);

@@ -1,0 +1,136 @@
+//! Additions to clap's help: commands grouped by topic, and examples.
+
+use super::{Cli, Target, advice::advised, run::RunArgs};
+use clap::{ArgMatches, Args, Command, CommandFactory};
+use std::env;
+
+/// Examples that an end-to-end test runs in this order, on one cluster.
+const EXAMPLES: &str = include_str!("examples.txt");
+/// Examples that need a terminal, a registry or another host. They are only checked for syntax.
+const SYNTAX_EXAMPLES: &str = include_str!("examples-syntax.txt");
+/// How many examples of its subcommands a command shows.
+const GROUP_EXAMPLES_MAX: usize = 4;
+
+/// The top-level commands by topic, in the order of the help.
+pub(super) const TOPICS: [(&str, &[&str]); 7] = [
+    ("Workloads", &["stack", "service", "job", "network", "secret", "config"]),
+    ("Cluster", &["status", "swarm", "node", "events", "registry", "user", "context"]),
+    ("Containers on any node", &["exec", "logs", "attach", "top", "stats", "cp", "port-forward"]),
+    ("Containers on this node", &["run", "ps", "inspect", "stop", "wait", "rm", "container"]),
+    ("Images on this node", &["image", "images", "pull", "push", "load", "save", "tag", "history", "rmi"]),
+    ("This node", &["daemon", "info", "version", "system", "volume", "plugin"]),
+    ("Development and setup", &["up", "down", "completion", "man"]),
+];
+
+/// Parses the process's arguments, or exits with help or an error. `adapt` modifies the command definition.
+///
+/// Building the help takes longer than parsing, so it is added only for a second pass, after the first has failed.
+pub fn parse(adapt: fn(Command) -> Command) -> ArgMatches {
+    let is_run = env::args_os().nth(1).is_some_and(|command| command == "run");
+    let parsed = adapt(if is_run { only_run() } else { Cli::command() }).try_get_matches();
+    let parsed = parsed.or_else(|_| adapt(with_topics(with_examples(Cli::command()))).try_get_matches());
+    parsed.unwrap_or_else(|error| advised(error).exit())
+}
+
+/// Defines only `run`: building all commands takes a tenth of a short container's lifetime.
+fn only_run() -> Command {
+    Target::augment_args(Command::new("shoal")).subcommand(RunArgs::augment_args(Command::new("run")))
+}
+
+/// Replaces the flat list of commands, because clap cannot group subcommands under headings.
+fn with_topics(command: Command) -> Command {
+    let styles = command.get_styles();
+    let (header, literal) = (styles.get_header(), styles.get_literal());
+    let width = command.get_subcommands().map(|inner| inner.get_name().len()).max().unwrap_or(0);
+    let mut template = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
+    for (topic, names) in TOPICS {
+        template += &format!("\n{header}{topic}:{header:#}\n");
+        for inner in names.iter().filter_map(|name| command.find_subcommand(name)) {
+            let about = inner.get_about().map(ToString::to_string).unwrap_or_default();
+            template += &format!("  {literal}{:width$}{literal:#}  {about}\n", inner.get_name());
+        }
+    }
+    template += &format!("\n{header}Options:{header:#}\n{{options}}{{after-help}}");
+    command.help_template(template)
+}
+
+/// Adds the examples to the help of every command below the root.
+pub fn with_examples(root: Command) -> Command {
+    let examples: Vec<&str> = all_examples().collect();
+    root.mut_subcommands(|command| add_examples(command, 1, &examples))
+}
+
+fn all_examples() -> impl Iterator<Item = &'static str> {
+    SYNTAX_EXAMPLES.lines().chain(EXAMPLES.lines())
+}
+
+/// `depth` is the position of the command's name among the words of an example.
+fn add_examples(command: Command, depth: usize, candidates: &[&'static str]) -> Command {
+    let word = |example: &'static str, position| example.split(' ').nth(position);
+    let mut examples = candidates.to_vec();
+    examples.retain(|example| word(example, depth) == Some(command.get_name()));
+    if examples.is_empty() {
+        return command;
+    }
+    let command = command.mut_subcommands(|inner| add_examples(inner, depth + 1, &examples));
+    if command.has_subcommands() && !command.is_args_conflicts_with_subcommands_set() {
+        // The first example of each of its first subcommands.
+        let first = |inner: &Command| {
+            examples.iter().copied().find(|example| word(example, depth + 1) == Some(inner.get_name()))
+        };
+        examples = command.get_subcommands().filter_map(first).take(GROUP_EXAMPLES_MAX).collect();
+    }
+    let before = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    command.after_help(format!("{before}\n\nExamples:\n  {}", examples.join("\n  ")).trim_start().to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::parse::words;
+    use clap::{FromArgMatches, Parser};
+    use proto::testing::assert_generated;
+
+    #[test]
+    fn run_is_parsed_alike_by_its_own_definition_and_the_full_one() {
+        let words = words::split("shoal run --rm -it -e A=b --pids-limit -1 app:1 sh -c 'exit 3'").unwrap();
+        let read = Cli::from_arg_matches(&only_run().try_get_matches_from(&words).unwrap()).unwrap();
+        assert_eq!(format!("{read:?}"), format!("{:?}", Cli::try_parse_from(&words).unwrap()));
+    }
+
+    #[test]
+    fn each_example_parses_and_is_in_the_help_of_its_command() {
+        let root = with_examples(Cli::command());
+        for example in all_examples() {
+            let words = words::split(example).unwrap();
+            Cli::try_parse_from(&words).unwrap_or_else(|error| panic!("{example}: {error}"));
+            let mut command = &root;
+            for word in &words[1..] {
+                let Some(inner) = command.find_subcommand(word) else { break };
+                command = inner;
+            }
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert!(help.contains(example), "{example}");
+        }
+    }
+
+    #[test]
+    fn each_top_level_command_has_one_topic_and_an_example() {
+        let root = with_examples(Cli::command());
+        let mut listed: Vec<&str> = TOPICS.iter().flat_map(|(_, names)| names.iter().copied()).collect();
+        let mut defined: Vec<&str> = root.get_subcommands().map(Command::get_name).collect();
+        listed.sort_unstable();
+        defined.sort_unstable();
+        assert_eq!(listed, defined);
+        for command in root.get_subcommands() {
+            let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+            assert!(help.contains("Examples:\n  shoal "), "{} has no example", command.get_name());
+        }
+    }
+
+    #[test]
+    fn the_top_level_help_is_current() {
+        let help = with_topics(Cli::command()).render_help().to_string();
+        assert_generated("ctl/src/args/help.golden.txt", &help);
+    }
+}

@@ -1,0 +1,68 @@
+//! `status`: fetches what the health summary needs, and prints it.
+
+use super::{Session, inspection};
+use crate::{
+    args::status::StatusArgs,
+    client::Client,
+    error::CliError,
+    host::Host,
+    output::{
+        status::{Observed, Status, needs_tasks},
+        times,
+    },
+};
+use proto::wire::{
+    GetClusterRequest, InfoRequest, ListNodesRequest, ListServicesRequest, ListTasksRequest, Role,
+};
+use tonic::Code;
+
+/// Prints the cluster's health, and fails if anything is wrong.
+pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    let status = match observe(&client).await {
+        Ok(observed) => Status::of(&observed, times::now_ms()),
+        Err(error) if error.code() == Code::Unavailable && is_manager(session, &client).await => {
+            Status::without_quorum(error.message())
+        }
+        Err(error) => return Err(CliError::cluster(error)),
+    };
+    match args.format.as_deref() {
+        None => session.printer.data(status.to_string())?,
+        format => inspection::print(session, &[&status], format)?,
+    }
+    if status.healthy { Ok(()) } else { Err(CliError::Unhealthy) }
+}
+
+async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
+    let (cluster, nodes, services) = tokio::try_join!(
+        async { client.control().get_cluster(GetClusterRequest {}).await },
+        async { client.control().list_nodes(ListNodesRequest {}).await },
+        async { client.control().list_services(ListServicesRequest {}).await },
+    )?;
+    let mut observed = Observed {
+        root_ca: pki::validity(&cluster.get_ref().root_ca_pem),
+        nodes: nodes.into_inner().nodes,
+        services: services.into_inner().services,
+        tasks: Vec::new(),
+    };
+    // One request per service: a service that is removed meanwhile must not hide the others' tasks.
+    for service in observed.services.iter().filter(|service| needs_tasks(service)) {
+        let request =
+            ListTasksRequest { services: vec![service.id.clone()], brief: true, ..Default::default() };
+        match client.control().list_tasks(request).await {
+            Ok(listed) => observed.tasks.extend(listed.into_inner().tasks),
+            Err(error) if error.code() == Code::NotFound => {}
+            Err(error) => return Err(error),
+        }
+    }
+    Ok(observed)
+}
+
+/// Whether the daemon is a running manager. Other nodes fail RPCs for reasons unrelated to quorum.
+async fn is_manager(session: &Session, client: &Client) -> bool {
+    if let Host::Cluster(_) = session.host {
+        return true;
+    }
+    let info = client.node().info(InfoRequest {}).await;
+    info.is_ok_and(|info| info.get_ref().state == "active" && info.get_ref().role() == Role::Manager)
+}

@@ -1,0 +1,117 @@
+//! The health summary of `shoal status`.
+
+mod checks;
+#[cfg(test)]
+mod tests;
+
+pub use checks::needs_tasks;
+
+use super::quote;
+use proto::wire::{CertificateValidity, Node, Service, Task};
+use serde::Serialize;
+use std::fmt;
+
+/// Problems printed per check, so that the summary fits on one screen. JSON has all of them.
+const PROBLEMS_SHOWN: usize = 5;
+
+/// The cluster objects that the summary is computed from.
+#[derive(Debug, Default)]
+pub struct Observed {
+    /// The validity of the root CA certificate.
+    pub root_ca: Option<CertificateValidity>,
+    /// All nodes.
+    pub nodes: Vec<Node>,
+    /// All services.
+    pub services: Vec<Service>,
+    /// The tasks of the services that [`needs_tasks`] selects.
+    pub tasks: Vec<Task>,
+}
+
+/// The health of a cluster. Without quorum, the other checks cannot run and are `None`.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Status {
+    /// Whether every check passed.
+    pub healthy: bool,
+    quorum: Check,
+    nodes: Option<Check>,
+    services: Option<Check>,
+    rollouts: Option<Check>,
+    certificates: Option<Check>,
+}
+
+/// The result of checking one kind of object.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Check {
+    healthy: bool,
+    summary: String,
+    problems: Vec<Problem>,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct Problem {
+    /// The affected object.
+    name: String,
+    reason: String,
+}
+
+impl Check {
+    fn new(summary: String, mut problems: Vec<Problem>) -> Self {
+        problems.sort();
+        Self { healthy: problems.is_empty(), summary, problems }
+    }
+}
+
+impl Status {
+    /// Checks a cluster that has quorum.
+    pub fn of(observed: &Observed, now_ms: i64) -> Self {
+        let quorum = checks::quorum(&observed.nodes);
+        let nodes = checks::nodes(&observed.nodes, now_ms);
+        let services = checks::services(&observed.services, &observed.tasks);
+        let rollouts = checks::rollouts(&observed.services);
+        let certificates = checks::certificates(observed.root_ca, &observed.nodes, now_ms);
+        Self {
+            healthy: [&quorum, &nodes, &services, &rollouts, &certificates].iter().all(|check| check.healthy),
+            quorum,
+            nodes: Some(nodes),
+            services: Some(services),
+            rollouts: Some(rollouts),
+            certificates: Some(certificates),
+        }
+    }
+
+    /// Describes a cluster whose managers do not respond, for the given reason.
+    pub fn without_quorum(reason: &str) -> Self {
+        let summary = "lost: tasks keep running, but the cluster cannot be read or changed".to_owned();
+        let quorum = Check::new(summary, vec![Problem { name: "managers".into(), reason: reason.into() }]);
+        Self { healthy: false, quorum, nodes: None, services: None, rollouts: None, certificates: None }
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (title, check) in [
+            ("Quorum", Some(&self.quorum)),
+            ("Nodes", self.nodes.as_ref()),
+            ("Services", self.services.as_ref()),
+            ("Rollouts", self.rollouts.as_ref()),
+            ("Certificates", self.certificates.as_ref()),
+        ] {
+            let Some(check) = check else {
+                writeln!(f, "{title:<14}unknown")?;
+                continue;
+            };
+            let verdict = if check.healthy { "ok" } else { "PROBLEM" };
+            writeln!(f, "{title:<14}{verdict:<9}{}", quote::one_line(&check.summary))?;
+            for Problem { name, reason } in check.problems.iter().take(PROBLEMS_SHOWN) {
+                writeln!(f, "  {}", quote::one_line(&format!("{name}: {reason}")))?;
+            }
+            if check.problems.len() > PROBLEMS_SHOWN {
+                writeln!(f, "  and {} more; --format json lists all", check.problems.len() - PROBLEMS_SHOWN)?;
+            }
+        }
+        Ok(())
+    }
+}

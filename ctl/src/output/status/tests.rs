@@ -1,0 +1,171 @@
+use super::*;
+use crate::output::fixtures::{NOW_MS, node, task, web};
+use proto::wire::{
+    Availability, JobStatus, ManagerStatus, NodeState, RolloutState, RolloutStatus, TaskState,
+};
+
+const DAY_MS: i64 = 86_400_000;
+
+fn validity(age_days: i64, days_left: i64) -> Option<CertificateValidity> {
+    Some(CertificateValidity {
+        issued_at: NOW_MS - age_days * DAY_MS,
+        expires_at: NOW_MS + days_left * DAY_MS,
+    })
+}
+
+/// Three managers, a worker and a converged service.
+fn healthy() -> Observed {
+    let mut nodes: Vec<Node> = (1..=4).map(node).collect();
+    for number in [2, 3] {
+        let addr = format!("10.0.0.{number}:2377");
+        nodes[number - 1].manager = Some(ManagerStatus { addr, reachable: true, ..Default::default() });
+    }
+    nodes[3].certificate = validity(80, 10);
+    Observed { root_ca: validity(1, 3 * 365), nodes, services: vec![web()], tasks: Vec::new() }
+}
+
+/// Returns the problem lines after an edit of the healthy cluster.
+fn problems(edit: impl FnOnce(&mut Observed)) -> Vec<String> {
+    let mut observed = healthy();
+    edit(&mut observed);
+    let status = Status::of(&observed, NOW_MS);
+    let text = status.to_string();
+    let lines: Vec<String> =
+        text.lines().filter_map(|line| line.strip_prefix("  ")).map(Into::into).collect();
+    assert_eq!(status.healthy, lines.is_empty(), "{text}");
+    lines
+}
+
+fn rollout(state: RolloutState, message: &str) -> Option<RolloutStatus> {
+    Some(RolloutStatus {
+        state: state.into(),
+        message: message.into(),
+        done: 1,
+        total: 3,
+        ..Default::default()
+    })
+}
+
+fn failed(id: &str, slot: &str, error: &str, created_at: i64) -> Task {
+    let mut task = Task { created_at, ..task(id, slot, TaskState::Failed) };
+    task.status.as_mut().unwrap().error = error.into();
+    task
+}
+
+#[test]
+fn a_healthy_cluster_takes_five_lines() {
+    let mut observed = healthy();
+    observed.nodes[3].spec.as_mut().unwrap().set_availability(Availability::Drain);
+    let status = Status::of(&observed, NOW_MS);
+    assert!(status.healthy);
+    assert_eq!(
+        status.to_string(),
+        "Quorum        ok       3 of 3 managers reachable, leader host-1; tolerates 1 manager failure\n\
+         Nodes         ok       4 of 4 ready, 1 drained\n\
+         Services      ok       1 of 1 converged\n\
+         Rollouts      ok       0 paused\n\
+         Certificates  ok       root CA expires in 3 years; next node certificate expires in 10 days\n"
+    );
+}
+
+#[test]
+fn an_unreachable_manager_uses_up_the_fault_tolerance() {
+    let mut observed = healthy();
+    observed.nodes[2].manager.as_mut().unwrap().reachable = false;
+    let text = Status::of(&observed, NOW_MS).to_string();
+    let expected = "Quorum        PROBLEM  2 of 3 managers reachable, leader host-1; tolerates no manager failure\n  \
+                    host-3: unreachable at 10.0.0.3:2377\n";
+    assert!(text.starts_with(expected), "{text}");
+}
+
+#[test]
+fn a_down_node_is_reported_with_the_time_and_cause() {
+    let lines = problems(|observed| {
+        let status = observed.nodes[3].status.as_mut().unwrap();
+        status.set_state(NodeState::Down);
+        (status.since, status.message) = (NOW_MS - 180_000, "heartbeat failure".into());
+    });
+    assert_eq!(lines, ["host-4: went down 3 minutes ago: heartbeat failure"]);
+}
+
+#[test]
+fn a_pending_task_explains_its_service() {
+    let lines = problems(|observed| {
+        observed.services[0].running_tasks = 2;
+        let mut pending = task("a", "3", TaskState::Pending);
+        pending.status.as_mut().unwrap().message = "no suitable node".into();
+        observed.tasks = vec![failed("b", "3", "exit 1", 0), pending];
+    });
+    assert_eq!(lines, ["web: 2 of 3 tasks running: no suitable node"]);
+}
+
+#[test]
+fn a_crash_loop_shows_the_last_error_of_a_slot_that_has_not_recovered() {
+    let lines = problems(|observed| {
+        observed.services[0].running_tasks = 2;
+        observed.tasks = vec![
+            failed("a", "3", "exit 1", 1),
+            failed("b", "3", "exit 2", 2),
+            failed("c", "1", "exit 3", 3),
+            task("d", "1", TaskState::Running),
+        ];
+    });
+    assert_eq!(lines, ["web: 2 of 3 tasks running: exit 2"]);
+}
+
+#[test]
+fn a_failed_job_is_a_problem_and_a_service_being_removed_is_not() {
+    let job = Some(JobStatus { failure: "deadline exceeded".into(), ..Default::default() });
+    assert_eq!(problems(|observed| observed.services[0].job = job), ["web: job failed: deadline exceeded"]);
+    assert_eq!(problems(|it| (it.services[0].removing, it.services[0].running_tasks) = (true, 0)), [""; 0]);
+}
+
+#[test]
+fn unfinished_rollouts_are_reported_with_the_next_step() {
+    let of = |state| problems(|observed| observed.services[0].rollout = rollout(state, "why"));
+    assert_eq!(of(RolloutState::Updating), ["web: update in progress, 1 of 3 tasks done"]);
+    assert_eq!(
+        of(RolloutState::Paused),
+        ["web: why; run 'shoal service rollback web' or 'shoal service rollout resume web'"]
+    );
+    assert_eq!(
+        of(RolloutState::AwaitingPromotion),
+        ["web: why; run 'shoal service promote web' or 'shoal service rollback web'"]
+    );
+    assert_eq!(of(RolloutState::RollbackCompleted), [""; 0]);
+}
+
+#[test]
+fn certificates_near_expiry_are_reported() {
+    assert_eq!(
+        problems(|observed| observed.nodes[3].certificate = validity(82, 8)),
+        ["host-4: certificate expires in 8 days, and renewal is overdue; see the node's log"]
+    );
+    assert_eq!(problems(|observed| observed.root_ca = validity(400, 91)), [""; 0]);
+    assert_eq!(
+        problems(|observed| observed.root_ca = validity(400, 89)),
+        ["root CA: needs to be replaced; run 'shoal swarm ca --rotate'"]
+    );
+}
+
+#[test]
+fn many_problems_are_cut_off_and_control_characters_removed() {
+    let lines = problems(|observed| {
+        let job = Some(JobStatus { failure: "a\x1b[2J\nb".into(), ..Default::default() });
+        observed.services = vec![Service { job, ..web() }; PROBLEMS_SHOWN + 2];
+    });
+    assert_eq!(
+        lines[PROBLEMS_SHOWN - 1..],
+        ["web: job failed: a[2J b", "and 2 more; --format json lists all"]
+    );
+}
+
+#[test]
+fn without_quorum_nothing_else_is_claimed() {
+    let status = Status::without_quorum("no leader");
+    assert!(status.to_string().contains("\n  managers: no leader\nNodes         unknown\n"), "{status}");
+    let json = serde_json::to_value(&status).unwrap();
+    assert_eq!((&json["Healthy"], &json["Quorum"]["Healthy"]), (&false.into(), &false.into()));
+    assert_eq!(json["Quorum"]["Problems"], serde_json::json!([{"Name": "managers", "Reason": "no leader"}]));
+    assert!(json["Services"].is_null());
+}

@@ -1,0 +1,124 @@
+//! Checks the README and the pages in `docs/`: links, size and wording.
+
+use anyhow::{Result, ensure};
+use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
+use regex_lite::Regex;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs,
+    path::{Path, PathBuf},
+};
+
+/// Paraphrases of standard terms, and dates. The CLI reference contains all help, so this covers `--help` too.
+const UNWANTED: &str = concat!(
+    r"(?i)\b(tells?|told|says?|said|anew|folders?|figures?|usual(ly)?|refus(e[sd]?|als?)|people|nobody|whoever|",
+    r"patience|deeds?|mend(s|ed)?|strangers?|processors?|carr(y|ies|ied) out|put back|let go|again and again|",
+    r"name servers?|virtual address(es)?|hardware address(es)?|20\d\d-[01]\d-[0-3]\d)\b",
+);
+
+#[derive(Default)]
+struct Page {
+    links: Vec<String>,
+    anchors: BTreeSet<String>,
+    /// The text outside code.
+    prose: String,
+}
+
+/// Returns the anchor that GitHub derives from a heading.
+fn anchor(heading: &str) -> String {
+    let kept = heading.chars().filter(|c| c.is_alphanumeric() || " -_".contains(*c));
+    kept.collect::<String>().to_lowercase().replace(' ', "-")
+}
+
+fn parse(markdown: &str) -> Page {
+    let (mut page, mut heading, mut in_code) = (Page::default(), String::new(), false);
+    for event in Parser::new_ext(markdown, Options::ENABLE_TABLES) {
+        match event {
+            Event::Start(Tag::Link { dest_url, .. } | Tag::Image { dest_url, .. }) => {
+                page.links.push(dest_url.into_string());
+            }
+            Event::Start(Tag::Heading { .. }) => heading.clear(),
+            Event::End(TagEnd::Heading(_)) => {
+                page.anchors.insert(anchor(&heading));
+            }
+            Event::Start(Tag::CodeBlock(_)) => in_code = true,
+            Event::End(TagEnd::CodeBlock) => in_code = false,
+            Event::Text(text) if !in_code => {
+                heading += &text;
+                page.prose += &text;
+            }
+            Event::Code(code) => heading += &code,
+            _ => page.prose.push(' '),
+        }
+    }
+    page
+}
+
+fn root() -> Result<PathBuf> {
+    Ok(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").canonicalize()?)
+}
+
+fn pages() -> Result<BTreeMap<PathBuf, Page>> {
+    let mut pages = BTreeMap::new();
+    let mut pending = vec![root()?.join("README.md"), root()?.join("docs")];
+    while let Some(path) = pending.pop() {
+        if path.is_dir() {
+            for entry in fs::read_dir(path)? {
+                pending.push(entry?.path());
+            }
+        } else if path.extension().is_some_and(|extension| extension == "md") {
+            let page = parse(&fs::read_to_string(&path)?);
+            pages.insert(path, page);
+        }
+    }
+    Ok(pages)
+}
+
+/// Splits a relative link into the file, if that exists, and the anchor.
+fn resolve<'a>(page: &Path, link: &'a str) -> (Option<PathBuf>, &'a str) {
+    let (file, anchor) = link.split_once('#').unwrap_or((link, ""));
+    let target = if file.is_empty() { page.to_owned() } else { page.with_file_name(file) };
+    (target.canonicalize().ok(), anchor)
+}
+
+#[test]
+fn every_relative_link_has_a_target() -> Result<()> {
+    let pages = pages()?;
+    let mut broken = Vec::new();
+    for (path, page) in &pages {
+        for link in page.links.iter().filter(|link| !link.contains("://")) {
+            let (file, anchor) = resolve(path, link);
+            let has_anchor = |file| pages.get(&file).is_some_and(|page| page.anchors.contains(anchor));
+            if !file.is_some_and(|file| anchor.is_empty() || has_anchor(file)) {
+                broken.push(format!("{}: {link}", path.display()));
+            }
+        }
+    }
+    ensure!(broken.is_empty(), "broken links: {broken:#?}");
+    Ok(())
+}
+
+#[test]
+fn the_readme_is_under_10_kb_and_links_to_every_page() -> Result<()> {
+    let (pages, readme) = (pages()?, root()?.join("README.md"));
+    let size = fs::metadata(&readme)?.len();
+    ensure!(size < 10_000, "README.md has {size} bytes; move details to docs/");
+    let linked: BTreeSet<PathBuf> =
+        pages[&readme].links.iter().filter_map(|link| resolve(&readme, link).0).collect();
+    let missing: Vec<_> = pages.keys().filter(|path| **path != readme && !linked.contains(*path)).collect();
+    ensure!(missing.is_empty(), "README.md does not link to {missing:#?}");
+    Ok(())
+}
+
+#[test]
+fn pages_use_standard_terms_and_no_dates() -> Result<()> {
+    let unwanted = Regex::new(UNWANTED)?;
+    let mut found = Vec::new();
+    for (path, page) in pages()? {
+        found.extend(
+            unwanted.find_iter(&page.prose).map(|word| format!("{}: {}", path.display(), word.as_str())),
+        );
+    }
+    ensure!(found.is_empty(), "see docs/reference/glossary.md for the standard terms: {found:#?}");
+    Ok(())
+}
