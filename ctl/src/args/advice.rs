@@ -1,34 +1,34 @@
-//! Advice for who uses docker's words where there are others.
+//! Tips for Docker commands and flags that Shoal lacks or names differently.
 
 use clap::{
     Error,
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
-/// Commands of docker's, and what there is instead.
+/// Unsupported commands, each with a tip that names the alternative.
 const INSTEAD: [(&str, &str); 13] = [
-    ("build", "the cluster builds no images: build one elsewhere, then use 'image load' or a registry"),
-    ("compose", "a Compose file is deployed by 'stack deploy -c FILE STACK'"),
-    ("create", "a container is made and started by 'run', and a service made by 'service create'"),
-    ("delete", "objects are removed by 'rm'"),
-    ("kill", "a container is killed by 'stop --time 0'"),
+    ("build", "Shoal does not build images; build elsewhere, then use 'image load' or a registry"),
+    ("compose", "to deploy a Compose file, use 'stack deploy -c FILE STACK'"),
+    ("create", "use 'run' to create and start a container, or 'service create' to create a service"),
+    ("delete", "to remove an object, use 'rm'"),
+    ("kill", "to kill a container, use 'stop --time 0'"),
     (
         "login",
-        "the cluster's logins are set by 'registry login'; for one service there is --with-registry-auth",
+        "use 'registry login' to store credentials for the cluster, or --with-registry-auth for a service",
     ),
-    ("logout", "a login of the cluster is removed by 'registry logout'"),
-    ("pause", "containers can't be paused; 'service scale SERVICE=0' stops the tasks of a service"),
-    ("port", "'service ls' and 'ps' show which ports are published"),
-    ("restart", "the tasks of a service are replaced by 'service update --force'; a container is run anew"),
-    ("search", "registries are not searched"),
+    ("logout", "to remove the cluster's credentials for a registry, use 'registry logout'"),
+    ("pause", "containers cannot be paused; to stop a service's tasks, use 'service scale SERVICE=0'"),
+    ("port", "to list published ports, use 'service ls' or 'ps'"),
+    ("restart", "use 'service update --force' to restart a service, or 'run' to start a new container"),
+    ("search", "searching registries is not supported"),
     (
         "start",
-        "a container is started once, by 'run'; the number of a service's tasks is set by 'service scale'",
+        "a stopped container cannot be restarted; use 'run' for a new one, or 'service scale' for tasks",
     ),
-    ("status", "'info' tells of this node, 'node ls' and 'service ls' of the cluster"),
+    ("status", "use 'info' for this node, or 'node ls' and 'service ls' for the cluster"),
 ];
 
-/// Says what would be right, where the words alone suggest something else.
+/// Replaces clap's spelling-based suggestion where it would mislead.
 pub fn advised(mut error: Error) -> Error {
     match error.kind() {
         ErrorKind::InvalidSubcommand => {
@@ -39,7 +39,7 @@ pub fn advised(mut error: Error) -> Error {
             }
         }
         ErrorKind::UnknownArgument => {
-            // Of the two that an update has, the one that removes is spelt more like it.
+            // `--env-rm` is closer in spelling to `--env`, but the user means `--env-add`.
             let wrong = text(&error, ContextKind::InvalidArg).unwrap_or_default();
             if text(&error, ContextKind::SuggestedArg) == Some(format!("{wrong}-rm")) {
                 error.insert(ContextKind::SuggestedArg, ContextValue::String(format!("{wrong}-add")));
@@ -72,9 +72,9 @@ mod tests {
     #[test]
     fn dockers_words_are_answered_with_ours() {
         for (line, tip) in [
-            ("login", "tip: the cluster's logins are set by 'registry login'"),
-            ("compose up -d", "tip: a Compose file is deployed by 'stack deploy"),
-            ("service restart web", "tip: the tasks of a service are replaced by 'service update --force'"),
+            ("login", "tip: use 'registry login' to store credentials"),
+            ("compose up -d", "tip: to deploy a Compose file, use 'stack deploy"),
+            ("service restart web", "tip: use 'service update --force' to restart a service"),
             ("service rollbak", "'rollback'"),
         ] {
             let said = said(line);

@@ -1,37 +1,37 @@
-//! What is done with the containers of this node: `ps`, `stop`, `rm`, `wait`, `inspect`; and `container`, by which docker has
-//! all that is done with containers.
+//! Arguments of the commands for this node's containers (`ps`, `stop`, `rm`, `wait`, `inspect`), and of
+//! `shoal container`, which groups all container commands as Docker does.
 
 use super::{Command, cp::CpArgs, exec::ExecArgs, list::ListArgs, run::RunArgs, views};
 use clap::{Args, Subcommand};
 
-/// Docker's longer names.
+/// Subcommands of `container`, each equivalent to a top-level command.
 #[derive(Debug, Subcommand)]
 pub enum ContainerCommand {
-    /// List the containers of this node (same as 'ps')
+    /// List containers on this node (same as 'ps')
     #[command(visible_aliases = ["list", "ps"])]
     Ls(PsArgs),
-    /// Run a command in a new container of this node
+    /// Create and run a standalone container on this node
     Run(Box<RunArgs>),
-    /// Run a command in a container that runs, on any node
+    /// Run a command in a running container on any node
     Exec(Box<ExecArgs>),
-    /// Stop containers that were run here
+    /// Stop standalone containers on this node
     Stop(StopArgs),
-    /// Remove containers that were run here
+    /// Remove standalone containers from this node
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Wait until containers that were run here have ended, and print their exit codes
+    /// Wait for standalone containers to exit, then print their exit codes
     Wait(WaitArgs),
-    /// Show everything about containers of this node
+    /// Show detailed information about containers on this node
     Inspect(ContainerInspectArgs),
-    /// Show the output of a service or of one container
+    /// Show the logs of a service or container
     Logs(views::LogsArgs),
-    /// Join a container's main process: what it writes and, where it reads, what it is told
+    /// Attach to a container's stdin, stdout and stderr
     Attach(views::AttachArgs),
-    /// Show what runs in a container
+    /// List the processes running in a container
     Top(views::TopArgs),
-    /// Show what containers use, again and again
+    /// Stream CPU, memory, network and disk usage of containers
     Stats(views::StatsArgs),
-    /// Copy files out of a container, or into it
+    /// Copy files between a container and the local filesystem
     Cp(CpArgs),
 }
 
@@ -57,16 +57,17 @@ impl From<ContainerCommand> for Command {
 /// Options of `ps`.
 #[derive(Debug, Args)]
 pub struct PsArgs {
-    /// Options of every list. Filters: ancestor, exited, health, id, is-task, label, name, network, status, volume.
+    /// Common list options. Filter keys: ancestor, exited, health, id, is-task, label, name, network, status,
+    /// volume.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Also those that have ended
+    /// Include stopped containers
     #[arg(short, long)]
     pub all: bool,
-    /// The newest ones only, whether they run or not
+    /// Show only the COUNT most recently created containers, in any state
     #[arg(short = 'n', long, value_name = "COUNT")]
     pub last: Option<usize>,
-    /// Do not shorten ids and commands
+    /// Do not truncate IDs and commands
     #[arg(long)]
     pub no_trunc: bool,
 }
@@ -74,10 +75,11 @@ pub struct PsArgs {
 /// Options of `stop`.
 #[derive(Debug, Args)]
 pub struct StopArgs {
-    /// Seconds that they have before they are killed [default: as they were run with]
+    /// Seconds to wait for a graceful stop before killing the container [default: the container's
+    /// --stop-timeout]
     #[arg(short, long = "time", visible_alias = "timeout", value_name = "SECONDS")]
     pub time: Option<u64>,
-    /// Containers by name or id
+    /// Container names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     pub containers: Vec<String>,
 }
@@ -85,13 +87,13 @@ pub struct StopArgs {
 /// Options of `rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Kill those that run
+    /// Kill and remove running containers
     #[arg(short, long)]
     pub force: bool,
-    /// Remove their volumes without a name too, with all that is in them
+    /// Also remove the containers' anonymous volumes and their data
     #[arg(short, long)]
     pub volumes: bool,
-    /// Containers by name or id
+    /// Container names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     pub containers: Vec<String>,
 }
@@ -99,7 +101,7 @@ pub struct RmArgs {
 /// Options of `wait`.
 #[derive(Debug, Args)]
 pub struct WaitArgs {
-    /// Containers by name or id
+    /// Container names or IDs
     #[arg(required = true, value_name = "CONTAINER")]
     pub containers: Vec<String>,
 }
@@ -107,10 +109,10 @@ pub struct WaitArgs {
 /// Options of `inspect`.
 #[derive(Debug, Args)]
 pub struct ContainerInspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Containers by name or id, tasks of services too
+    /// Container names or IDs, including containers of service tasks
     #[arg(required = true, value_name = "CONTAINER")]
     pub containers: Vec<String>,
 }

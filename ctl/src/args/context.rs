@@ -1,20 +1,20 @@
-//! `shoal context`: ways to clusters from any machine.
+//! Arguments of `shoal context`, which manages saved connections to remote clusters.
 
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum ContextCommand {
-    /// Make a way to a cluster, with a certificate of your own
+    /// Create a context for a remote cluster, with your own client certificate
     Create(CreateArgs),
     /// List contexts
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Use a context from now on; 'default' uses this machine's own daemon
+    /// Switch the current context; 'default' selects the local daemon
     Use(UseArgs),
-    /// Show which context is in use
+    /// Print the name of the current context
     Show,
-    /// Forget contexts, with their keys
+    /// Remove contexts and their private keys
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
@@ -22,23 +22,23 @@ pub enum ContextCommand {
 /// Options of `context create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// A manager of the cluster (port 2377 if none is given); others that are given are asked when it does not answer
+    /// Manager address; repeat to add fallback managers [default port: 2377]
     #[arg(long = "host", value_name = "HOST[:PORT]", required = true)]
     pub hosts: Vec<String>,
-    /// Token printed by 'shoal user create'; - reads it from standard input
+    /// Token from 'shoal user create', or '-' to read it from stdin
     #[arg(long, env = "SHOAL_TOKEN", hide_env_values = true)]
     pub token: String,
-    /// Its name on this machine
+    /// Name of the new context
     pub name: String,
 }
 
 /// Options of `context ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// Only show names
+    /// Print only names
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -46,17 +46,17 @@ pub struct LsArgs {
 /// Options of `context use`.
 #[derive(Debug, Args)]
 pub struct UseArgs {
-    /// Its name
+    /// Context name
     pub name: String,
 }
 
 /// Options of `context rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Also the one in use
+    /// Remove a context even if it is the current one
     #[arg(short, long)]
     pub force: bool,
-    /// Their names
+    /// Context names
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
 }

@@ -1,22 +1,22 @@
-//! `shoal cp`.
+//! Arguments of `shoal cp`.
 
 use clap::Args;
 
 /// Options of `cp`.
 #[derive(Debug, Args)]
 pub struct CpArgs {
-    /// Keep owners and groups, by number
+    /// Preserve file ownership (numeric UID and GID)
     #[arg(short, long)]
     pub archive: bool,
-    /// Copy what SOURCE leads to, if it is a link
+    /// Follow SOURCE if it is a symbolic link
     #[arg(short = 'L', long)]
     pub follow_link: bool,
-    /// Do not say what was copied
+    /// Do not print a summary of what was copied
     #[arg(short, long)]
     pub quiet: bool,
-    /// CONTAINER:PATH or a path here, or '-' for a tar archive from standard input. CONTAINER is a service, a slot
-    /// (SERVICE.SLOT) or a task
+    /// Source: CONTAINER:PATH, a local path, or '-' to read a tar archive from stdin; CONTAINER is a service,
+    /// slot (SERVICE.SLOT) or task
     pub source: String,
-    /// CONTAINER:PATH or a path here, or '-' for a tar archive to standard output
+    /// Destination: CONTAINER:PATH, a local path, or '-' to write a tar archive to stdout
     pub target: String,
 }

@@ -1,117 +1,126 @@
-//! `shoal daemon`: every flag is also a key of the configuration file.
+//! Arguments of `shoal daemon`. Every flag is also a key of the configuration file.
 
 use clap::{Args, Parser};
 use std::{ffi::OsString, path::PathBuf};
 
-/// Options of `daemon`. What is not given here comes from the configuration file, then from the defaults.
+/// Options of `daemon`. Flags override the configuration file, which overrides the defaults.
 #[derive(Debug, Default, Clone, Args)]
 pub struct DaemonArgs {
-    /// Configuration file whose keys are these flags [default: /etc/shoal/config.toml, if it is there]
+    /// Configuration file; its keys are the names of these flags [default: /etc/shoal/config.toml, if it
+    /// exists]
     #[arg(long, value_name = "FILE")]
     pub config: Option<PathBuf>,
-    /// Where everything is kept [default: /var/lib/shoal]
+    /// Directory for persistent state [default: /var/lib/shoal]
     #[arg(long, value_name = "DIR")]
     pub data_dir: Option<PathBuf>,
-    /// Where sockets and namespaces are [default: /run/shoal]
+    /// Directory for sockets and namespaces [default: /run/shoal]
     #[arg(long, value_name = "DIR")]
     pub run_dir: Option<PathBuf>,
-    /// Socket to listen on [default: RUN_DIR/shoal.sock]
+    /// Unix socket for the Shoal API [default: RUN_DIR/shoal.sock]
     #[arg(long, value_name = "FILE")]
     pub socket: Option<PathBuf>,
-    /// Socket for docker's clients, or none [default: RUN_DIR/docker.sock]
+    /// Unix socket for the Docker API, or 'none' to disable it [default: RUN_DIR/docker.sock]
     #[arg(long, value_name = "FILE|none")]
     pub docker_socket: Option<PathBuf>,
-    /// Further place to listen at for docker's clients: unix:///PATH or tcp://ADDRESS:PORT; ports that others reach need the
-    /// three --docker-tls options
+    /// Additional Docker API listener: unix:///PATH or tcp://ADDRESS:PORT; a port reachable from other hosts
+    /// requires the three --docker-tls-* options
     #[arg(long = "docker-host", value_name = "HOST")]
     pub docker_hosts: Vec<String>,
-    /// Group that may use docker's sockets, which makes its members root; "" for none [default: docker, if there is one]
+    /// Group with access to the Docker API sockets, which is equivalent to root access; "" for none
+    /// [default: docker, if it exists]
     #[arg(long, value_name = "GROUP")]
     pub docker_group: Option<String>,
-    /// Certificate of the authority that signs those of docker's clients
+    /// CA certificate for verifying Docker API clients
     #[arg(long, value_name = "FILE")]
     pub docker_tls_ca: Option<PathBuf>,
-    /// Certificate that docker's clients are shown
+    /// TLS server certificate for the Docker API
     #[arg(long, value_name = "FILE")]
     pub docker_tls_cert: Option<PathBuf>,
-    /// Key of that certificate
+    /// Private key for --docker-tls-cert
     #[arg(long, value_name = "FILE")]
     pub docker_tls_key: Option<PathBuf>,
-    /// Let docker's clients in without certificates at ports that others reach, which makes those root
+    /// Serve the Docker API without TLS on ports reachable from other hosts; anyone who can connect gets root
+    /// access
     #[arg(long)]
     pub docker_without_tls: bool,
-    /// Address or interface that other nodes reach this one by, if 'swarm init' and 'join' are given none; another one than at
-    /// that time holds from the next start on
+    /// Address or interface advertised to other nodes if 'swarm init' or 'swarm join' specifies none; a later
+    /// change takes effect at the next daemon start
     #[arg(long, value_name = "ADDRESS")]
     pub advertise_addr: Option<String>,
-    /// Where else to look for the cluster's managers, if none is where it was: HOST[:PORT], which may be a name
+    /// Fallback manager address, tried when no known manager is reachable (HOST[:PORT]; HOST can be a DNS
+    /// name)
     #[arg(long = "manager-addr", value_name = "ADDRESS")]
     pub manager_addrs: Vec<String>,
-    /// Where images are; daemons on one machine may share it [default: DATA_DIR/images]
+    /// Directory for images; daemons on the same host can share it [default: DATA_DIR/images]
     #[arg(long, value_name = "DIR")]
     pub image_dir: Option<PathBuf>,
-    /// Name of this node [default: the machine's host name]
+    /// Node name [default: the machine's hostname]
     #[arg(long, value_name = "NAME")]
     pub hostname: Option<String>,
-    /// Label that constraints can ask for as engine.labels.KEY
+    /// Set an engine label, which placement constraints match as engine.labels.KEY
     #[arg(long = "label", value_name = "KEY=VALUE")]
     pub labels: Vec<String>,
-    /// What else the machine has for tasks: KIND=COUNT, or KIND=NAME for each thing with a name (gpu=UUID1)
+    /// Advertise a generic resource for tasks: KIND=COUNT, or KIND=NAME for each named unit (gpu=UUID1)
     #[arg(long = "node-generic-resource", value_name = "RESOURCE")]
     pub node_generic_resources: Vec<String>,
-    /// Folder in which vendors' programs describe the machine's devices for containers (Container Device Interface; may be
-    /// repeated, and what a later one says counts) [default: /etc/cdi and /var/run/cdi]
+    /// Directory of Container Device Interface (CDI) specs; repeatable, and later directories take precedence
+    /// [default: /etc/cdi and /var/run/cdi]
     ///
-    /// Tasks get them by --generic-resource VENDOR/CLASS=COUNT or --device VENDOR/CLASS=NAME. Kinds that --node-generic-resource
-    /// names are not taken from there: with VENDOR/CLASS=0 none is offered.
+    /// Tasks request CDI devices with --generic-resource VENDOR/CLASS=COUNT or --device VENDOR/CLASS=NAME. A
+    /// kind set with --node-generic-resource is not read from the specs, so VENDOR/CLASS=0 offers no devices
+    /// of that kind.
     #[arg(long = "cdi-spec-dir", value_name = "DIR")]
     pub cdi_spec_dirs: Vec<PathBuf>,
-    /// Registry, as HOST[:PORT], that is spoken to without TLS; or a network, such as 10.0.0.0/8, for all that are named by an
-    /// address in it. Loopback always is
+    /// Registry to access without TLS: HOST[:PORT], or a subnet such as 10.0.0.0/8 for all registries named
+    /// by an IP address in it; loopback registries are always included
     #[arg(long = "insecure-registry", value_name = "REGISTRY")]
     pub insecure_registries: Vec<String>,
-    /// Where images of docker.io are looked for before it is asked: https://HOST[:PORT]; REGISTRY=https://HOST[:PORT] is a mirror
-    /// of another registry
+    /// Mirror to try before docker.io (https://HOST[:PORT]), or before another registry
+    /// (REGISTRY=https://HOST[:PORT])
     #[arg(long = "registry-mirror", value_name = "URL")]
     pub registry_mirrors: Vec<String>,
-    /// Another program that runs containers, such as runc=/usr/sbin/runc, for services with --runtime NAME
+    /// Register an additional OCI runtime, such as runc=/usr/sbin/runc; services select it with --runtime
+    /// NAME
     #[arg(long = "add-runtime", value_name = "NAME=PATH")]
     pub runtimes: Vec<String>,
-    /// Have root in containers be nobody on this machine: 'default', or USER[:GROUP] with ranges of ids in /etc/subuid and
-    /// /etc/subgid; services with --userns host are left out
+    /// Map root in containers to an unprivileged host user: 'default', or USER[:GROUP] with ID ranges in
+    /// /etc/subuid and /etc/subgid; services with --userns host are exempt
     #[arg(long, value_name = "USER")]
     pub userns_remap: Option<String>,
-    /// Percentage of the images' disk above which images that nothing uses are removed, the longest unused first; those
-    /// that were loaded from a file stay; 100: never [default: 85]
+    /// Usage of the image disk, in percent, above which unused images are removed, least recently used first;
+    /// images loaded from an archive are kept; 100 disables removal [default: 85]
     #[arg(long, value_name = "PERCENT")]
     pub image_gc_high_threshold: Option<u8>,
-    /// Percentage down to which they are removed [default: 80]
+    /// Usage of the image disk, in percent, at which image garbage collection stops [default: 80]
     #[arg(long, value_name = "PERCENT")]
     pub image_gc_low_threshold: Option<u8>,
-    /// Percentage of a disk above which this node takes no new tasks; 100: never [default: 95]
+    /// Disk usage, in percent, above which this node accepts no new tasks; 100 disables the check
+    /// [default: 95]
     #[arg(long, value_name = "PERCENT")]
     pub disk_pressure_threshold: Option<u8>,
-    /// Where Prometheus finds figures of the node, its containers and the cluster, under /metrics: ADDRESS[:PORT]. Whoever
-    /// reaches it may read them [port: 9323]
+    /// Serve node, container and cluster metrics for Prometheus at ADDRESS[:PORT]/metrics, without
+    /// authentication [default port: 9323]
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<String>,
-    /// What becomes of the output of containers whose people name no driver: json-file, local, syslog, journald, gelf, fluentd
-    /// or none [default: json-file]
+    /// Logging driver for containers that specify none: json-file, local, syslog, journald, gelf, fluentd or
+    /// none [default: json-file]
     #[arg(long, value_name = "DRIVER")]
     pub log_driver: Option<String>,
-    /// Option of that driver, as with 'service create'; may be given several times
+    /// Option for the default logging driver (KEY=VALUE, as in 'service create'; repeatable)
     #[arg(long = "log-opt", value_name = "OPTION")]
     pub log_opts: Vec<String>,
-    /// What is logged: error, warn, info, debug or trace, or a filter such as info,openraft=debug [default: info]
+    /// Daemon log level: error, warn, info, debug, trace, or a filter such as info,openraft=debug
+    /// [default: info]
     #[arg(long, value_name = "LEVEL")]
     pub log_level: Option<String>,
-    /// Only check these options and the configuration file: what is wrong is said, and the exit code is 0 if nothing is
+    /// Validate the flags and the configuration file, print any errors and exit; the exit code is 0 if they
+    /// are valid
     #[arg(long)]
     pub validate: bool,
 }
 
-/// Reads the arguments of a daemon by this part of the grammar alone, as the code and memory of the whole would stay in use with it.
-/// `None` for other commands, and if the whole has something to say.
+/// Parses `shoal daemon` without building the full command tree, whose code and memory would stay resident in
+/// the daemon. Returns `None` for other commands, and when the full parser must print help or an error.
 pub fn alone(words: &[OsString]) -> Option<DaemonArgs> {
     #[derive(Parser)]
     enum Program {

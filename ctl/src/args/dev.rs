@@ -1,26 +1,27 @@
-//! `shoal up` and `shoal down`.
+//! Arguments of `shoal up` and `shoal down`.
 
 use clap::Args;
 
 /// Options of `up`.
 #[derive(Debug, Clone, Args)]
 pub struct UpArgs {
-    /// Managers [default: as many as there are, 3 in a new cluster]
+    /// Number of managers [default: the current number, or 3 for a new cluster]
     #[arg(long, value_name = "N")]
     pub managers: Option<u8>,
-    /// Workers [default: as many as there are, 2 in a new cluster]
+    /// Number of workers [default: the current number, or 2 for a new cluster]
     #[arg(long, value_name = "N")]
     pub workers: Option<u8>,
-    /// Name of the cluster; several may be up at the same time
+    /// Cluster name; several clusters can run at the same time
     #[arg(long, default_value = "dev")]
     pub name: String,
-    /// Network of the nodes in CIDR form [default: one of 10.88.x.0/24 or 10.89.x.0/24 that is free]
+    /// Subnet of the nodes in CIDR notation [default: a free 10.88.x.0/24 or 10.89.x.0/24]
     #[arg(long, value_name = "SUBNET")]
     pub subnet: Option<String>,
-    /// Leave the machine's own network alone: it can't reach the nodes, nor they anything outside
+    /// Do not change the host's network; the host cannot reach the nodes, and the nodes have no external
+    /// access
     #[arg(long)]
     pub no_host_link: bool,
-    /// Further argument for every daemon, such as --daemon-arg=--log-level=debug
+    /// Extra argument for every daemon, such as --daemon-arg=--log-level=debug
     #[arg(long = "daemon-arg", value_name = "ARG", allow_hyphen_values = true)]
     pub daemon_args: Vec<String>,
 }
@@ -28,10 +29,10 @@ pub struct UpArgs {
 /// Options of `down`.
 #[derive(Debug, Clone, Args)]
 pub struct DownArgs {
-    /// Name of the cluster
+    /// Cluster name
     #[arg(long, default_value = "dev")]
     pub name: String,
-    /// Keep the nodes' data, so that the next 'shoal up' goes on with it
+    /// Keep the nodes' data for the next 'shoal up'
     #[arg(long)]
     pub keep_data: bool,
 }

@@ -1,37 +1,37 @@
-//! `shoal exec`.
+//! Arguments of `shoal exec`.
 
 use clap::Args;
 
 /// Options of `exec`.
 #[derive(Debug, Args)]
 pub struct ExecArgs {
-    /// Hand standard input on to the command
+    /// Forward stdin to the command
     #[arg(short, long)]
     pub interactive: bool,
-    /// Give it a terminal
+    /// Allocate a pseudo-terminal (TTY)
     #[arg(short, long)]
     pub tty: bool,
-    /// Exit once it runs, and leave it running
+    /// Run the command in the background
     #[arg(short, long, conflicts_with = "interactive")]
     pub detach: bool,
-    /// Set an environment variable; NAME alone takes its value from here
+    /// Set an environment variable; NAME alone copies the value from your environment
     #[arg(short, long, value_name = "NAME=VALUE")]
     pub env: Vec<String>,
-    /// Run as another user than the container's
+    /// User to run the command as [default: the container's user]
     #[arg(short, long, value_name = "USER[:GROUP]")]
     pub user: Option<String>,
-    /// Run in this folder of the container
+    /// Working directory for the command inside the container
     #[arg(short, long, value_name = "PATH")]
     pub workdir: Option<String>,
-    /// Let it do everything that root may on the node
+    /// Run the command with full root privileges on the node
     #[arg(long)]
     pub privileged: bool,
-    /// Keys that leave the command running and exit [default: ctrl-p,ctrl-q]
+    /// Key sequence that detaches and leaves the command running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     pub detach_keys: Option<String>,
-    /// A service, a slot (SERVICE.SLOT) or a task, on any node
+    /// Service, slot (SERVICE.SLOT) or task, on any node
     pub target: String,
-    /// The command
+    /// Command to run, with its arguments
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]
     pub command: Vec<String>,
 }

@@ -1,43 +1,43 @@
-//! `shoal image`: the images of the node that is asked.
+//! Arguments of `shoal image`, which manages the images of the connected node.
 
 use super::list::ListArgs;
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum ImageCommand {
-    /// Load an image from an archive
+    /// Load images from a tar archive or stdin
     Load(LoadArgs),
-    /// Download an image from a registry
+    /// Pull an image from a registry
     Pull(PullArgs),
     /// List images
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Show everything about images
+    /// Show detailed information about images
     Inspect(ImageInspectArgs),
     /// Remove images
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Write images to an archive
+    /// Save images to a tar archive
     Save(SaveArgs),
-    /// Give an image a further name
+    /// Add a name and tag to an image
     Tag(TagArgs),
-    /// Send an image to the registry of its name
+    /// Push an image to a registry
     Push(PushArgs),
-    /// Show how an image came about
+    /// Show the layer history of an image
     History(HistoryArgs),
-    /// Remove images that no container uses
+    /// Remove unused images
     Prune(PruneArgs),
 }
 
 /// Options of `image load`.
 #[derive(Debug, Args)]
 pub struct LoadArgs {
-    /// Archive made by 'docker save', or a folder with an OCI layout [default: standard input]
+    /// Tar archive created by 'docker save', or an OCI layout directory [default: stdin]
     #[arg(short, long, value_name = "FILE")]
     pub input: Option<PathBuf>,
-    /// Do not show progress
+    /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -45,10 +45,10 @@ pub struct LoadArgs {
 /// Options of `image pull`.
 #[derive(Debug, Args)]
 pub struct PullArgs {
-    /// Do not show progress
+    /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
-    /// The image
+    /// Image to pull
     #[arg(value_name = "NAME[:TAG|@DIGEST]")]
     pub reference: String,
 }
@@ -56,16 +56,16 @@ pub struct PullArgs {
 /// Options of `image ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: dangling, reference.
+    /// Common list options. Filter keys: dangling, reference.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Do not shorten ids
+    /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
-    /// Show digests
+    /// Show image digests
     #[arg(long)]
     pub digests: bool,
-    /// Only images with this name
+    /// List only images with this name
     #[arg(value_name = "REPOSITORY[:TAG]")]
     pub reference: Option<String>,
 }
@@ -73,10 +73,10 @@ pub struct LsArgs {
 /// Options of `image inspect`.
 #[derive(Debug, Args)]
 pub struct ImageInspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Images by name or id
+    /// Image names or IDs
     #[arg(required = true, value_name = "IMAGE")]
     pub images: Vec<String>,
 }
@@ -84,10 +84,10 @@ pub struct ImageInspectArgs {
 /// Options of `image rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Remove the image with all its names
+    /// Remove the image even if it has several tags, along with all of them
     #[arg(short, long)]
     pub force: bool,
-    /// Images by name or id
+    /// Image names or IDs
     #[arg(required = true, value_name = "IMAGE")]
     pub images: Vec<String>,
 }
@@ -95,10 +95,10 @@ pub struct RmArgs {
 /// Options of `image save`.
 #[derive(Debug, Args)]
 pub struct SaveArgs {
-    /// Where to write [default: standard output]
+    /// File to write the archive to [default: stdout]
     #[arg(short, long, value_name = "FILE")]
     pub output: Option<PathBuf>,
-    /// Images by name or id; only names are kept in the archive
+    /// Image names or IDs; only images given by name keep their name in the archive
     #[arg(required = true, value_name = "IMAGE")]
     pub images: Vec<String>,
 }
@@ -106,10 +106,10 @@ pub struct SaveArgs {
 /// Options of `image tag`.
 #[derive(Debug, Args)]
 pub struct TagArgs {
-    /// The image by name or id
+    /// Image name or ID
     #[arg(value_name = "IMAGE")]
     pub image: String,
-    /// Its further name; an image that has it now loses it
+    /// New name and tag; if another image has it, it moves to this image
     #[arg(value_name = "NAME[:TAG]")]
     pub name: String,
 }
@@ -117,10 +117,10 @@ pub struct TagArgs {
 /// Options of `image push`.
 #[derive(Debug, Args)]
 pub struct PushArgs {
-    /// Do not show progress
+    /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
-    /// The name that the image has here, and will have there
+    /// Local image name, which also determines the registry and repository to push to
     #[arg(value_name = "NAME[:TAG]")]
     pub reference: String,
 }
@@ -128,16 +128,16 @@ pub struct PushArgs {
 /// Options of `image history`.
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// Do not shorten ids and commands
+    /// Do not truncate IDs and commands
     #[arg(long)]
     pub no_trunc: bool,
-    /// Only show ids
+    /// Print only IDs
     #[arg(short, long)]
     pub quiet: bool,
-    /// The image by name or id
+    /// Image name or ID
     #[arg(value_name = "IMAGE")]
     pub image: String,
 }
@@ -145,10 +145,10 @@ pub struct HistoryArgs {
 /// Options of `image prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Also images that have a name
+    /// Remove all unused images, including tagged ones
     #[arg(short, long)]
     pub all: bool,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub force: bool,
 }

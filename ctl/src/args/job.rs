@@ -1,39 +1,41 @@
-//! `shoal job`: services whose tasks are to complete.
+//! Arguments of `shoal job`. A job is a service whose tasks run to completion.
 
 use super::{list::ListArgs, service::CreateArgs};
 use clap::{Arg, Args, Subcommand};
 
 const RUNNING: &str = "\
-Prints the job's id and exits at once, unless --wait is given. A task that fails is tried again only with
---restart-condition on-failure. A job with a --schedule runs at its times, and now by 'shoal job start'.";
+Prints the job ID and returns immediately unless --wait is given. Failed tasks are retried only
+with --restart-condition on-failure. A job with a --schedule runs at its scheduled times; use
+'shoal job start' to run it now.";
 
-/// Options of `service create` that are for services whose tasks go on running, besides those of updates and rollbacks.
+/// Options of `service create` that apply only to long-running services, other than the update and rollback
+/// options.
 const OF_SERVICES: [&str; 5] =
     ["autoscale", "autoscale_schedule", "min_available", "no_follow_image", "rebalance"];
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum JobCommand {
-    /// Create a job: a service whose tasks run to their end
-    #[command(mut_arg("detach", |detach| detach.help("Exit at once, as without --wait; --detach=false is --wait")))]
-    #[command(mut_arg("mode", |mode| mode.hide_default_value(true).help("replicated-job, or global-job for one run on each node (usually replicated-job)")))]
-    #[command(mut_arg("restart_condition", |when| when.help("Whether a task that failed is tried again: none or on-failure (usually none)")))]
+    /// Create and run a job: a service whose tasks run to completion
+    #[command(mut_arg("detach", |detach| detach.help("Return immediately (the default); --detach=false is the same as --wait")))]
+    #[command(mut_arg("mode", |mode| mode.hide_default_value(true).help("Job mode: replicated-job, or global-job to run once on each node [default: replicated-job]")))]
+    #[command(mut_arg("restart_condition", |when| when.help("When to retry a failed task: none (never) or on-failure [default: none]")))]
     #[command(mut_args(shown_for_jobs))]
     Run(Box<RunArgs>),
     /// List jobs with their last and next runs
     #[command(visible_alias = "list")]
     Ls(JobListArgs),
-    /// Show what became of the last times of a job's schedule
+    /// Show the results of a job's recent scheduled runs
     History(JobHistoryArgs),
-    /// Run jobs now, whatever their schedules say
+    /// Run jobs now, regardless of their schedules
     Start(JobNames),
-    /// Begin no runs of jobs by their schedules until they are resumed; those under way go on
+    /// Suspend the schedules of jobs; runs in progress continue
     Suspend(JobNames),
-    /// Go on with the schedules of jobs; what they missed meanwhile is not made up for
+    /// Resume the schedules of jobs; runs missed while suspended are skipped
     Resume(JobNames),
 }
 
-/// Leaves an option out of the help if it means nothing for a job. Who gives it all the same is told why by the managers.
+/// Hides an option that does not apply to jobs. It still parses, and the managers reject it with the reason.
 fn shown_for_jobs(option: Arg) -> Arg {
     let id = option.get_id().as_str();
     match OF_SERVICES.contains(&id) || id.starts_with("update_") || id.starts_with("rollback_") {
@@ -45,7 +47,7 @@ fn shown_for_jobs(option: Arg) -> Arg {
 /// Options of `job ls`.
 #[derive(Debug, Args)]
 pub struct JobListArgs {
-    /// Options of every list. Filters: id, label, name.
+    /// Common list options. Filter keys: id, label, name.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -53,17 +55,17 @@ pub struct JobListArgs {
 /// Options of `job history`.
 #[derive(Debug, Args)]
 pub struct JobHistoryArgs {
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// The job by id or name
+    /// Job name or ID
     pub job: String,
 }
 
-/// Which jobs.
+/// Jobs to start, suspend or resume.
 #[derive(Debug, Args)]
 pub struct JobNames {
-    /// Jobs by id or name
+    /// Job names or IDs
     #[arg(required = true, value_name = "JOB")]
     pub jobs: Vec<String>,
 }
@@ -72,20 +74,20 @@ pub struct JobNames {
 #[derive(Debug, Args)]
 #[command(override_usage = "shoal job run [OPTIONS] IMAGE [COMMAND] [ARG...]", after_help = RUNNING)]
 pub struct RunArgs {
-    /// Wait for its end, print what its tasks wrote, and exit with the code of one that failed
+    /// Wait for the job to finish and print its logs; if a task fails, exit with its exit code
     #[arg(long)]
     pub wait: bool,
-    /// Remove it then (with --wait)
+    /// Remove the job when it finishes (requires --wait)
     #[arg(long)]
     pub rm: bool,
-    /// Those of `service create`. The mode is replicated-job or global-job, and a task that fails is tried again only if
-    /// --restart-condition says so.
+    /// Options of `service create`. The mode is replicated-job or global-job, and failed tasks are retried
+    /// only if --restart-condition allows it.
     #[command(flatten)]
     pub create: CreateArgs,
 }
 
 impl RunArgs {
-    /// Whether to wait for the end, in this command's word for it or in docker's.
+    /// Returns whether to wait for the job to finish: `--wait`, or Docker's `--detach=false`.
     pub fn waits(&self) -> bool {
         self.wait || self.create.wait.detach == Some(false)
     }

@@ -1,42 +1,42 @@
-//! Options that lists and inspections share.
+//! Options shared by list and inspect commands.
 
 use clap::Args;
 
-/// Options of a list whose rows have short ids only.
+/// Options of list commands that have no `--no-trunc`.
 #[derive(Debug, Args)]
 pub struct ListArgs {
-    /// Show only rows that match (KEY=VALUE; may be repeated)
+    /// Filter the output (KEY=VALUE; repeatable)
     #[arg(short, long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// Only show ids
+    /// Print only IDs
     #[arg(short, long)]
     pub quiet: bool,
 }
 
-/// Options of a list of tasks.
+/// Options of commands that list tasks.
 #[derive(Debug, Args)]
 pub struct TaskListArgs {
-    /// Options of every list.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Do not shorten ids, images and errors
+    /// Do not truncate IDs, images and errors
     #[arg(long)]
     pub no_trunc: bool,
-    /// Show ids instead of names
+    /// Show IDs instead of resolving them to names
     #[arg(long)]
     pub no_resolve: bool,
 }
 
-/// Options of an inspection that also has a human form.
+/// Options of inspect commands that have a human-readable format.
 #[derive(Debug, Args)]
 pub struct InspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Print for people instead of programs
+    /// Print a human-readable summary instead of JSON
     #[arg(long, conflicts_with = "format")]
     pub pretty: bool,
 }

@@ -1,76 +1,79 @@
-//! `shoal network`: networks of the cluster. Every node has `bridge`, `host` and `none` by itself.
+//! Arguments of `shoal network`. The networks `bridge`, `host` and `none` are predefined on every node.
 
 use super::{list::ListArgs, service::WaitArgs};
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum NetworkCommand {
-    /// Connect a service, or one task that runs, to a network
+    /// Connect a service, a running task or a standalone container to a network
     Connect(ConnectArgs),
     /// Create a network
     Create(CreateArgs),
-    /// Disconnect a service or a task from a network
+    /// Disconnect a service, a task or a standalone container from a network
     Disconnect(DisconnectArgs),
     /// List networks
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Show everything about networks
+    /// Show detailed information about networks
     Inspect(NetworkInspectArgs),
     /// Remove networks
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
     /// Remove all networks that no service uses
     Prune(PruneArgs),
-    /// Compare what the nodes have of networks with what they should have
+    /// Check the nodes' network configuration for drift from the desired state
     Check(NetworkCheckArgs),
 }
 
 /// Options of `network create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Subnet of the network, one IPv4 and one IPv6 at most [default: from the cluster's pools]
+    /// Subnet in CIDR notation; at most one IPv4 and one IPv6 [default: allocated from the cluster's address
+    /// pools]
     #[arg(long = "subnet", value_name = "CIDR", value_delimiter = ',')]
     pub subnets: Vec<String>,
-    /// Address of the containers' router in a subnet [default: its first]
+    /// Gateway address for a subnet [default: the subnet's first address]
     #[arg(long = "gateway", value_name = "IP", value_delimiter = ',')]
     pub gateways: Vec<String>,
-    /// Part of a subnet that addresses are given out from [default: all of it]
+    /// Range within a subnet to allocate IP addresses from [default: the whole subnet]
     #[arg(long = "ip-range", value_name = "CIDR", value_delimiter = ',')]
     pub ip_ranges: Vec<String>,
-    /// Give containers IPv4 addresses; there is no network without
+    /// Assign IPv4 addresses to containers; cannot be disabled
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "true")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
     pub ipv4: bool,
-    /// Give containers IPv6 addresses too
+    /// Also assign IPv6 addresses to containers
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
     pub ipv6: bool,
-    /// Let nothing out of the network, and nothing in
+    /// Block all external traffic to and from the network
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
     pub internal: bool,
-    /// Let single tasks be connected, and single containers be run in it (shoal run --network)
+    /// Allow individual tasks and standalone containers ('shoal run --network') to attach
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
     pub attachable: bool,
-    /// Make it the network that carries the traffic of published ports
+    /// Create the ingress network, which carries routing mesh traffic for published ports
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
     pub ingress: bool,
-    /// Labels of the network (KEY=VALUE)
+    /// Set a label on the network (KEY=VALUE)
     #[arg(long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// Kind of network: overlay (over all nodes), bridge (each node for itself) or macvlan (on a link of the nodes)
+    /// Network driver: overlay (spans all nodes), bridge (local to each node) or macvlan (on a host
+    /// interface)
     #[arg(short, long, default_value = "overlay")]
     pub driver: String,
-    /// How far the network reaches: swarm (overlay, macvlan) or local (bridge) [default: what its driver's networks do]
+    /// Network scope: swarm (overlay, macvlan) or local (bridge) [default: the driver's scope]
     #[arg(long)]
     pub scope: Option<String>,
-    /// Options of the driver (mtu=BYTES; macvlan: parent=LINK[.VLAN], macvlan_mode=bridge|private|vepa|passthru)
+    /// Set a driver option: mtu=BYTES; for macvlan, parent=INTERFACE[.VLAN] and
+    /// macvlan_mode=bridge|private|vepa|passthru
     #[arg(short, long = "opt", value_name = "OPTION")]
     pub options: Vec<String>,
-    /// Name of the network
+    /// Network name
     #[arg(value_name = "NETWORK")]
     pub name: String,
 }
@@ -78,10 +81,10 @@ pub struct CreateArgs {
 /// Options of `network ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: dangling, driver, id, label, name, scope, type.
+    /// Common list options. Filter keys: dangling, driver, id, label, name, scope, type.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Do not shorten ids
+    /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
 }
@@ -89,13 +92,13 @@ pub struct LsArgs {
 /// Options of `network inspect`.
 #[derive(Debug, Args)]
 pub struct NetworkInspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Show the services in the network and their tasks on all nodes too
+    /// Include the network's services and their tasks on all nodes
     #[arg(short, long)]
     pub verbose: bool,
-    /// Networks by id or name
+    /// Network names or IDs
     #[arg(required = true, value_name = "NETWORK")]
     pub networks: Vec<String>,
 }
@@ -103,10 +106,10 @@ pub struct NetworkInspectArgs {
 /// Options of `network rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Do not fail if a network does not exist
+    /// Ignore networks that do not exist
     #[arg(short, long)]
     pub force: bool,
-    /// Networks by id or name
+    /// Network names or IDs
     #[arg(required = true, value_name = "NETWORK")]
     pub networks: Vec<String>,
 }
@@ -114,10 +117,10 @@ pub struct RmArgs {
 /// Options of `network check`.
 #[derive(Debug, Args)]
 pub struct NetworkCheckArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Network by id or name [default: all, and the nodes' own]
+    /// Network name or ID [default: all networks, including node-local ones]
     #[arg(value_name = "NETWORK")]
     pub network: Option<String>,
 }
@@ -125,10 +128,11 @@ pub struct NetworkCheckArgs {
 /// Options of `network prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Only networks that match (label=KEY[=VALUE], label!=KEY[=VALUE], until=TIME; may be repeated)
+    /// Remove only networks that match a filter: label=KEY[=VALUE], label!=KEY[=VALUE] or until=TIME
+    /// (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub force: bool,
 }
@@ -136,17 +140,17 @@ pub struct PruneArgs {
 /// Options of `network connect`.
 #[derive(Debug, Args)]
 pub struct ConnectArgs {
-    /// Further name in the network, of the service or of the task alone (may be repeated)
+    /// Add a DNS alias on this network for the service, or for the single task (repeatable)
     #[arg(long = "alias", value_name = "NAME")]
     pub aliases: Vec<String>,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The network by id or name
+    /// Network name or ID
     #[arg(value_name = "NETWORK")]
     pub network: String,
-    /// A container that was run on this node; a service by id or name, whose tasks are replaced; or a task by id, or as
-    /// SERVICE.SLOT
+    /// Standalone container on this node, service (name or ID; its tasks are replaced), or task (ID or
+    /// SERVICE.SLOT)
     #[arg(value_name = "CONTAINER|SERVICE|TASK")]
     pub target: String,
 }
@@ -154,17 +158,17 @@ pub struct ConnectArgs {
 /// Options of `network disconnect`.
 #[derive(Debug, Args)]
 pub struct DisconnectArgs {
-    /// Free a task's address at once, even if its node does not answer
+    /// Release the task's IP address immediately, even if its node is unreachable
     #[arg(short, long)]
     pub force: bool,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The network by id or name
+    /// Network name or ID
     #[arg(value_name = "NETWORK")]
     pub network: String,
-    /// A container that was run on this node; a service by id or name, whose tasks are replaced; or a task by id, or as
-    /// SERVICE.SLOT
+    /// Standalone container on this node, service (name or ID; its tasks are replaced), or task (ID or
+    /// SERVICE.SLOT)
     #[arg(value_name = "CONTAINER|SERVICE|TASK")]
     pub target: String,
 }

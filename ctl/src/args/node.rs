@@ -1,25 +1,25 @@
-//! `shoal node`: the members of the cluster.
+//! Arguments of `shoal node`, which manages the nodes of the cluster.
 
 use super::list::{InspectArgs, ListArgs, TaskListArgs};
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum NodeCommand {
-    /// List nodes
+    /// List the nodes in the cluster
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Show everything about nodes
+    /// Show detailed information about nodes
     Inspect(NodeInspectArgs),
     /// List the tasks on nodes
     Ps(PsArgs),
-    /// Move all tasks off nodes, and wait until they are empty
+    /// Move all tasks off nodes and wait until they are empty
     Drain(DrainArgs),
-    /// Change what nodes are to be
+    /// Update the availability, role, labels or taints of nodes
     Update(UpdateArgs),
-    /// Make nodes managers
+    /// Promote workers to managers
     Promote(NamesArgs),
-    /// Make managers workers
+    /// Demote managers to workers
     Demote(NamesArgs),
     /// Remove nodes from the cluster
     #[command(visible_alias = "remove")]
@@ -29,7 +29,7 @@ pub enum NodeCommand {
 /// Options of `node ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: id, label, membership, name, node.label, role.
+    /// Common list options. Filter keys: id, label, membership, name, node.label, role.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -37,10 +37,10 @@ pub struct LsArgs {
 /// Options of `node inspect`.
 #[derive(Debug, Args)]
 pub struct NodeInspectArgs {
-    /// Options of every inspection.
+    /// Common inspect options.
     #[command(flatten)]
     pub inspect: InspectArgs,
-    /// Nodes by id or name; 'self' is the one that is asked
+    /// Node names or IDs; 'self' is the node you are connected to
     #[arg(required = true, value_name = "NODE")]
     pub nodes: Vec<String>,
 }
@@ -48,10 +48,10 @@ pub struct NodeInspectArgs {
 /// Options of `node ps`.
 #[derive(Debug, Args)]
 pub struct PsArgs {
-    /// Options of every list of tasks. Filters: desired-state, id, label, name.
+    /// Common task list options. Filter keys: desired-state, id, label, name.
     #[command(flatten)]
     pub tasks: TaskListArgs,
-    /// Nodes by id or name
+    /// Node names or IDs
     #[arg(value_name = "NODE", default_value = "self")]
     pub nodes: Vec<String>,
 }
@@ -59,31 +59,33 @@ pub struct PsArgs {
 /// Options of `node update`.
 #[derive(Debug, Default, Clone, Args)]
 pub struct UpdateArgs {
-    /// Whether tasks are placed there: active, pause or drain
+    /// Scheduling availability: active, pause or drain
     #[arg(long)]
     pub availability: Option<String>,
-    /// How long a drain lets services move their tasks by their own rules; what is left then is stopped (0s is for ever)
+    /// Time allowed for services to move their tasks during a drain, after which the remaining tasks are
+    /// stopped; 0s means no deadline
     #[arg(long, value_name = "DURATION")]
     pub drain_deadline: Option<String>,
-    /// Add or change a label (KEY=VALUE)
+    /// Add or update a node label (KEY=VALUE)
     #[arg(long, value_name = "LABEL")]
     pub label_add: Vec<String>,
-    /// Remove a label
+    /// Remove a label by key
     #[arg(long, value_name = "KEY")]
     pub label_rm: Vec<String>,
-    /// Keep tasks away that do not tolerate it (KEY[=VALUE]:EFFECT), or change the value
+    /// Add or update a taint, which repels tasks that do not tolerate it (KEY[=VALUE]:EFFECT)
     ///
-    /// NoSchedule lets no new tasks come, and PreferNoSchedule only those for which no other node fits. With NoExecute the tasks
-    /// that are there leave too, as from a drained node. Services tolerate taints by --toleration.
+    /// EFFECT is NoSchedule (no new tasks), PreferNoSchedule (new tasks only if no other node fits) or
+    /// NoExecute (no new tasks, and running tasks are evicted as in a drain). Services tolerate taints with
+    /// --toleration.
     #[arg(long, value_name = "TAINT")]
     pub taint_add: Vec<String>,
     /// Remove taints (KEY, KEY:EFFECT, or * for all)
     #[arg(long, value_name = "TAINT")]
     pub taint_rm: Vec<String>,
-    /// What the node is to be: worker or manager
+    /// Node role: worker or manager
     #[arg(long)]
     pub role: Option<String>,
-    /// Nodes by id or name
+    /// Node names or IDs
     #[arg(required = true, value_name = "NODE")]
     pub nodes: Vec<String>,
 }
@@ -91,17 +93,18 @@ pub struct UpdateArgs {
 /// Options of `node drain`.
 #[derive(Debug, Args)]
 #[command(after_help = "\
-Each service moves its tasks as it is updated: so many at a time (--update-parallelism), in its order
-(--update-order), and never below its --min-available. 'shoal node update --availability active NODE'
-takes a drain back.")]
+Each service moves its tasks as in a rolling update: it follows its --update-parallelism and
+its --update-order, and never drops below its --min-available. To undo a drain, run
+'shoal node update --availability active NODE'.")]
 pub struct DrainArgs {
-    /// After how long what is left is stopped, whatever its services say (usually never)
+    /// Stop the remaining tasks after this long, regardless of their services' settings [default: no
+    /// deadline]
     #[arg(long, value_name = "DURATION")]
     pub deadline: Option<String>,
-    /// Do not wait
+    /// Return immediately instead of waiting for the drain to complete
     #[arg(short, long)]
     pub detach: bool,
-    /// Nodes by id or name
+    /// Node names or IDs
     #[arg(required = true, value_name = "NODE")]
     pub nodes: Vec<String>,
 }
@@ -109,7 +112,7 @@ pub struct DrainArgs {
 /// Nodes to promote or demote.
 #[derive(Debug, Args)]
 pub struct NamesArgs {
-    /// Nodes by id or name
+    /// Node names or IDs
     #[arg(required = true, value_name = "NODE")]
     pub nodes: Vec<String>,
 }
@@ -117,10 +120,10 @@ pub struct NamesArgs {
 /// Options of `node rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Remove nodes that are not down; what their tasks hold is given to others
+    /// Remove nodes even if they are not down; resources held by their tasks are released for reuse
     #[arg(short, long)]
     pub force: bool,
-    /// Nodes by id or name
+    /// Node names or IDs
     #[arg(required = true, value_name = "NODE")]
     pub nodes: Vec<String>,
 }

@@ -1,4 +1,4 @@
-//! `shoal secret` and `shoal config`: what services find as files. The two differ in little.
+//! Arguments of `shoal secret` and `shoal config`, which share most of their options.
 
 use super::{
     list::{InspectArgs, ListArgs},
@@ -6,34 +6,34 @@ use super::{
 };
 use clap::{Args, Subcommand};
 
-/// The verbs of secrets.
+/// Subcommands of `secret`.
 #[derive(Debug, Subcommand)]
 pub enum SecretCommand {
-    /// Create a secret from a file or standard input
+    /// Create a secret from a file or stdin
     Create(SecretCreateArgs),
     /// List secrets
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Show everything about secrets but what is in them
+    /// Show detailed information about secrets, without their content
     Inspect(PayloadInspectArgs),
-    /// Give a secret a new content, and bring that to the services that use it
+    /// Update a secret and roll out the new content to the services that use it
     Update(UpdateArgs),
     /// Remove secrets
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
 
-/// The verbs of configs.
+/// Subcommands of `config`.
 #[derive(Debug, Subcommand)]
 pub enum ConfigCommand {
-    /// Create a config from a file or standard input
+    /// Create a config from a file or stdin
     Create(CreateArgs),
     /// List configs
     #[command(visible_alias = "list")]
     Ls(ListArgs),
-    /// Show everything about configs
+    /// Show detailed information about configs
     Inspect(PayloadInspectArgs),
-    /// Give a config a new content, and bring that to the services that use it
+    /// Update a config and roll out the new content to the services that use it
     Update(UpdateArgs),
     /// Remove configs
     #[command(visible_alias = "remove")]
@@ -43,20 +43,21 @@ pub enum ConfigCommand {
 /// Options of `create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Labels (KEY=VALUE)
+    /// Set a label (KEY=VALUE)
     #[arg(short, long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// golang: fill expressions in for each task, such as {{.Task.Slot}} or {{env "MODE"}}
+    /// Template driver: golang expands expressions such as {{.Task.Slot}} or {{env "MODE"}} for each task
     ///
-    /// {{secret "TARGET"}} and {{config "TARGET"}} stand for what the task finds in another file, {{env "NAME"}} for a
-    /// variable that its service sets, and {{.Service.ID}}, {{.Service.Name}}, {{.Service.Labels.NAME}}, {{.Node.ID}},
-    /// {{.Node.Hostname}}, {{.Node.Platform.OS}}, {{.Node.Platform.Architecture}}, {{.Task.ID}}, {{.Task.Name}} and
-    /// {{.Task.Slot}} for each task's own.
+    /// {{secret "TARGET"}} and {{config "TARGET"}} expand to the content of another secret or config of the
+    /// task, and {{env "NAME"}} to an environment variable of its service. The placeholders are
+    /// {{.Service.ID}}, {{.Service.Name}}, {{.Service.Labels.NAME}}, {{.Node.ID}}, {{.Node.Hostname}},
+    /// {{.Node.Platform.OS}}, {{.Node.Platform.Architecture}}, {{.Task.ID}}, {{.Task.Name}} and
+    /// {{.Task.Slot}}.
     #[arg(long, value_name = "DRIVER")]
     pub template_driver: Option<String>,
-    /// Its name
+    /// Name of the new secret or config
     pub name: String,
-    /// The file that has the content; - reads standard input
+    /// File to read the content from, or '-' for stdin
     #[arg(value_name = "FILE|-")]
     pub file: String,
 }
@@ -64,10 +65,10 @@ pub struct CreateArgs {
 /// Options of `secret create`.
 #[derive(Debug, Args)]
 pub struct SecretCreateArgs {
-    /// Who keeps the secret; there is nobody but the managers
+    /// Secret driver (not supported: the managers store all secrets)
     #[arg(short, long)]
     pub driver: Option<String>,
-    /// Options of every `create`.
+    /// Options shared with `config create`.
     #[command(flatten)]
     pub create: CreateArgs,
 }
@@ -75,10 +76,10 @@ pub struct SecretCreateArgs {
 /// Options of `inspect`.
 #[derive(Debug, Args)]
 pub struct PayloadInspectArgs {
-    /// Options of every inspection.
+    /// Common inspect options.
     #[command(flatten)]
     pub inspect: InspectArgs,
-    /// By id or name
+    /// Names or IDs
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
 }
@@ -86,26 +87,26 @@ pub struct PayloadInspectArgs {
 /// Options of `update`.
 #[derive(Debug, Args)]
 pub struct UpdateArgs {
-    /// How a new content gets to services: restart, signal[=SIGNAL] or file
+    /// How to deliver the new content to services: restart, signal[=SIGNAL] or file
     ///
-    /// restart updates each service that uses it, so that its tasks are replaced as its update options say; a rollback of
-    /// the service brings the content before back. signal writes the new content into the files of running containers and
-    /// sends a signal (SIGHUP) to their main processes. file only writes the files. These two take effect at once
-    /// everywhere, and the content before is gone.
-    #[arg(long, value_name = "HOW", default_value = "restart")]
+    /// 'restart' starts a rolling update of each service that uses it, following the service's update
+    /// settings; rolling the service back restores the previous content. 'signal' rewrites the file in
+    /// running containers and sends SIGNAL (SIGHUP by default) to their main processes. 'file' only rewrites
+    /// the file. Both 'signal' and 'file' apply to all tasks at once and discard the previous content.
+    #[arg(long, value_name = "METHOD", default_value = "restart")]
     pub roll: String,
-    /// Add or replace a label (KEY=VALUE)
+    /// Add or update a label (KEY=VALUE)
     #[arg(long, value_name = "LABEL")]
     pub label_add: Vec<String>,
-    /// Remove a label
+    /// Remove a label by key
     #[arg(long, value_name = "KEY")]
     pub label_rm: Vec<String>,
-    /// Whether to wait for the services.
+    /// Wait options for the affected services.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// By id or name
+    /// Name or ID
     pub name: String,
-    /// The file that has the new content; - reads standard input [default: the content stays]
+    /// File to read the new content from, or '-' for stdin [default: keep the current content]
     #[arg(value_name = "FILE|-")]
     pub file: Option<String>,
 }
@@ -113,7 +114,7 @@ pub struct UpdateArgs {
 /// Options of `rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// By id or name
+    /// Names or IDs
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
 }

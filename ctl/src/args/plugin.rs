@@ -1,25 +1,25 @@
-//! `shoal plugin`: the volume drivers that run in containers of the node that is asked.
+//! Arguments of `shoal plugin`, which manages volume plugins. They run in containers on the connected node.
 
 use super::list::ListArgs;
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum PluginCommand {
-    /// Install a plugin for volumes from a registry, and start it
+    /// Install a volume plugin from a registry and enable it
     Install(InstallArgs),
     /// List plugins
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Show everything about plugins
+    /// Show detailed information about plugins
     Inspect(PluginInspectArgs),
-    /// Start a plugin, which runs from then on whenever the node does
+    /// Enable a plugin: start it now and whenever the node starts
     Enable(EnableArgs),
-    /// Stop a plugin, which stays installed
+    /// Disable a plugin: stop it but keep it installed
     Disable(DisableArgs),
-    /// Change settings of a plugin that is disabled
+    /// Change the settings of a disabled plugin
     Set(SetArgs),
-    /// Remove plugins with all that they keep in their own folders
+    /// Remove plugins and the data in their own directories
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
@@ -27,22 +27,22 @@ pub enum PluginCommand {
 /// Options of `plugin install`.
 #[derive(Debug, Args)]
 pub struct InstallArgs {
-    /// Name by which it is known here, also as volume driver [default: PLUGIN]
+    /// Local name of the plugin, also used as its volume driver name [default: PLUGIN]
     #[arg(long, value_name = "NAME")]
     pub alias: Option<String>,
-    /// Do not start it
+    /// Install the plugin without enabling it
     #[arg(long)]
     pub disable: bool,
-    /// Do not ask whether it may have what it wants of this node
+    /// Grant all privileges that the plugin requests, without prompting
     #[arg(long)]
     pub grant_all_permissions: bool,
-    /// Accepted for docker's sake
+    /// Accepted for Docker compatibility
     #[arg(long, hide = true, default_missing_value = "true", num_args = 0..=1, require_equals = true)]
     pub disable_content_trust: Option<bool>,
-    /// Its name in its registry, such as vieux/sshfs:latest
+    /// Plugin reference in a registry, such as vieux/sshfs:latest
     #[arg(value_name = "PLUGIN")]
     pub reference: String,
-    /// Settings, as 'plugin set' takes them (KEY=VALUE)
+    /// Plugin settings, as in 'plugin set' (KEY=VALUE)
     #[arg(value_name = "SETTING")]
     pub settings: Vec<String>,
 }
@@ -50,10 +50,10 @@ pub struct InstallArgs {
 /// Options of `plugin ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: capability, enabled.
+    /// Common list options. Filter keys: capability, enabled.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Do not shorten descriptions
+    /// Do not truncate descriptions
     #[arg(long)]
     pub no_trunc: bool,
 }
@@ -61,10 +61,10 @@ pub struct LsArgs {
 /// Options of `plugin inspect`.
 #[derive(Debug, Args)]
 pub struct PluginInspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Plugins by name or id
+    /// Plugin names or IDs
     #[arg(required = true, value_name = "PLUGIN")]
     pub names: Vec<String>,
 }
@@ -72,10 +72,10 @@ pub struct PluginInspectArgs {
 /// Options of `plugin enable`.
 #[derive(Debug, Args)]
 pub struct EnableArgs {
-    /// Seconds that it may take to come up
+    /// Seconds to wait for the plugin to start
     #[arg(long, value_name = "SECONDS", default_value_t = 30)]
     pub timeout: u32,
-    /// The plugin by name or id
+    /// Plugin name or ID
     #[arg(value_name = "PLUGIN")]
     pub name: String,
 }
@@ -83,10 +83,10 @@ pub struct EnableArgs {
 /// Options of `plugin disable`.
 #[derive(Debug, Args)]
 pub struct DisableArgs {
-    /// Also while containers have volumes of it
+    /// Disable the plugin even if containers use its volumes
     #[arg(short, long)]
     pub force: bool,
-    /// The plugin by name or id
+    /// Plugin name or ID
     #[arg(value_name = "PLUGIN")]
     pub name: String,
 }
@@ -94,10 +94,10 @@ pub struct DisableArgs {
 /// Options of `plugin set`.
 #[derive(Debug, Args)]
 pub struct SetArgs {
-    /// The plugin by name or id
+    /// Plugin name or ID
     #[arg(value_name = "PLUGIN")]
     pub name: String,
-    /// Settings that 'plugin inspect' shows (KEY=VALUE, or KEY.FIELD=VALUE such as data.source=/srv)
+    /// Settings listed by 'plugin inspect' (KEY=VALUE, or KEY.FIELD=VALUE such as data.source=/srv)
     #[arg(required = true, value_name = "SETTING")]
     pub settings: Vec<String>,
 }
@@ -105,10 +105,10 @@ pub struct SetArgs {
 /// Options of `plugin rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Also if it is enabled, or has volumes
+    /// Remove the plugin even if it is enabled or has volumes
     #[arg(short, long)]
     pub force: bool,
-    /// Plugins by name or id
+    /// Plugin names or IDs
     #[arg(required = true, value_name = "PLUGIN")]
     pub names: Vec<String>,
 }

@@ -1,33 +1,33 @@
-//! `shoal registry`: whose images the cluster may have.
+//! Arguments of `shoal registry`, which manages the cluster's registry credentials.
 
 use super::context::LsArgs;
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum RegistryCommand {
-    /// Give the cluster a login for a registry, or a new one: no task is replaced for it
+    /// Store or replace the cluster's credentials for a registry, without restarting tasks
     ///
-    /// Nodes are told it with tasks whose images they may have to pull. A service with a login of its own, by
-    /// --with-registry-auth, uses that.
+    /// Nodes receive the credentials with the tasks whose images they may need to pull. Credentials set on a
+    /// service with --with-registry-auth take precedence.
     Login(LoginArgs),
-    /// List the registries that the cluster has logins for
+    /// List the registries that the cluster has credentials for
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Forget the logins for registries
+    /// Remove the cluster's credentials for registries
     Logout(LogoutArgs),
 }
 
 /// Options of `registry login`.
 #[derive(Debug, Args)]
 pub struct LoginArgs {
-    /// User name [default: the login that 'docker login' keeps on this machine]
+    /// Username [default: use the credentials stored on this machine by 'docker login']
     #[arg(short, long, value_name = "NAME")]
     pub username: Option<String>,
-    /// Read the password or token from standard input instead of asking for it
+    /// Read the password or token from stdin instead of prompting
     #[arg(long, requires = "username")]
     pub password_stdin: bool,
-    /// As HOST[:PORT]
+    /// Registry address (HOST[:PORT])
     #[arg(default_value = "docker.io")]
     pub registry: String,
 }
@@ -35,7 +35,7 @@ pub struct LoginArgs {
 /// Options of `registry logout`.
 #[derive(Debug, Args)]
 pub struct LogoutArgs {
-    /// As HOST[:PORT]
+    /// Registry addresses (HOST[:PORT])
     #[arg(default_value = "docker.io", value_name = "REGISTRY")]
     pub registries: Vec<String>,
 }

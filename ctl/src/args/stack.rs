@@ -1,4 +1,4 @@
-//! `shoal stack`: services and networks from Compose files, made and removed as one.
+//! Arguments of `shoal stack`, which deploys and removes the resources of Compose files as a unit.
 
 use super::{
     list::{ListArgs, TaskListArgs},
@@ -6,15 +6,15 @@ use super::{
 };
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum StackCommand {
-    /// Make a stack what its Compose files say
+    /// Create or update a stack from Compose files
     #[command(visible_alias = "up")]
     Deploy(Box<DeployArgs>),
-    /// Show what a deployment would change
+    /// Show the changes that a deployment would make
     Diff(DiffArgs),
-    /// Print Compose files as one, with everything filled in
+    /// Print the merged and interpolated Compose configuration
     Config(ConfigArgs),
     /// List stacks
     #[command(visible_alias = "list")]
@@ -29,28 +29,30 @@ pub enum StackCommand {
 }
 
 const DEPLOYING: &str = "\
-Everything is changed at once, or nothing is. What is wrong with the files is said all at once, each with file, line
-and column, and so is what the cluster refuses. Then waits until every task runs, services in the order of their
-depends_on; exits with 1 and the reasons if one fails. Ctrl-C stops waiting; the cluster goes on.
+A deployment is atomic: all changes are applied, or none. Errors in the files and changes that the
+cluster rejects are reported together, each with its file, line and column. The command then waits
+until all tasks are running, with services starting in depends_on order. If one fails, it prints the
+reasons and exits with code 1. Ctrl-C stops waiting but does not cancel the deployment.
 
 Examples:
   shoal stack deploy -c compose.yaml -c production.yaml --prune shop
   docker compose config | shoal stack deploy -c - shop";
 
-/// Which files make a project, and how they are read.
+/// Options that select and load the Compose files of a project.
 #[derive(Debug, Args)]
 pub struct ProjectArgs {
-    /// Compose file, '-' for standard input; several are merged [default: compose.yaml here, with its override]
+    /// Compose file, or '-' for stdin; multiple files are merged [default: compose.yaml in the current
+    /// directory, with its override file]
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     pub files: Vec<String>,
-    /// File of variables for ${NAME} in the files [default: .env beside the first file]
+    /// File of variables for ${NAME} interpolation [default: .env in the directory of the first Compose file]
     #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<String>,
-    /// Profile whose services are part of it too ('*' is all) [default: those of COMPOSE_PROFILES]
+    /// Enable the services of a profile; '*' enables all profiles [default: $COMPOSE_PROFILES]
     #[arg(long = "profile", value_name = "NAME")]
     pub profiles: Vec<String>,
-    /// Folder that paths in the files are relative to [default: that of the first file]
-    #[arg(long, value_name = "FOLDER")]
+    /// Base directory for relative paths in the Compose files [default: the directory of the first file]
+    #[arg(long, value_name = "DIR")]
     pub project_directory: Option<String>,
 }
 
@@ -58,57 +60,57 @@ pub struct ProjectArgs {
 #[derive(Debug, Args)]
 #[command(after_help = DEPLOYING)]
 pub struct DeployArgs {
-    /// Which files.
+    /// Compose file options.
     #[command(flatten)]
     pub project: ProjectArgs,
-    /// Remove what belongs to the stack and is not in the files any more
+    /// Remove resources of the stack that are no longer in the Compose files
     #[arg(long)]
     pub prune: bool,
-    /// Change nothing: show what would change, which tasks would be replaced, and where they would go
+    /// Preview the changes, the tasks that would be replaced and their placement, without applying anything
     #[arg(long)]
     pub dry_run: bool,
-    /// When registries are asked what the images' names stand for: always, changed or never
+    /// When to resolve image tags to digests in the registry: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always")]
     pub resolve_image: String,
-    /// Give the nodes the logins that docker has for the images' registries (docker login)
+    /// Send the registry credentials stored by 'docker login' to the nodes
     #[arg(long)]
     pub with_registry_auth: bool,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name: of the files]
+    /// Stack name [default: $COMPOSE_PROJECT_NAME, or the top-level 'name' in the Compose files]
     pub stack: Option<String>,
 }
 
 /// Options of `stack diff`.
 #[derive(Debug, Args)]
 pub struct DiffArgs {
-    /// Which files.
+    /// Compose file options.
     #[command(flatten)]
     pub project: ProjectArgs,
-    /// Count what is not in the files any more as removed, as 'stack deploy --prune' would
+    /// Show resources that are no longer in the Compose files as removed, like 'stack deploy --prune'
     #[arg(long)]
     pub prune: bool,
-    /// When registries are asked what the images' names stand for: always, changed or never
+    /// When to resolve image tags to digests in the registry: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always")]
     pub resolve_image: String,
-    /// Exit with 1 if anything would change, and with 2 if that can't be told
+    /// Exit with code 1 if there are changes, or 2 if they cannot be determined
     #[arg(long)]
     pub exit_code: bool,
-    /// Name of the stack [default: COMPOSE_PROJECT_NAME, else the name: of the files]
+    /// Stack name [default: $COMPOSE_PROJECT_NAME, or the top-level 'name' in the Compose files]
     pub stack: Option<String>,
 }
 
 /// Options of `stack config`.
 #[derive(Debug, Args)]
 pub struct ConfigArgs {
-    /// Which files.
+    /// Compose file options.
     #[command(flatten)]
     pub project: ProjectArgs,
-    /// Print nothing, only say what is wrong
+    /// Only validate the files and print errors
     #[arg(short, long)]
     pub quiet: bool,
-    /// Leave variables as they are written; then nothing is checked
+    /// Do not interpolate variables; this also skips validation
     #[arg(long, conflicts_with = "quiet")]
     pub skip_interpolation: bool,
 }
@@ -116,7 +118,7 @@ pub struct ConfigArgs {
 /// Options of `stack ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: id, name.
+    /// Common list options. Filter keys: id, name.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -124,31 +126,31 @@ pub struct LsArgs {
 /// Options of `stack ps`.
 #[derive(Debug, Args)]
 pub struct PsArgs {
-    /// Options of every list of tasks. Filters: desired-state, id, name, node.
+    /// Common task list options. Filter keys: desired-state, id, name, node.
     #[command(flatten)]
     pub tasks: TaskListArgs,
-    /// The stack by id or name
+    /// Stack name or ID
     pub stack: String,
 }
 
 /// Options of `stack services`.
 #[derive(Debug, Args)]
 pub struct ServicesArgs {
-    /// Options of every list. Filters: id, label, mode, name.
+    /// Common list options. Filter keys: id, label, mode, name.
     #[command(flatten)]
     pub list: ListArgs,
-    /// The stack by id or name
+    /// Stack name or ID
     pub stack: String,
 }
 
 /// Options of `stack rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Exit at once instead of waiting until everything is gone
+    /// Return immediately instead of waiting for the removal to complete
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true)]
     pub detach: bool,
-    /// Stacks by id or name
+    /// Stack names or IDs
     #[arg(required = true, value_name = "STACK")]
     pub stacks: Vec<String>,
 }

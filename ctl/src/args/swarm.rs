@@ -1,4 +1,4 @@
-//! `shoal swarm`: making, joining and managing the cluster.
+//! Arguments of `shoal swarm`, which creates, joins and manages the cluster.
 
 pub mod backup;
 pub mod join_token;
@@ -6,109 +6,112 @@ pub mod rebalance;
 
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum SwarmCommand {
-    /// Make a cluster of which this node is the first manager
+    /// Initialize a cluster with this node as its first manager
     Init(InitArgs),
-    /// Join a cluster as a worker or a manager
+    /// Join a cluster as a worker or manager
     Join(JoinArgs),
-    /// Show or rotate the token that lets nodes join, or make one with bounds
+    /// Show or rotate a join token, or create a limited one
     JoinToken(join_token::JoinTokenArgs),
-    /// Take this node out of the cluster
+    /// Leave the cluster
     Leave(LeaveArgs),
-    /// Change the cluster's settings
+    /// Update cluster settings
     Update(UpdateArgs),
-    /// Give a locked manager its key, which is read from standard input
+    /// Unlock a locked manager with the unlock key, read from stdin
     Unlock,
-    /// Show or change the key that managers ask for after a restart
+    /// Show or rotate the key that unlocks managers after a restart
     UnlockKey(UnlockKeyArgs),
-    /// Move tasks to nodes that have fewer, such as new ones, or show which would be moved
+    /// Move tasks to nodes that run fewer, such as new nodes, or preview the moves
     Rebalance(rebalance::RebalanceArgs),
-    /// Show who did what
+    /// Show the audit log
     Audit(AuditArgs),
-    /// Show the cluster's root certificate, or replace it
+    /// Show or rotate the cluster's root CA certificate
     Ca(CaArgs),
-    /// Back up the cluster's state, and restore it
+    /// Back up and restore the cluster state
     #[command(subcommand)]
     Backup(backup::BackupCommand),
 }
 
-/// How a node takes part.
+/// Node options shared by `swarm init` and `swarm join`.
 #[derive(Debug, Args)]
 pub struct MemberArgs {
-    /// Address other nodes reach this one at (ADDRESS[:PORT]) [default: found by the daemon]
+    /// Address advertised to other nodes (ADDRESS[:PORT]) [default: detected by the daemon]
     #[arg(long, value_name = "ADDRESS")]
     pub advertise_addr: Option<String>,
-    /// Address to listen at (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
+    /// Listen address for cluster traffic (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
-    /// Address other nodes send container traffic to [default: the advertised one]
+    /// Address for container traffic from other nodes [default: the advertised address]
     #[arg(long, value_name = "ADDRESS")]
     pub data_path_addr: Option<String>,
-    /// Whether tasks are placed on this node: active, pause or drain
+    /// Scheduling availability of this node: active, pause or drain
     #[arg(long, default_value = "active")]
     pub availability: String,
 }
 
-/// The cluster's settings.
+/// Cluster settings shared by `swarm init` and `swarm update`.
 #[derive(Debug, Default, Args)]
 pub struct ClusterArgs {
-    /// Ended tasks kept of each slot (a new cluster has 5)
+    /// Number of terminated tasks to retain per slot [default: 5]
     #[arg(long, value_name = "COUNT")]
     pub task_history_limit: Option<String>,
-    /// How often nodes tell that they are alive (a new cluster has 1s)
+    /// Interval between node heartbeats, such as 500ms or 5s [default: 1s]
     #[arg(long, value_name = "DURATION")]
     pub dispatcher_heartbeat: Option<String>,
-    /// How long certificates of nodes are valid (a new cluster has 2160h)
+    /// Validity period of node certificates [default: 2160h]
     #[arg(long, value_name = "DURATION")]
     pub cert_expiry: Option<String>,
-    /// How much is kept of who did what (a new cluster has 1m); at most 64m, which every manager has in memory
+    /// Maximum size of the audit log, up to 64m; every manager holds it in memory [default: 1m]
     #[arg(long, value_name = "SIZE")]
     pub audit_size: Option<String>,
-    /// Log entries between snapshots (a new cluster has 10000)
+    /// Number of Raft log entries between snapshots [default: 10000]
     #[arg(long, value_name = "COUNT")]
     pub snapshot_interval: Option<String>,
-    /// Pools that new networks have their subnets from; they replace those there are (a new cluster has 10.0.0.0/8, and a
-    /// range of its own for IPv6)
+    /// Address pools that subnets of new networks are allocated from; replaces the current pools
+    /// [default: 10.0.0.0/8 and a cluster-specific IPv6 range]
     #[arg(long = "default-addr-pool", value_name = "CIDR", value_delimiter = ',')]
     pub default_addr_pools: Vec<String>,
-    /// Prefix of the IPv4 subnets taken from the pools (a new cluster has 24); IPv6 subnets have 64
+    /// Prefix length of IPv4 subnets allocated from the pools; IPv6 subnets are always /64 [default: 24]
     #[arg(long, value_name = "LENGTH")]
     pub default_addr_pool_mask_length: Option<String>,
-    /// What services may ask for that confines their containers less: devices, host-namespaces, privileged, unconfined, or
-    /// all or none (a new cluster allows none)
+    /// Privileges that services may request, comma-separated: devices, host-namespaces, privileged,
+    /// unconfined, all or none [default: none]
     ///
-    /// The list replaces the one there is. It is looked at when a service is made, changed or rolled back: services that
-    /// have what is not allowed any more run on, and their tasks are replaced as before.
-    #[arg(long, value_name = "WHAT", value_delimiter = ',')]
+    /// Replaces the current list. The list is checked when a service is created, updated or rolled back.
+    /// Services that use a privilege that is no longer allowed keep running, and their tasks are still
+    /// replaced.
+    #[arg(long, value_name = "PRIVILEGE", value_delimiter = ',')]
     pub allow: Vec<String>,
-    /// Have managers ask for a key after a restart, so that nobody can use their disks without it
+    /// Require an unlock key when a manager restarts, so that its data on disk is unusable without the key
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub autolock: Option<bool>,
-    /// How often every manager writes a backup; 0s: never (a new cluster has 12h)
+    /// Interval between automatic backups on every manager; 0s disables them [default: 12h]
     #[arg(long, value_name = "DURATION")]
     pub backup_interval: Option<String>,
-    /// Backups that each manager keeps (a new cluster has 5)
+    /// Number of backups to retain on each manager [default: 5]
     #[arg(long, value_name = "COUNT")]
     pub backups_kept: Option<String>,
-    /// Who signs certificates instead of the managers, by cfssl's protocol: protocol=cfssl,url=URL[,cacert=FILE], or none
+    /// External CA that signs node certificates instead of the managers:
+    /// protocol=cfssl,url=URL[,cacert=FILE], or none
     ///
-    /// An authority signs while the certificate in cacert is the cluster's root certificate, which is also what it is if none is
-    /// given. 'shoal swarm ca --rotate --ca-cert FILE' makes it that. The option may be repeated: they are asked in this order.
-    /// Those given replace those there are. Managers show their own certificates to them.
+    /// An external CA is used while its cacert is the cluster's root certificate; cacert defaults to the
+    /// current root. To make another certificate the root, run 'shoal swarm ca --rotate --ca-cert FILE'.
+    /// Repeat the option to list several CAs, which are tried in order and replace the current list. Managers
+    /// authenticate to them with their own node certificates.
     #[arg(long = "external-ca", value_name = "CA")]
     pub external_cas: Vec<String>,
-    /// How long a manager is down before a worker with the label shoal.manager=eligible takes its place; 0s: none does (a new
-    /// cluster has 0s)
+    /// Replace a manager that is down for this long with a worker labeled shoal.manager=eligible; 0s disables
+    /// replacement [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub replace_managers_after: Option<String>,
-    /// How nodes are chosen for services without a --strategy of their own: spread, or binpack for the fullest that fits (a new
-    /// cluster has spread)
+    /// Scheduling strategy for services that set no --strategy: spread, or binpack (the fullest node that
+    /// fits) [default: spread]
     #[arg(long)]
     pub strategy: Option<String>,
-    /// Whether tasks are moved.
+    /// Automatic rebalancing settings.
     #[command(flatten)]
     pub rebalance: rebalance::RebalanceSettings,
 }
@@ -116,16 +119,16 @@ pub struct ClusterArgs {
 /// Options of `swarm init`.
 #[derive(Debug, Args)]
 pub struct InitArgs {
-    /// Go on with what this manager has of its cluster, when most managers are gone for good
+    /// Recover from permanent loss of quorum by creating a single-manager cluster from this manager's state
     ///
-    /// Services, tasks, workers, tokens and settings stay, and containers run on. The other managers are workers from then on
-    /// if they come back.
+    /// Services, tasks, workers, join tokens and settings are preserved, and containers keep running. Former
+    /// managers that come back rejoin as workers.
     #[arg(long)]
     pub force_new_cluster: bool,
-    /// How this node takes part.
+    /// Node options.
     #[command(flatten)]
     pub member: MemberArgs,
-    /// The cluster's settings.
+    /// Cluster settings.
     #[command(flatten)]
     pub cluster: ClusterArgs,
 }
@@ -133,13 +136,13 @@ pub struct InitArgs {
 /// Options of `swarm join`.
 #[derive(Debug, Args)]
 pub struct JoinArgs {
-    /// How this node takes part.
+    /// Node options.
     #[command(flatten)]
     pub member: MemberArgs,
-    /// Token printed by 'shoal swarm join-token'; it decides about the role
+    /// Join token from 'shoal swarm join-token'; determines the node's role
     #[arg(long)]
     pub token: String,
-    /// A manager of the cluster [port: 2377]
+    /// Address of a manager in the cluster [default port: 2377]
     #[arg(value_name = "HOST[:PORT]")]
     pub remote_addr: String,
 }
@@ -147,7 +150,7 @@ pub struct JoinArgs {
 /// Options of `swarm leave`.
 #[derive(Debug, Args)]
 pub struct LeaveArgs {
-    /// Leave even if the cluster can't go on without this node
+    /// Leave even if the cluster cannot operate without this node
     #[arg(short, long)]
     pub force: bool,
 }
@@ -155,8 +158,9 @@ pub struct LeaveArgs {
 /// Options of `swarm update`.
 #[derive(Debug, Args)]
 #[command(arg_required_else_help = true)]
+#[command(after_help = "Omitted options keep their current values; the defaults apply to a new cluster.")]
 pub struct UpdateArgs {
-    /// The cluster's settings.
+    /// Cluster settings.
     #[command(flatten)]
     pub cluster: ClusterArgs,
 }
@@ -164,10 +168,10 @@ pub struct UpdateArgs {
 /// Options of `swarm unlock-key`.
 #[derive(Debug, Args)]
 pub struct UnlockKeyArgs {
-    /// Only show the key
+    /// Print only the key
     #[arg(short, long)]
     pub quiet: bool,
-    /// Make a new key; managers that are off now still ask for the old one when they start
+    /// Rotate the unlock key; managers that are offline still need the old key when they next start
     #[arg(long)]
     pub rotate: bool,
 }
@@ -175,36 +179,39 @@ pub struct UnlockKeyArgs {
 /// Options of `swarm ca`.
 #[derive(Debug, Args)]
 pub struct CaArgs {
-    /// Put a new root certificate in place of the one there is, and wait until every node has a certificate by it
+    /// Rotate the root CA and wait until every node has a certificate signed by the new one
     ///
-    /// Containers and connections go on. Join tokens change when it is over. While one rotation is under way this waits for it
-    /// and begins no other.
+    /// Containers and connections are not interrupted. Join tokens change when the rotation completes. If a
+    /// rotation is already in progress, the command waits for it instead of starting another.
     #[arg(long)]
     pub rotate: bool,
-    /// Don't wait
+    /// Return immediately instead of waiting for the rotation to complete
     #[arg(short, long, requires = "rotate")]
     pub detach: bool,
-    /// Don't show how far it is
+    /// Hide progress output
     #[arg(short, long, requires = "rotate")]
     pub quiet: bool,
-    /// The root certificate that takes the place, in PEM, instead of one that is made for it
+    /// New root CA certificate, in PEM format [default: a generated certificate]
     ///
-    /// The one that the cluster has leaves it in place: the managers only get its key, or give theirs up without --ca-key.
+    /// Passing the current root certificate keeps it as the root: the managers only receive its key from
+    /// --ca-key, or discard their copy of the key if --ca-key is omitted.
     #[arg(long, value_name = "FILE", requires = "rotate")]
     pub ca_cert: Option<String>,
-    /// Its key, in PEM; not needed if an external authority has it
+    /// Private key for --ca-cert, in PEM format; not needed if an external CA holds the key
     #[arg(long, value_name = "FILE", requires = "ca_cert")]
     pub ca_key: Option<String>,
-    /// Who signs certificates instead of the managers, by cfssl's protocol: protocol=cfssl,url=URL[,cacert=FILE], or none
+    /// External CA that signs node certificates instead of the managers:
+    /// protocol=cfssl,url=URL[,cacert=FILE], or none
     ///
-    /// See 'shoal swarm update --help'. Without cacert it is for the certificate in --ca-cert. Those for the certificate that the
-    /// cluster has stay: they are needed until the other one has taken its place.
+    /// See 'shoal swarm update --help'. Here cacert defaults to --ca-cert. External CAs for the current root
+    /// certificate are kept, because they are needed until the rotation completes.
     #[arg(long = "external-ca", value_name = "CA", requires = "rotate")]
     pub external_cas: Vec<String>,
-    /// How long certificates of nodes are valid from now on
+    /// Validity period of node certificates issued from now on
     #[arg(long, value_name = "DURATION", requires = "rotate")]
     pub cert_expiry: Option<String>,
-    /// How long to wait for nodes that are down; those have to be joined again when they come back later [default: 24h]
+    /// Maximum time to wait for nodes that are down; nodes that return later must rejoin the cluster
+    /// [default: 24h]
     #[arg(long, value_name = "DURATION", requires = "rotate")]
     pub deadline: Option<String>,
 }
@@ -212,10 +219,10 @@ pub struct CaArgs {
 /// Options of `swarm audit`.
 #[derive(Debug, Args)]
 pub struct AuditArgs {
-    /// Only what was done from then on: a time, or how long ago, such as 2h
+    /// Show entries since this time: a timestamp, or a relative duration such as 2h
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
 }

@@ -1,26 +1,26 @@
-//! `shoal system`, and what is about the program itself.
+//! Arguments of `shoal system` and `shoal completion`.
 
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
 use std::path::PathBuf;
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum SystemCommand {
-    /// Show what this node is
+    /// Show information about this node
     Info(InfoArgs),
-    /// Show the versions of client and daemon
+    /// Show the client and daemon versions
     Version(VersionArgs),
-    /// Check whether this machine has what a node needs
+    /// Check that this machine meets the requirements for a node
     Check(CheckArgs),
-    /// Pass the daemon's socket for docker's clients on to who calls by ssh (DOCKER_HOST=ssh://USER@HOST)
+    /// Proxy stdin and stdout to the Docker API socket (used by DOCKER_HOST=ssh://USER@HOST)
     DialStdio,
 }
 
 /// Options of `system info`.
 #[derive(Debug, Args)]
 pub struct InfoArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
 }
@@ -28,7 +28,7 @@ pub struct InfoArgs {
 /// Options of `system version`.
 #[derive(Debug, Args)]
 pub struct VersionArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
 }
@@ -36,13 +36,13 @@ pub struct VersionArgs {
 /// Options of `system check`.
 #[derive(Debug, Args)]
 pub struct CheckArgs {
-    /// Where the daemon is going to keep everything
+    /// Data directory that the daemon will use
     #[arg(long, value_name = "DIR", default_value = "/var/lib/shoal")]
     pub data_dir: PathBuf,
-    /// Address a manager is going to listen at (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
+    /// Address that a manager will listen on (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
-    /// 'json' or a Go template, for each check
+    /// Output format for each check: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
 }
@@ -50,6 +50,6 @@ pub struct CheckArgs {
 /// Options of `completion`.
 #[derive(Debug, Args)]
 pub struct CompletionArgs {
-    /// The shell
+    /// Shell to generate the completion script for
     pub shell: Shell,
 }

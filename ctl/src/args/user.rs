@@ -1,17 +1,17 @@
-//! `shoal user`: who may work with the cluster from elsewhere.
+//! Arguments of `shoal user`, which manages remote access to the cluster.
 
 use super::context::LsArgs;
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum UserCommand {
-    /// Add a user, and print the token that they make a context with
+    /// Create a user and print their token for 'context create'
     Create(CreateArgs),
     /// List users
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Remove users: their tokens and certificates let nobody in any more
+    /// Remove users and revoke their tokens and certificates
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
 }
@@ -19,26 +19,27 @@ pub enum UserCommand {
 /// Options of `user create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// What they may do: viewer, operator or admin
+    /// User role: viewer, operator or admin
     ///
-    /// A viewer looks at everything but secrets. An operator also changes services, stacks, networks, secrets and configs, and
-    /// gets into containers, but can't let services reach into nodes. An admin does everything.
+    /// A viewer can read everything except secrets. An operator can also change services, stacks, networks,
+    /// secrets and configs, and access containers, but cannot give services access to the host. An admin has
+    /// full access.
     #[arg(long, value_name = "ROLE", default_value = "viewer")]
     pub role: String,
-    /// Only to this stack and what belongs to it (may be repeated) [default: the whole cluster]
+    /// Restrict the user to this stack and its resources (repeatable) [default: the whole cluster]
     #[arg(long = "stack", value_name = "STACK")]
     pub stacks: Vec<String>,
-    /// Only show the token
+    /// Print only the token
     #[arg(short, long)]
     pub quiet: bool,
-    /// Their name
+    /// Username
     pub name: String,
 }
 
 /// Options of `user rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// By name or id
+    /// Usernames or IDs
     #[arg(required = true, value_name = "NAME")]
     pub names: Vec<String>,
 }

@@ -1,29 +1,29 @@
-//! `shoal volume`: the named volumes of the node that is asked.
+//! Arguments of `shoal volume`, which manages the volumes of the connected node.
 
 use super::list::ListArgs;
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum VolumeCommand {
     /// List volumes
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Show everything about volumes
+    /// Show detailed information about volumes
     Inspect(VolumeInspectArgs),
-    /// Make a volume, which services of this node find by its name
+    /// Create a named volume on this node
     Create(CreateArgs),
-    /// Remove volumes with all that is in them
+    /// Remove volumes and their data
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Remove the volumes without names of their own that no task and no service needs
+    /// Remove anonymous volumes that no task or service uses
     Prune(PruneArgs),
 }
 
 /// Options of `volume ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: dangling, driver, label, name.
+    /// Common list options. Filter keys: dangling, driver, label, name.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -31,10 +31,10 @@ pub struct LsArgs {
 /// Options of `volume inspect`.
 #[derive(Debug, Args)]
 pub struct VolumeInspectArgs {
-    /// 'json' or a Go template
+    /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
-    /// Volumes by name
+    /// Volume names
     #[arg(required = true, value_name = "VOLUME")]
     pub names: Vec<String>,
 }
@@ -42,17 +42,17 @@ pub struct VolumeInspectArgs {
 /// Options of `volume create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Label (KEY=VALUE; may be repeated)
+    /// Set a label on the volume (KEY=VALUE; repeatable)
     #[arg(long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// Whose volume it is: local (this node's own), or a plugin of the node
+    /// Volume driver: local, or a plugin installed on the node
     #[arg(short, long, value_name = "DRIVER", default_value = "local")]
     pub driver: String,
-    /// What it shows instead of a folder, as mount(8) has it (type=TYPE, device=DEVICE, o=OPTIONS), or what its plugin is told;
-    /// may be repeated
+    /// Set a driver option (repeatable): for local, a filesystem to mount as in mount(8) (type=TYPE,
+    /// device=DEVICE, o=OPTIONS); for a plugin, its own options
     #[arg(short, long = "opt", value_name = "OPTION")]
     pub options: Vec<String>,
-    /// Its name
+    /// Volume name
     #[arg(value_name = "VOLUME")]
     pub name: String,
 }
@@ -60,10 +60,10 @@ pub struct CreateArgs {
 /// Options of `volume rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Also on a worker, which can't tell whether a service will need the volume
+    /// Allow removal on a worker, which cannot check whether a service still needs the volume
     #[arg(short, long)]
     pub force: bool,
-    /// Volumes by name
+    /// Volume names
     #[arg(required = true, value_name = "VOLUME")]
     pub names: Vec<String>,
 }
@@ -71,13 +71,13 @@ pub struct RmArgs {
 /// Options of `volume prune`.
 #[derive(Debug, Args)]
 pub struct PruneArgs {
-    /// Also those that somebody has named
+    /// Also remove unused named volumes
     #[arg(short, long)]
     pub all: bool,
-    /// Only volumes that match (label=KEY[=VALUE], label!=KEY[=VALUE]; may be repeated)
+    /// Remove only volumes that match a filter: label=KEY[=VALUE] or label!=KEY[=VALUE] (repeatable)
     #[arg(long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
-    /// Do not ask
+    /// Skip the confirmation prompt
     #[arg(short, long)]
     pub force: bool,
 }

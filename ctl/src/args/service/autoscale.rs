@@ -1,76 +1,81 @@
-//! `shoal service autoscale`.
+//! Arguments of `shoal service autoscale`.
 
 use super::WaitArgs;
 use clap::Args;
 
-/// What the number of tasks follows. What is not given stays as it is.
+/// Autoscaling settings. Omitted options keep their current values.
 #[derive(Debug, Default, Clone, PartialEq, Eq, Args)]
 pub struct AutoscaleOptions {
-    /// Fewest tasks (1)
+    /// Minimum number of replicas [default: 1]
     #[arg(long, value_name = "TASKS")]
     pub min: Option<String>,
-    /// Most tasks; needed when a service begins to follow its load
+    /// Maximum number of replicas; required when enabling scaling by load
     #[arg(long, value_name = "TASKS")]
     pub max: Option<String>,
-    /// Share that tasks are to use on average of their --reserve-cpu, or else of their --limit-cpu (0: not looked at)
+    /// Target average CPU utilization, in percent of --reserve-cpu, or of --limit-cpu if there is no
+    /// reservation; 0 disables this metric
     #[arg(long, value_name = "PERCENT")]
     pub cpu: Option<String>,
-    /// Share that they are to use of their --reserve-memory, or else of their --limit-memory (0: not looked at)
+    /// Target average memory utilization, in percent of --reserve-memory, or of --limit-memory if there is no
+    /// reservation; 0 disables this metric
     #[arg(long, value_name = "PERCENT")]
     pub memory: Option<String>,
-    /// New connections a second that each task is to have, at the service's virtual address and at ports that every node publishes
-    /// (0: not looked at). Requests over connections that stay open do not count: use --query for these
+    /// Target new connections per second per task, counted at the service's VIP and ingress ports; 0 disables
+    /// this metric. Requests on persistent connections are not counted; use --query for those
     #[arg(long, value_name = "COUNT")]
     pub connections: Option<String>,
-    /// Have more tasks at certain times: '0 8 * * 1-5,for=10h,min=5,time-zone=Europe/Berlin'; also max=TASKS. Takes the place of all
-    /// schedules before ('none' ends them)
-    #[arg(long, value_name = "TIMES")]
+    /// Scale on a cron schedule, such as '0 8 * * 1-5,for=10h,min=5,time-zone=Europe/Berlin'; also accepts
+    /// max=TASKS. Replaces all existing schedules; 'none' removes them
+    #[arg(long, value_name = "SCHEDULE")]
     pub schedule: Vec<String>,
-    /// PromQL query whose one value is shared among the tasks ('' for none); with --url and --target
+    /// PromQL query that returns a single value, which is divided among the tasks; requires --url and
+    /// --target; '' removes it
     #[arg(long, value_name = "PROMQL")]
     pub query: Option<String>,
-    /// Prometheus server that is asked, as the managers reach it (http://10.0.0.5:9090)
+    /// URL of the Prometheus server, as reachable from the managers, such as http://10.0.0.5:9090
     #[arg(long)]
     pub url: Option<String>,
-    /// How the managers log in there: USER:PASSWORD, or a token. Nobody is shown it ('' for none)
-    #[arg(long, value_name = "LOGIN")]
+    /// Credentials for the Prometheus server: USER:PASSWORD or a token; never displayed; '' removes them
+    #[arg(long, value_name = "CREDENTIALS")]
     pub login: Option<String>,
-    /// How much of the query's value each task is to have
+    /// Target value of --query per task
     #[arg(long, value_name = "VALUE")]
     pub target: Option<String>,
-    /// How far off its target a figure may be before the number changes (10)
+    /// Deviation of a metric from its target, in percent, that is tolerated without scaling [default: 10]
     #[arg(long, value_name = "PERCENT")]
     pub tolerance: Option<String>,
-    /// How long the load has to ask for more tasks before there are more (0s)
+    /// Stabilization window for scaling up: how long the load must stay high first [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub up_window: Option<String>,
-    /// How long fewer tasks have to be enough before there are fewer (5m)
+    /// Stabilization window for scaling down: how long the load must stay low first [default: 5m]
     #[arg(long, value_name = "DURATION")]
     pub down_window: Option<String>,
-    /// Most tasks that are added within 15 s: 4, or a share such as 50%; 4/1m is within a minute. Of '4 or 50%' the larger counts, of
-    /// '4 and 50%' the smaller; 0 adds none (4 or 100%)
+    /// Maximum tasks added per 15s: a count (4), a percentage (50%), or either with its own period (4/1m). '4
+    /// or 50%' uses the larger limit and '4 and 50%' the smaller; 0 disables scaling up [default: 4 or 100%]
     #[arg(long, value_name = "STEPS")]
     pub up_step: Option<String>,
-    /// Most tasks that are taken away within 15 s, in the same words; 0 takes none away (100%)
+    /// Maximum tasks removed per 15s, in --up-step syntax; 0 disables scaling down [default: 100%]
     #[arg(long, value_name = "STEPS")]
     pub down_step: Option<String>,
-    /// Stop all tasks once nobody has been connected for so long; who connects then waits for the first one (0s: never)
+    /// Scale to zero after this long without connections; a new connection then waits for the first task to
+    /// start; 0s disables scaling to zero
     #[arg(long, value_name = "DURATION")]
     pub idle: Option<String>,
 }
 
 /// Options of `service autoscale`.
 #[derive(Debug, Args)]
+#[command(after_help = "Omitted options keep their current values; the defaults apply on first use.")]
 pub struct AutoscaleArgs {
-    /// What the number follows.
+    /// Autoscaling settings.
     #[command(flatten)]
     pub options: AutoscaleOptions,
-    /// Leave the number as it is now, for people to set
+    /// Disable autoscaling and keep the current number of replicas
     #[arg(long)]
     pub off: bool,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }

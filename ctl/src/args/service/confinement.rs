@@ -1,90 +1,91 @@
-//! How closely containers are confined.
+//! Container security and isolation options.
 
 use clap::Args;
 
-/// What is said once.
+/// Single-valued security options.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ConfinementArgs {
-    /// Let the containers do whatever root may on their nodes: all capabilities and devices, no filter of system calls
+    /// Run containers in privileged mode: all capabilities, all host devices and no seccomp filter
     ///
-    /// This, devices, namespaces of the nodes, and containers without the usual filter or with all of /proc and /sys take
-    /// a cluster that allows them: see 'shoal swarm update --allow'.
+    /// The cluster must allow privileged mode, as it must allow devices, host namespaces, and containers
+    /// without the default seccomp profile or with unmasked /proc and /sys. See --allow in 'shoal swarm
+    /// update --help'.
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub privileged: Option<bool>,
-    /// Whose processes the containers see: host (their node's), or '' for their own only
+    /// PID namespace: host, or '' for a private one
     #[arg(long, value_name = "MODE")]
     pub pid: Option<String>,
-    /// What the containers share memory with: private (nothing), none (nothing, without /dev/shm) or host (their node)
+    /// IPC namespace: private, none (private, without /dev/shm) or host
     #[arg(long, value_name = "MODE")]
     pub ipc: Option<String>,
-    /// Whose host name the containers have: host (their node's), or '' for their own
+    /// UTS (hostname) namespace: host, or '' for a private one
     #[arg(long, value_name = "MODE")]
     pub uts: Option<String>,
-    /// Which cgroups the containers see: host or private ('' is private on nodes with version 2 of them, else host)
+    /// Cgroup namespace: host or private; '' selects private on cgroup v2 nodes and host on others
     #[arg(long, value_name = "MODE")]
     pub cgroupns: Option<String>,
-    /// Whose users the containers have: host, their nodes', also on nodes with --userns-remap
+    /// User namespace: host opts out of the daemon's --userns-remap
     #[arg(long, value_name = "MODE")]
     pub userns: Option<String>,
-    /// Size of the containers' /dev/shm (0 is the usual, 64m)
+    /// Size of /dev/shm; 0 restores the default [default: 64m]
     #[arg(long, value_name = "SIZE")]
     pub shm_size: Option<String>,
-    /// Cgroup of the nodes in which the containers have theirs, such as /batch ('' is the nodes' own)
+    /// Parent cgroup for the containers, such as /batch; '' selects the node's default
     #[arg(long, value_name = "PATH")]
     pub cgroup_parent: Option<String>,
-    /// Hardware address of the container's interface, for a service of one task ('' is one that is chosen)
+    /// MAC address of the container, for a service with a single task; '' generates one
     #[arg(long, value_name = "ADDRESS")]
     pub mac_address: Option<String>,
-    /// Program that runs the containers, by the name that nodes have for it (runc, runsc; '' or shoal is the cluster's own)
+    /// OCI runtime, by its name on the nodes, such as runc or runsc; '' or shoal selects the built-in runtime
     ///
-    /// Tasks go to the nodes whose daemon was started with --add-runtime NAME=PATH.
+    /// Tasks are scheduled only on nodes whose daemon was started with --add-runtime NAME=PATH.
     #[arg(long, value_name = "NAME")]
     pub runtime: Option<String>,
 }
 
-/// What may be said several times of a new service.
+/// Repeatable security options for a new service or container.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ConfinementLists {
-    /// Devices of the nodes that the containers find (HOST[:CONTAINER[:rwm]], KIND=NAME or KIND=all)
+    /// Expose a host device to the containers (HOST[:CONTAINER[:rwm]], KIND=NAME or KIND=all)
     ///
-    /// A folder stands for all devices in it. A kind such as nvidia.com/gpu has those that its vendor's program describes on
-    /// the nodes for containers: 'shoal node inspect --pretty' shows them. Each is one task's at a time. If it does not matter
-    /// which ones a task gets, ask for a number by --generic-resource.
+    /// A directory adds all devices in it. KIND is a Container Device Interface (CDI) kind such as
+    /// nvidia.com/gpu; 'shoal node inspect --pretty' lists a node's CDI devices. Each of them is assigned to
+    /// one task at a time. To request a number of devices instead of specific ones, use --generic-resource.
     #[arg(long = "device", value_name = "DEVICE")]
     pub devices: Vec<String>,
-    /// Devices that the containers may use besides, by number ('c 81:* rw')
+    /// Allow access to additional devices with a device cgroup rule, such as 'c 81:* rw'
     #[arg(long = "device-cgroup-rule", value_name = "RULE")]
     pub device_cgroup_rules: Vec<String>,
-    /// What the containers are kept from: no-new-privileges, seccomp=unconfined|FILE, apparmor=PROFILE,
+    /// Set a security option: no-new-privileges, seccomp=unconfined|FILE, apparmor=PROFILE or
     /// systempaths=unconfined
     ///
-    /// FILE is a profile in docker's JSON format, read here, of 64 KiB at most. An AppArmor profile must be loaded on the
-    /// nodes; without the option it is shoal-default, which nodes that run AppArmor load themselves, and with
-    /// apparmor=unconfined none.
+    /// FILE is a local seccomp profile in Docker's JSON format, up to 64 KiB. An AppArmor profile must
+    /// already be loaded on the nodes. The default profile is shoal-default, which nodes with AppArmor load
+    /// automatically; apparmor=unconfined applies no profile.
     #[arg(long = "security-opt", value_name = "OPTION")]
     pub security_opts: Vec<String>,
 }
 
-/// Changes of these lists.
+/// Options of `service update` that edit the lists in `ConfinementLists`.
 #[derive(Debug, Default, Args)]
 pub struct ConfinementEdits {
-    /// Add a device, or replace the one at the same path in the containers (as --device of 'service create')
+    /// Add a device, or replace the one at the same container path (see 'service create --device')
     #[arg(long, value_name = "DEVICE")]
     pub device_add: Vec<String>,
-    /// Remove the device at this path in the containers, or with this name (KIND=NAME, or KIND for all of them)
+    /// Remove a device by container path or CDI name (KIND=NAME, or KIND for all devices of that kind)
     #[arg(long, value_name = "DEVICE")]
     pub device_rm: Vec<String>,
-    /// Let the containers use more devices, by number
+    /// Add a device cgroup rule, such as 'c 81:* rw'
     #[arg(long, value_name = "RULE")]
     pub device_cgroup_rule_add: Vec<String>,
-    /// Take such a rule back
+    /// Remove a device cgroup rule
     #[arg(long, value_name = "RULE")]
     pub device_cgroup_rule_rm: Vec<String>,
-    /// Add or replace an option of what the containers are kept from
+    /// Add or update a security option (see 'service create --security-opt')
     #[arg(long, value_name = "OPTION")]
     pub security_opt_add: Vec<String>,
-    /// Remove such an option
+    /// Remove a security option by name
     #[arg(long, value_name = "NAME")]
     pub security_opt_rm: Vec<String>,
 }

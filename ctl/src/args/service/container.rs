@@ -1,96 +1,98 @@
-//! Options of containers that `run` has as well as `service create` and `service update`.
+//! Container options shared by `run`, `service create` and `service update`.
 
 use super::{ConfinementArgs, ConfinementLists, HealthArgs, LimitArgs};
 use clap::Args;
 
-/// What is said once, or changes a part of what there is.
+/// Container options that have the same flag on create and on update.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ContainerArgs {
-    /// Add Linux capabilities
+    /// Add a Linux capability
     #[arg(long, value_name = "CAPABILITY")]
     pub cap_add: Vec<String>,
-    /// Drop Linux capabilities
+    /// Drop a Linux capability
     #[arg(long, value_name = "CAPABILITY")]
     pub cap_drop: Vec<String>,
-    /// Command that replaces the image's entrypoint
+    /// Override the image's ENTRYPOINT
     #[arg(long, value_name = "COMMAND", allow_hyphen_values = true)]
     pub entrypoint: Option<String>,
-    /// Whether the containers work.
+    /// Health check options.
     #[command(flatten)]
     pub health: HealthArgs,
-    /// Host name of the containers ({{.Node.Hostname}}-{{.Task.Slot}} gives each its own)
+    /// Container hostname; a template such as {{.Node.Hostname}}-{{.Task.Slot}} gives each task its own
     #[arg(long)]
     pub hostname: Option<String>,
-    /// How much they may swap, and what they may do with disks.
+    /// Swap and block I/O limits.
     #[command(flatten)]
     pub limits: LimitArgs,
-    /// What becomes of output: json-file or local keep it, syslog, journald, gelf and fluentd send it elsewhere too, none drops
-    /// it (usually as the node has it, which is json-file)
+    /// Logging driver: json-file or local store logs on the node; syslog, journald, gelf and fluentd also
+    /// forward them; none discards them [default: the node's driver, json-file unless configured]
     #[arg(long, value_name = "DRIVER")]
     pub log_driver: Option<String>,
-    /// How output is kept: max-size=SIZE (usually 10m), max-file=COUNT (usually 3); or another of docker's options of the
-    /// driver, such as syslog-address=udp://HOST:PORT or tag={{.Name}}
+    /// Set a logging driver option: max-size=SIZE (10m by default), max-file=COUNT (3 by default), or another
+    /// Docker option for the driver, such as syslog-address=udp://HOST:PORT or tag={{.Name}}
     #[arg(long, value_name = "OPTION")]
     pub log_opt: Vec<String>,
-    /// How soon the kernel ends the containers when memory runs out, from -1000 (last) to 1000 (first)
+    /// OOM score adjustment, from -1000 (killed last when memory runs out) to 1000 (killed first)
     #[arg(long, value_name = "SCORE")]
     pub oom_score_adj: Option<String>,
-    /// Make the image's files read-only
+    /// Make the container's root filesystem read-only
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub read_only: Option<bool>,
-    /// Signal that asks a container to stop (the image's, else SIGTERM)
+    /// Signal sent to stop a container [default: from the image, or SIGTERM]
     #[arg(long, value_name = "SIGNAL")]
     pub stop_signal: Option<String>,
-    /// User the command runs as (NAME|UID[:GROUP|GID])
+    /// User to run the command as (NAME|UID[:GROUP|GID])
     #[arg(short, long)]
     pub user: Option<String>,
     /// Working directory in the container
     #[arg(short, long, value_name = "PATH")]
     pub workdir: Option<String>,
-    /// How closely they are confined.
+    /// Security options.
     #[command(flatten)]
     pub confinement: ConfinementArgs,
 }
 
-/// What may be said several times of new containers; `service update` adds to these lists and removes from them.
+/// Repeatable options for new containers; `service update` edits these lists with `-add` and `-rm` flags.
 #[derive(Debug, Clone, Default, Args)]
 pub struct ContainerLists {
-    /// Environment variables (NAME=VALUE, or NAME for the value it has here)
+    /// Set an environment variable (NAME=VALUE, or NAME to copy the value from your environment)
     ///
-    /// In variables, --hostname and --mount, {{.Service.ID}}, {{.Service.Name}}, {{.Service.Labels.NAME}}, {{.Node.ID}},
-    /// {{.Node.Hostname}}, {{.Node.Platform.OS}}, {{.Node.Platform.Architecture}}, {{.Task.ID}}, {{.Task.Name}} and
-    /// {{.Task.Slot}} stand for each task's own.
+    /// In environment variables, --hostname and --mount, these placeholders are expanded for each task:
+    /// {{.Service.ID}}, {{.Service.Name}}, {{.Service.Labels.NAME}}, {{.Node.ID}}, {{.Node.Hostname}},
+    /// {{.Node.Platform.OS}}, {{.Node.Platform.Architecture}}, {{.Task.ID}}, {{.Task.Name}} and
+    /// {{.Task.Slot}}.
     #[arg(short, long, value_name = "VARIABLE")]
     pub env: Vec<String>,
-    /// Files of environment variables
+    /// Read environment variables from a file
     #[arg(long = "env-file", value_name = "FILE")]
     pub env_files: Vec<String>,
-    /// Name servers that are asked for names outside of the cluster (the nodes' own)
+    /// DNS server for names outside the cluster [default: the node's DNS servers]
     #[arg(long, value_name = "ADDRESS")]
     pub dns: Vec<String>,
-    /// Options of the containers' resolv.conf (ndots:2)
+    /// Set a DNS resolver option in resolv.conf, such as ndots:2
     #[arg(long = "dns-option", value_name = "OPTION")]
     pub dns_options: Vec<String>,
-    /// Domains in which the containers look for names ('.' is none)
+    /// Set a DNS search domain; '.' sets none
     #[arg(long = "dns-search", value_name = "DOMAIN")]
     pub dns_searches: Vec<String>,
-    /// Kernel settings of the containers' own (net.core.somaxconn=1024)
+    /// Set a namespaced kernel parameter, such as net.core.somaxconn=1024
     #[arg(long = "sysctl", value_name = "SETTING")]
     pub sysctls: Vec<String>,
-    /// Limits on each process (NAME=SOFT[:HARD], such as nofile=1024:4096; -1 is no limit)
+    /// Set a ulimit (NAME=SOFT[:HARD], such as nofile=1024:4096); -1 means unlimited
     #[arg(long = "ulimit", value_name = "LIMIT")]
     pub ulimits: Vec<String>,
-    /// Mounts (type=bind|volume|tmpfs,source=...,target=...[,readonly])
+    /// Add a bind mount, volume or tmpfs (type=bind|volume|tmpfs,source=SOURCE,target=TARGET[,readonly])
     ///
-    /// Of bind mounts also bind-propagation=rprivate|private|rslave|slave|rshared|shared,
-    /// bind-recursive=enabled|disabled|writable|readonly and bind-create-src; of volumes volume-nocopy, volume-subpath=PATH,
-    /// volume-label=KEY=VALUE and volume-opt=type=..., volume-opt=device=..., volume-opt=o=... as mount(8) has them, or
-    /// volume-driver=PLUGIN with that plugin's own volume-opt=NAME=VALUE; of memory tmpfs-size=SIZE and tmpfs-mode=MODE. A
-    /// field with a comma in it stands in double quotes.
+    /// Bind mounts also accept bind-propagation=rprivate|private|rslave|slave|rshared|shared,
+    /// bind-recursive=enabled|disabled|writable|readonly and bind-create-src. Volumes accept volume-nocopy,
+    /// volume-subpath=PATH, volume-label=KEY=VALUE, and either volume-opt=type=..., volume-opt=device=... and
+    /// volume-opt=o=... as in mount(8), or volume-driver=PLUGIN with the plugin's own volume-opt=NAME=VALUE.
+    /// Tmpfs mounts accept tmpfs-size=SIZE and tmpfs-mode=MODE. Enclose a field that contains a comma in
+    /// double quotes.
     #[arg(long = "mount", value_name = "MOUNT")]
     pub mounts: Vec<String>,
-    /// How closely they are confined.
+    /// Security options.
     #[command(flatten)]
     pub confinement: ConfinementLists,
 }

@@ -1,85 +1,93 @@
-//! `shoal service create`.
+//! Arguments of `shoal service create`.
 
 use super::{ContainerLists, TaskArgs, WaitArgs};
 use clap::Args;
 
-/// How the wait for a service ends; shown in the help of each command that waits.
+/// Help epilog of `service create` and `service update`: defaults, waiting and exit codes.
 pub(super) const WAITING: &str = "\
-Waits until every task runs (and, for an update, until the rollout is complete), then for a second at
-most to see that new tasks stay up. Exits with 1 if the rollout is paused or rolled back, if a task is
-rejected 3 times or fails 5 times, or if the restart policy allows no further try. While no node fits,
-it waits and says why. Ctrl-C stops waiting; the cluster goes on.";
+The defaults apply to a new service; in an update, omitted options keep their current values.
+
+Waits until all tasks are running and any rollout is complete, then up to one more second to verify
+that new tasks stay up. Exits with code 1 if the rollout is paused or rolled back, if a task is
+rejected 3 times or fails 5 times, or if the restart policy allows no more attempts. If no node fits,
+it prints the reason and keeps waiting. Ctrl-C stops waiting but does not cancel the operation.";
 
 /// Options of `service create`.
 #[derive(Debug, Args)]
 #[command(override_usage = "shoal service create [OPTIONS] IMAGE [COMMAND] [ARG...]", after_help = WAITING)]
-// A number below zero is a wrong number, not an unknown option.
+// Parse a negative number as a value, not as an unknown flag.
 #[command(allow_negative_numbers = true)]
 pub struct CreateArgs {
-    /// Name of the service [default: a random one]
+    /// Service name [default: randomly generated]
     #[arg(long)]
     pub name: Option<String>,
-    /// Labels of the service (KEY=VALUE)
+    /// Set a label on the service (KEY=VALUE)
     #[arg(short, long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
-    /// Labels of the containers (KEY=VALUE)
+    /// Set a label on the containers (KEY=VALUE)
     #[arg(long = "container-label", value_name = "LABEL")]
     pub container_labels: Vec<String>,
-    /// How tasks are counted: replicated, global, or replicated-job and global-job for tasks that are to complete
+    /// Service mode: replicated or global; replicated-job or global-job for tasks that run to completion
     #[arg(long, default_value = "replicated")]
     pub mode: String,
-    /// Further groups of the containers' user
+    /// Add a supplementary group for the container user
     #[arg(long = "group", value_name = "GROUP")]
     pub groups: Vec<String>,
-    /// Lines of the containers' /etc/hosts (NAME:ADDRESS; NAME:host-gateway for the task's node, which lets them in)
+    /// Add an /etc/hosts entry (NAME:ADDRESS); NAME:host-gateway resolves to the task's node and allows the
+    /// containers to connect to it
     #[arg(long = "host", visible_alias = "add-host", value_name = "HOST")]
     pub hosts: Vec<String>,
-    /// Secrets that the containers find below /run/secrets (NAME, or source=,target=,uid=,gid=,mode=)
+    /// Mount a secret under /run/secrets (NAME, or source=NAME,target=TARGET,uid=UID,gid=GID,mode=MODE)
     ///
-    /// TARGET is a name below /run/secrets or an absolute path. Without other options the file has the secret's name, is
-    /// root's and may be read by everybody (0444); MODE is octal.
+    /// TARGET is a file name under /run/secrets or an absolute path, and MODE is octal. By default, the file
+    /// is named after the secret, owned by root and world-readable (0444).
     #[arg(long = "secret", value_name = "SECRET")]
     pub secrets: Vec<String>,
-    /// Configs that the containers find in / (NAME, or source=,target=,uid=,gid=,mode=)
+    /// Mount a config as a file, by default at /NAME (NAME, or
+    /// source=NAME,target=TARGET,uid=UID,gid=GID,mode=MODE)
     #[arg(long = "config", value_name = "CONFIG")]
     pub configs: Vec<String>,
-    /// Placement constraints (node.labels.disk==ssd; also !=, in, notin, =~, < and >)
+    /// Add a placement constraint, such as node.labels.disk==ssd (operators: ==, !=, in, notin, =~, < and >)
     ///
-    /// KEY==VALUE, KEY!=VALUE, 'KEY in (VALUE,...)', 'KEY notin (VALUE,...)', 'KEY=~PATTERN' (a regular expression, which
-    /// may match anywhere), 'KEY<NUMBER' or 'KEY>NUMBER' (labels only). KEY is node.id, node.hostname, node.ip (an address
-    /// or a network), node.role, node.platform.os, node.platform.arch, node.labels.NAME or engine.labels.NAME. Letters may
-    /// be small or capital; a label that a node does not have is empty. All constraints must hold.
+    /// The forms are KEY==VALUE, KEY!=VALUE, 'KEY in (VALUE,...)', 'KEY notin (VALUE,...)', 'KEY=~PATTERN'
+    /// (an unanchored regular expression), and, for labels only, 'KEY<NUMBER' and 'KEY>NUMBER'. KEY is
+    /// node.id, node.hostname, node.ip (matches an address or a subnet), node.role, node.platform.os,
+    /// node.platform.arch, node.labels.NAME or engine.labels.NAME. Matching is case-insensitive, and a
+    /// missing label is treated as empty. A node must satisfy all constraints.
     #[arg(long = "constraint", value_name = "CONSTRAINT")]
     pub constraints: Vec<String>,
-    /// Placement preferences (spread=node.labels.zone)
+    /// Add a placement preference, such as spread=node.labels.zone
     #[arg(long = "placement-pref", value_name = "PREFERENCE")]
     pub preferences: Vec<String>,
-    /// Set aside things that nodes offer by a name (KIND=COUNT; see 'shoal daemon --node-generic-resource')
+    /// Reserve a generic resource for each task (KIND=COUNT; see 'shoal daemon --node-generic-resource')
     ///
-    /// A task finds what is its own in the variable DOCKER_RESOURCE_KIND.
+    /// The resources assigned to a task are listed in its DOCKER_RESOURCE_KIND environment variable.
     #[arg(long = "generic-resource", value_name = "RESOURCE")]
     pub generic_resources: Vec<String>,
-    /// Ports to publish: [HOST-IP:][PUBLISHED:]TARGET[/PROTOCOL], or published=,target=,protocol=,mode=,host-ip=,traffic=
+    /// Publish a port: [HOST-IP:][PUBLISHED:]TARGET[/PROTOCOL], or
+    /// published=,target=,protocol=,mode=,host-ip=,traffic=
     ///
-    /// A port is published on every node, or with mode=host on the tasks' own nodes. Without a published port the cluster
-    /// chooses one from 30000 to 32767. PROTOCOL is tcp, udp or sctp. With host-ip, an address or a subnet such as
-    /// 10.0.0.0/24, only nodes that have such an address answer, and only there. With traffic=local-first a node sends to
-    /// its own tasks while any of them serves, else to all, as with traffic=cluster.
+    /// By default, the port is an ingress port, published on every node; mode=host publishes it only on nodes
+    /// that run a task. If PUBLISHED is omitted, the cluster assigns a port from 30000 to 32767. PROTOCOL is
+    /// tcp, udp or sctp. With host-ip, an address or a subnet such as 10.0.0.0/24, only nodes with a matching
+    /// address serve the port, and only on that address. With traffic=local-first, a node routes to its local
+    /// tasks while any of them is ready, and otherwise to all tasks, as with traffic=cluster.
     #[arg(short, long, value_name = "PORT")]
     pub publish: Vec<String>,
-    /// Networks of the service (NETWORK, or name=NETWORK,alias=NAME; host or none stand alone)
+    /// Attach the service to a network (NETWORK, or name=NETWORK,alias=NAME); host and none cannot be
+    /// combined with other networks
     #[arg(long = "network", value_name = "NETWORK")]
     pub networks: Vec<String>,
-    /// What the containers have.
+    /// Repeatable container options.
     #[command(flatten)]
     pub container: ContainerLists,
-    /// What the tasks are.
+    /// Task options.
     #[command(flatten)]
     pub task: TaskArgs,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The image, and the command to run instead of the image's
+    /// Image to run, optionally followed by a command and arguments that override the image's default
     #[arg(required = true, trailing_var_arg = true, value_name = "IMAGE")]
     pub image_and_command: Vec<String>,
 }

@@ -1,27 +1,31 @@
-//! Options of how a service's image is found.
+//! Options for resolving and tracking a service's image.
 
 use clap::Args;
 
-/// How the image is found.
+/// Image resolution options.
 #[derive(Debug, Default, Args)]
 pub struct ImageArgs {
-    /// Do not ask the registry what the image's name stands for now: each node takes what it has or finds under it
+    /// Do not resolve the image tag to a digest in the registry; each node uses its local image or pulls the
+    /// tag
     #[arg(long)]
     pub no_resolve_image: bool,
-    /// Give the nodes the login that docker has for the image's registry (docker login)
+    /// Send the registry credentials stored by 'docker login' to the nodes
     #[arg(long)]
     pub with_registry_auth: bool,
-    /// Update the service whenever its image's tag stands for another image, or there is a newer tag in a range of versions
+    /// Update the service automatically when its image tag points to a new digest, or when a newer tag
+    /// matches a version range
     ///
-    /// With --follow-image=1.25.x it goes on from 1.25.3 to 1.25.4, with 1.x to 1.26.0 too; also '^1.2' and '>=1.2, <1.5'. What
-    /// follows the version, such as -alpine, stays the same, and pre-releases have to be named: '^2.0.0-rc.1'. The registry is
-    /// asked every 5m, or as often as is said: --follow-image=1h, --follow-image=1.x,1h.
+    /// For example, --follow-image=1.25.x updates 1.25.3 to 1.25.4, and 1.x also to 1.26.0; '^1.2' and
+    /// '>=1.2, <1.5' are valid ranges too. A tag suffix such as -alpine is preserved, and pre-releases match
+    /// only if the range names one, as in '^2.0.0-rc.1'. The registry is polled every 5m unless you give an
+    /// interval: --follow-image=1h or --follow-image=1.x,1h.
     ///
-    /// Such an update goes by the --update options, and back by itself if too many tasks fail. An image that the service went
-    /// back from is not tried again by itself. A job needs a --schedule for it, and has the newest image in its next run.
-    #[arg(long, value_name = "RANGE,TIME", num_args = 0..=1, require_equals = true, default_missing_value = "5m")]
+    /// Automatic updates use the --update-* settings and roll back if too many tasks fail. An image that was
+    /// rolled back is not retried automatically. A job needs a --schedule to follow its image, and uses the
+    /// newest image on its next run.
+    #[arg(long, value_name = "RANGE,INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "5m")]
     pub follow_image: Option<String>,
-    /// Leave the image as it is until it is named again
+    /// Disable automatic image updates; the image stays the same until you set it again
     #[arg(long, conflicts_with = "follow_image")]
     pub no_follow_image: bool,
 }

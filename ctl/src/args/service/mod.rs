@@ -1,4 +1,4 @@
-//! `shoal service`: what runs on the cluster.
+//! Arguments of `shoal service`, which manages the cluster's services.
 
 mod autoscale;
 mod confinement;
@@ -35,7 +35,7 @@ pub use update::UpdateArgs;
 use super::list::{InspectArgs, ListArgs, TaskListArgs};
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum ServiceCommand {
     /// Create a service
@@ -45,48 +45,48 @@ pub enum ServiceCommand {
     Ls(LsArgs),
     /// List the tasks of services
     Ps(PsArgs),
-    /// Show everything about services
+    /// Show detailed information about services
     Inspect(ServiceInspectArgs),
-    /// Set the number of replicas of services
+    /// Scale services to a number of replicas
     Scale(ScaleArgs),
-    /// Have the number of a service's tasks follow what they have to do
+    /// Scale a service automatically by load or schedule
     Autoscale(Box<AutoscaleArgs>),
-    /// Change a service
+    /// Update a service
     Update(Box<UpdateArgs>),
-    /// Bring back the spec before the last update, or another that the service had
+    /// Roll back a service to its previous spec or an earlier revision
     Rollback(RollbackServiceArgs),
-    /// Show the specs that a service had
+    /// Show the revision history of a service
     History(HistoryArgs),
-    /// Show why nodes can have another task of a service, or can't, and what its tasks wait for
+    /// Explain which nodes can run another task of a service and why tasks are pending
     Explain(ExplainArgs),
-    /// Let tasks that wait for the node with their data start elsewhere without it; the data stays there
+    /// Reschedule tasks that are waiting for the node with their volumes; the data stays on that node
     LeaveData(LeaveDataArgs),
-    /// Bring the spec of the canaries to the other tasks
+    /// Promote a canary update to the remaining tasks
     Promote(RolloutTargetArgs),
-    /// Wait for an update or rollback, pause, resume or cancel it
+    /// Watch, pause, resume or cancel an update or rollback
     #[command(subcommand)]
     Rollout(RolloutCommand),
     /// Remove services
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Show the output of a service or task
+    /// Show the logs of a service or task
     Logs(LogsArgs),
 }
 
-/// Whether to wait until the cluster is as asked for.
+/// Options for waiting until the cluster converges.
 #[derive(Debug, Args)]
 pub struct WaitArgs {
-    /// Exit at once instead of waiting for the tasks to run
+    /// Return immediately instead of waiting for the tasks to converge
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true)]
     pub detach: Option<bool>,
-    /// Do not show progress
+    /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
 }
 
 impl WaitArgs {
-    /// Whether not to wait, which has to be asked for.
+    /// Returns whether `--detach` is set. Commands wait by default.
     pub fn is_detached(&self) -> bool {
         self.detach == Some(true)
     }
@@ -95,7 +95,7 @@ impl WaitArgs {
 /// Options of `service ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// Options of every list. Filters: id, label, mode, name.
+    /// Common list options. Filter keys: id, label, mode, name.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -103,10 +103,10 @@ pub struct LsArgs {
 /// Options of `service ps`.
 #[derive(Debug, Args)]
 pub struct PsArgs {
-    /// Options of every list of tasks. Filters: desired-state, id, name, node.
+    /// Common task list options. Filter keys: desired-state, id, name, node.
     #[command(flatten)]
     pub tasks: TaskListArgs,
-    /// Services by id or name
+    /// Service names or IDs
     #[arg(required = true, value_name = "SERVICE")]
     pub services: Vec<String>,
 }
@@ -114,10 +114,10 @@ pub struct PsArgs {
 /// Options of `service inspect`.
 #[derive(Debug, Args)]
 pub struct ServiceInspectArgs {
-    /// Options of every inspection.
+    /// Common inspect options.
     #[command(flatten)]
     pub inspect: InspectArgs,
-    /// Services by id or name
+    /// Service names or IDs
     #[arg(required = true, value_name = "SERVICE")]
     pub services: Vec<String>,
 }
@@ -125,10 +125,10 @@ pub struct ServiceInspectArgs {
 /// Options of `service scale`.
 #[derive(Debug, Args)]
 pub struct ScaleArgs {
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// Services and how many replicas each is to have
+    /// Services with their desired number of replicas
     #[arg(required = true, value_name = "SERVICE=REPLICAS")]
     pub targets: Vec<String>,
 }
@@ -136,95 +136,95 @@ pub struct ScaleArgs {
 /// Options of `service explain`.
 #[derive(Debug, Args)]
 pub struct ExplainArgs {
-    /// Options of every list. Filters: fits (true or false), node.
+    /// Common list options. Filter keys: fits (true or false), node.
     #[command(flatten)]
     pub list: ListArgs,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
 /// Options of `service leave-data`.
 #[derive(Debug, Args)]
 pub struct LeaveDataArgs {
-    /// A service by id or name: all its tasks that wait. With a slot, as in 'db.2', only that one
+    /// Service name or ID for all its waiting tasks, or a single slot such as db.2
     #[arg(value_name = "SERVICE[.SLOT]")]
     pub target: String,
 }
 
-/// What can be done to a rollout.
+/// Subcommands of `service rollout`.
 #[derive(Debug, Subcommand)]
 pub enum RolloutCommand {
-    /// Wait until an update or rollback is over and all tasks run, and exit with 1 if it failed
-    #[command(after_help = "To wait no longer than a while: timeout 5m shoal service rollout status SERVICE")]
+    /// Wait until an update or rollback completes and all tasks are running; exit with code 1 if it fails
+    #[command(after_help = "To limit the wait, run: timeout 5m shoal service rollout status SERVICE")]
     Status(RolloutStatusArgs),
-    /// Replace no further task until it is resumed
+    /// Pause a rollout; no more tasks are replaced until it is resumed
     Pause(PauseArgs),
-    /// Go on after a pause, or after tasks failed
+    /// Resume a rollout that was paused manually or by task failures
     Resume(RolloutTargetArgs),
-    /// End an update and bring back the spec before it
+    /// Cancel an update and roll back to the previous spec
     Cancel(RolloutTargetArgs),
 }
 
 /// Options of `service rollout status`.
 #[derive(Debug, Args)]
 pub struct RolloutStatusArgs {
-    /// Do not show progress
+    /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
 /// Options of `service rollout pause`.
 #[derive(Debug, Args)]
 pub struct PauseArgs {
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
-/// Options of what brings a rollout on.
+/// Options of `service promote`, `service rollout resume` and `service rollout cancel`.
 #[derive(Debug, Args)]
 pub struct RolloutTargetArgs {
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
 /// Options of `service history`.
 #[derive(Debug, Args)]
 pub struct HistoryArgs {
-    /// Options of every list.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
-    /// Show the spec of one revision as JSON
+    /// Print the spec of this revision as JSON
     #[arg(long, value_name = "REVISION", conflicts_with_all = ["format", "quiet", "filters"])]
     pub revision: Option<String>,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
 /// Options of `service rollback`.
 #[derive(Debug, Args)]
 pub struct RollbackServiceArgs {
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The revision to bring back, as 'service history' counts them
+    /// Revision to roll back to, as listed by 'service history' [default: the previous spec]
     #[arg(long, value_name = "REVISION")]
     pub to: Option<String>,
-    /// Bring back the number of replicas too
+    /// Also restore the number of replicas
     #[arg(long)]
     pub with_replicas: bool,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }
 
 /// Options of `service rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Services by id or name
+    /// Service names or IDs
     #[arg(required = true, value_name = "SERVICE")]
     pub services: Vec<String>,
 }
@@ -232,31 +232,31 @@ pub struct RmArgs {
 /// Options of `service logs`.
 #[derive(Debug, Args)]
 pub struct LogsArgs {
-    /// Go on with what is written from now on
+    /// Keep streaming new log output
     #[arg(short, long)]
     pub follow: bool,
-    /// Show ids of nodes instead of names
+    /// Show node IDs instead of resolving them to names
     #[arg(long)]
     pub no_resolve: bool,
-    /// Leave ids of tasks out
+    /// Omit task IDs
     #[arg(long)]
     pub no_task_ids: bool,
-    /// Do not shorten ids
+    /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
-    /// Print lines as they were written, without names
+    /// Print log lines unformatted, without name prefixes
     #[arg(long)]
     pub raw: bool,
-    /// Only what was written since a time (2026-01-02T13:23:37Z) or a while ago (42m)
+    /// Show logs since this time: an RFC 3339 or Unix timestamp, or a relative duration such as 42m
     #[arg(long, value_name = "TIME")]
     pub since: Option<String>,
-    /// Lines to show from the end of each task's log, or 'all'
+    /// Number of most recent lines to show per task, or 'all'
     #[arg(short = 'n', long, value_name = "LINES", default_value = "all")]
     pub tail: String,
-    /// Show when each line was written
+    /// Prefix each line with its timestamp
     #[arg(short, long)]
     pub timestamps: bool,
-    /// A service by id or name, or a task by id
+    /// Service name or ID, or task ID
     #[arg(value_name = "SERVICE|TASK")]
     pub target: String,
 }

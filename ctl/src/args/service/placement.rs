@@ -1,18 +1,19 @@
-//! What a task's node must have, and how many tasks stay up.
+//! Placement and availability options.
 
 use super::RulesArgs;
 use clap::Args;
 
-/// Options about nodes that `service create` and `service update` share.
+/// Placement options shared by `service create` and `service update`.
 #[derive(Debug, Default, Args)]
 pub struct PlacementArgs {
-    /// Tasks that stay up through updates, rollbacks and drains: a number or a share such as 50% (0 is none)
+    /// Minimum tasks to keep running during updates, rollbacks and drains: a count, or a percentage such as
+    /// 50%; 0 means no minimum
     #[arg(long, value_name = "TASKS")]
     pub min_available: Option<String>,
-    /// Platforms that the image runs on, with commas between them (linux/amd64; '' is any)
+    /// Comma-separated platforms that the image supports, such as linux/amd64; '' allows any
     #[arg(long, value_name = "PLATFORM")]
     pub platform: Option<String>,
-    /// What else is asked of their nodes.
+    /// Affinities, tolerations and scheduling strategy.
     #[command(flatten)]
     pub rules: RulesArgs,
 }

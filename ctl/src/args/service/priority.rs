@@ -1,18 +1,18 @@
-//! How important a service is beside others.
+//! Priority and preemption options.
 
 use clap::Args;
 
-/// Options that `service create` and `service update` share.
+/// Priority options shared by `service create` and `service update`.
 #[derive(Debug, Default, Args)]
 pub struct PriorityArgs {
-    /// How important its tasks are, from -1000 to 1000 (a new service has 0)
+    /// Scheduling priority of the tasks, from -1000 to 1000 [default: 0]
     ///
-    /// Tasks of services with a higher priority are placed first. Where there is no room for one, less important ones on one
-    /// node are stopped to make it: as few as will do, and as far as possible none that --min-available keeps up. They are
-    /// replaced elsewhere, or wait.
+    /// Tasks with a higher priority are scheduled first. If no node has capacity for a task, lower-priority
+    /// tasks on one node are preempted: as few as necessary and, where possible, none protected by
+    /// --min-available. Preempted tasks are rescheduled on other nodes or stay pending.
     #[arg(long, value_name = "NUMBER", allow_negative_numbers = true)]
     pub priority: Option<String>,
-    /// Whether less important tasks may be stopped to make room: lower or never (a new service has lower)
+    /// Preemption policy: lower (stop lower-priority tasks to free capacity) or never [default: lower]
     #[arg(long, value_name = "POLICY")]
     pub preemption: Option<String>,
 }

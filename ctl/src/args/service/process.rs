@@ -1,26 +1,26 @@
-//! Options of how the containers' main process is run, and those that are for Windows only.
+//! Options for the container's main process, and Windows-only options.
 
 use clap::{ArgAction, Args};
 
-/// How the main process is run.
+/// Options for the container's main process.
 #[derive(Debug, Default, Args)]
 pub struct ProcessArgs {
-    /// Run a small init as the containers' first process, which forwards signals and collects processes that ended
+    /// Run a minimal init as PID 1 in each container to forward signals and reap zombie processes
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub init: Option<bool>,
-    /// Give the containers a terminal; what is written to it is the log
+    /// Allocate a pseudo-terminal (TTY) for each container; its output goes to the log
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub tty: Option<bool>,
-    /// Keep the containers' standard input open, so that 'shoal attach' can write to it
+    /// Keep the containers' stdin open for 'shoal attach'
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]
     pub interactive: Option<bool>,
-    /// Windows' own.
+    /// Windows only; accepted for Docker compatibility.
     #[arg(long, hide = true)]
     pub credential_spec: Option<String>,
-    /// Windows' own.
+    /// Windows only; accepted for Docker compatibility.
     #[arg(long, hide = true)]
     pub isolation: Option<String>,
 }

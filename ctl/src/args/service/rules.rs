@@ -1,34 +1,39 @@
-//! What tasks are to be near and far from, which taints do not matter to them, and how a node is chosen.
+//! Affinity, anti-affinity, toleration and scheduling strategy options.
 
 use clap::Args;
 
-/// Rules of placement that `service create` and `service update` share.
+/// Placement rules shared by `service create` and `service update`.
 #[derive(Debug, Default, Args)]
 pub struct RulesArgs {
-    /// Have tasks near those of a service (service==db), or on nodes that are preferred (node.labels.disk==ssd,weight=50)
+    /// Co-locate tasks with another service (service==db), or prefer certain nodes
+    /// (node.labels.disk==ssd,weight=50)
     ///
-    /// TARGET is service==NAME or service.labels.NAME==VALUE: tasks go to nodes that have tasks of such services. With
-    /// within=node.labels.NAME it is enough that a node with the same value of the label has one. With weight=WEIGHT, from 1
-    /// to 100, they go elsewhere if no such node fits, and of several affinities that can't all be met the heaviest count. With
-    /// a weight TARGET may be a constraint too. The option may be repeated; in an update what is given replaces what there is,
-    /// and '' takes it away.
+    /// TARGET is service==NAME or service.labels.NAME==VALUE, and selects nodes that run a task of a matching
+    /// service. Adding within=node.labels.NAME extends the match to all nodes with the same value of that
+    /// label. Adding weight=WEIGHT (1 to 100) makes the rule a preference: tasks run elsewhere if no matching
+    /// node fits, and higher weights win when rules conflict. With a weight, TARGET can also be a placement
+    /// constraint. The option is repeatable. In an update, the given rules replace the existing ones, and ''
+    /// removes them.
     #[arg(long, value_name = "TARGET")]
     pub affinity: Vec<String>,
-    /// Have tasks on nodes without those of a service, or without a property (as --affinity)
+    /// Keep tasks away from another service's tasks, or from certain nodes (same syntax as --affinity)
     ///
-    /// The service's own name keeps its tasks apart from each other. Without a weight it holds both ways: no task of the other
-    /// service comes to where this one has any.
+    /// Name the service itself to keep its tasks apart from each other. Without a weight, the rule is
+    /// symmetric: tasks of the other service are also kept away from this service's tasks.
     #[arg(long, value_name = "TARGET")]
     pub anti_affinity: Vec<String>,
-    /// Tasks of the service at most on all nodes with the same value of a label (node.labels.rack=2; '' is no limit)
+    /// Maximum number of tasks across all nodes that share a label value, such as node.labels.rack=2; ''
+    /// removes the limit
     #[arg(long, value_name = "LABEL=COUNT")]
     pub max_replicas_per: Vec<String>,
-    /// Taints of nodes that do not matter: KEY[=VALUE][:EFFECT][,seconds=SECONDS], or * for all ('' is none)
+    /// Tolerate a node taint: KEY[=VALUE][:EFFECT][,seconds=SECONDS], or * for all taints; '' removes all
+    /// tolerations
     ///
-    /// With seconds, of KEY:NoExecute, tasks stay on such a node for so long, and no new ones come.
+    /// With KEY:NoExecute and seconds, running tasks stay on a tainted node for that long, and no new tasks
+    /// are scheduled on it.
     #[arg(long, value_name = "TOLERATION")]
     pub toleration: Vec<String>,
-    /// How a node is chosen among those that fit: spread, or binpack for the fullest ('' is as the cluster has it)
+    /// Scheduling strategy: spread, or binpack (the fullest node that fits); '' uses the cluster's strategy
     #[arg(long)]
     pub strategy: Option<String>,
 }

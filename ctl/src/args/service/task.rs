@@ -1,156 +1,161 @@
-//! Options that `service create` and `service update` share: what the tasks are and how they change.
+//! Options shared by `service create` and `service update`: the task spec and its restart, update and
+//! rollback policies.
 
 use super::{ContainerArgs, ImageArgs, PlacementArgs, PriorityArgs, ProcessArgs, RebalanceArg, ScheduleArgs};
 use clap::Args;
 
-/// What the tasks are.
+/// Task options.
 #[derive(Debug, Default, Args)]
 pub struct TaskArgs {
-    /// What their containers are.
+    /// Container options.
     #[command(flatten)]
     pub container: ContainerArgs,
-    /// Have the number of tasks follow their load: 'min=2,max=10,cpu=70', or off (keys are the options of 'service autoscale')
-    #[arg(long, value_name = "LOAD")]
+    /// Scale automatically by load, such as 'min=2,max=10,cpu=70', or 'off'; the keys are the options of
+    /// 'service autoscale'
+    #[arg(long, value_name = "SETTINGS")]
     pub autoscale: Option<String>,
-    /// Have more tasks at certain times: '0 8 * * 1-5,for=10h,min=5' ('none' ends that; see 'service autoscale --schedule')
-    #[arg(long, value_name = "TIMES")]
+    /// Scale on a cron schedule, such as '0 8 * * 1-5,for=10h,min=5'; 'none' removes all schedules (see
+    /// 'service autoscale --schedule')
+    #[arg(long, value_name = "SCHEDULE")]
     pub autoscale_schedule: Vec<String>,
-    /// How the service's name is answered: vip or dnsrr (a new service has vip)
+    /// Service discovery mode: vip (one virtual IP) or dnsrr (DNS round-robin) [default: vip]
     #[arg(long, value_name = "MODE")]
     pub endpoint_mode: Option<String>,
-    /// Processors a task may use at most (0.5; 0 is no limit)
+    /// CPU limit per task, such as 0.5; 0 means unlimited
     #[arg(long, value_name = "CPUS")]
     pub limit_cpu: Option<String>,
-    /// Memory a task may use at most (64m; 0 is no limit)
+    /// Memory limit per task, such as 64m; 0 means unlimited
     #[arg(long, value_name = "SIZE")]
     pub limit_memory: Option<String>,
-    /// Processes and threads a task may have at most (0 is no limit)
+    /// Maximum number of processes and threads per task; 0 means unlimited
     #[arg(long, value_name = "COUNT")]
     pub limit_pids: Option<String>,
-    /// Tasks of a job that run at the same time (all of them; with --mode replicated-job)
+    /// Maximum number of tasks of a replicated job to run concurrently [default: all replicas]
     #[arg(long, value_name = "COUNT")]
     pub max_concurrent: Option<String>,
-    /// How long a run of a job may take before it is stopped, or none (with a job's mode)
+    /// Maximum duration of a job run before it is stopped, or 'none' (job modes only)
     #[arg(long, value_name = "DURATION")]
     pub job_deadline: Option<String>,
-    /// Tasks of a run of a job that may fail before it is stopped, or none for any number (with a job's mode)
+    /// Number of failed tasks tolerated before a job run is stopped, or 'none' for no limit (job modes only)
     #[arg(long, value_name = "COUNT")]
     pub job_backoff_limit: Option<String>,
-    /// How long after its end a job is removed, or none to keep it (with a job's mode)
+    /// Remove a job this long after it finishes, or 'none' to keep it (job modes only)
     #[arg(long, value_name = "DURATION")]
     pub job_ttl: Option<String>,
-    /// When it runs by itself.
+    /// Job schedule options.
     #[command(flatten)]
     pub schedule: ScheduleArgs,
-    /// Number of tasks (a new service has 1)
+    /// Number of replicas (tasks) to run [default: 1]
     #[arg(long, value_name = "COUNT")]
     pub replicas: Option<String>,
-    /// Tasks of the service on one node at most (0 is no limit)
+    /// Maximum number of the service's tasks on one node; 0 means unlimited
     #[arg(long, value_name = "COUNT")]
     pub replicas_max_per_node: Option<String>,
-    /// Processors set aside for each task (0.5)
+    /// CPUs to reserve per task, such as 0.5
     #[arg(long, value_name = "CPUS")]
     pub reserve_cpu: Option<String>,
-    /// Memory set aside for each task (64m)
+    /// Memory to reserve per task, such as 64m
     #[arg(long, value_name = "SIZE")]
     pub reserve_memory: Option<String>,
-    /// Time a container gets to stop before it is killed (a new service has 10s)
+    /// Time to wait for a container to stop before killing it, such as 30s or 1m30s [default: 10s]
     #[arg(long, value_name = "DURATION")]
     pub stop_grace_period: Option<String>,
-    /// How their image is found.
+    /// Image resolution options.
     #[command(flatten)]
     pub image: ImageArgs,
-    /// How their main process is run.
+    /// Main process options.
     #[command(flatten)]
     pub process: ProcessArgs,
-    /// Where they run, and how many stay up.
+    /// Placement and availability options.
     #[command(flatten)]
     pub placement: PlacementArgs,
-    /// How important they are.
+    /// Priority and preemption options.
     #[command(flatten)]
     pub priority: PriorityArgs,
-    /// Whether they may be moved.
+    /// Rebalancing option.
     #[command(flatten)]
     pub rebalance: RebalanceArg,
-    /// What happens when a task ends.
+    /// Restart policy.
     #[command(flatten)]
     pub restart: RestartArgs,
-    /// How updates go.
+    /// Rolling update settings.
     #[command(flatten)]
     pub update: RolloutArgs,
-    /// How rollbacks go.
+    /// Rollback settings.
     #[command(flatten)]
     pub rollback: RollbackArgs,
 }
 
-/// What happens when a task ends.
+/// Restart policy options.
 #[derive(Debug, Default, Args)]
 pub struct RestartArgs {
-    /// When a task that ended is replaced: none, on-failure or any (a new service has any)
+    /// When to restart a task that exits: none, on-failure or any [default: any]
     #[arg(long, value_name = "CONDITION")]
     pub restart_condition: Option<String>,
-    /// Wait before a replacement starts; doubled with each failure in a row (a new service has 5s)
+    /// Delay before restarting a task; doubles with each consecutive failure [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub restart_delay: Option<String>,
-    /// Replacements made at most (0 is no limit)
+    /// Maximum number of restart attempts; 0 means unlimited [default: 0]
     #[arg(long, value_name = "COUNT")]
     pub restart_max_attempts: Option<String>,
-    /// Time over which replacements are counted (0s is for ever)
+    /// Time window in which restart attempts are counted; 0s means unbounded [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub restart_window: Option<String>,
 }
 
-/// How updates go.
+/// Rolling update options.
 #[derive(Debug, Default, Args)]
 pub struct RolloutArgs {
-    /// Wait after each task of an update (a new service has 0s)
+    /// Delay after updating each task [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub update_delay: Option<String>,
-    /// When too many tasks fail: pause, continue or rollback (a new service has pause)
+    /// Action when too many tasks fail during an update: pause, continue or rollback [default: pause]
     #[arg(long, value_name = "ACTION")]
     pub update_failure_action: Option<String>,
-    /// Share of failed tasks an update tolerates (0 to 1)
+    /// Fraction of tasks that may fail during an update, from 0 to 1 [default: 0]
     #[arg(long, value_name = "RATIO")]
     pub update_max_failure_ratio: Option<String>,
-    /// How long a new task is watched for failure (a new service has 5s)
+    /// Time to monitor each updated task for failure [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub update_monitor: Option<String>,
-    /// start-first or stop-first (a new service has stop-first)
+    /// Order in which an update replaces a task: start-first or stop-first [default: stop-first]
     #[arg(long, value_name = "ORDER")]
     pub update_order: Option<String>,
-    /// Tasks that get a new spec first; the others wait for 'service promote' (a new service has 0)
+    /// Number of canary tasks to update first; the rest wait for 'service promote' [default: 0]
     #[arg(long, value_name = "COUNT")]
     pub update_canary: Option<String>,
-    /// Time a new task has until it runs; then it counts as failed (a new service has 10m, 0s is for ever)
+    /// Time allowed for an updated task to start running before it counts as failed; 0s means no deadline
+    /// [default: 10m]
     #[arg(long, value_name = "DURATION")]
     pub update_progress_deadline: Option<String>,
-    /// Tasks updated at the same time; 0 is all of them (a new service has 1)
+    /// Number of tasks to update at a time; 0 updates all at once [default: 1]
     #[arg(long, value_name = "COUNT")]
     pub update_parallelism: Option<String>,
 }
 
-/// How rollbacks go.
+/// Rollback options.
 #[derive(Debug, Default, Args)]
 pub struct RollbackArgs {
-    /// Wait after each task of a rollback (a new service has 0s)
+    /// Delay after rolling back each task [default: 0s]
     #[arg(long, value_name = "DURATION")]
     pub rollback_delay: Option<String>,
-    /// When too many tasks fail: pause or continue (a new service has pause)
+    /// Action when too many tasks fail during a rollback: pause or continue [default: pause]
     #[arg(long, value_name = "ACTION")]
     pub rollback_failure_action: Option<String>,
-    /// Share of failed tasks a rollback tolerates (0 to 1)
+    /// Fraction of tasks that may fail during a rollback, from 0 to 1 [default: 0]
     #[arg(long, value_name = "RATIO")]
     pub rollback_max_failure_ratio: Option<String>,
-    /// How long a task is watched for failure (a new service has 5s)
+    /// Time to monitor each rolled-back task for failure [default: 5s]
     #[arg(long, value_name = "DURATION")]
     pub rollback_monitor: Option<String>,
-    /// start-first or stop-first (a new service has stop-first)
+    /// Order in which a rollback replaces a task: start-first or stop-first [default: stop-first]
     #[arg(long, value_name = "ORDER")]
     pub rollback_order: Option<String>,
-    /// Time a new task has until it runs; then it counts as failed (a new service has 10m, 0s is for ever)
+    /// Time allowed for a rolled-back task to start running before it counts as failed; 0s means no deadline
+    /// [default: 10m]
     #[arg(long, value_name = "DURATION")]
     pub rollback_progress_deadline: Option<String>,
-    /// Tasks rolled back at the same time; 0 is all of them (a new service has 1)
+    /// Number of tasks to roll back at a time; 0 rolls back all at once [default: 1]
     #[arg(long, value_name = "COUNT")]
     pub rollback_parallelism: Option<String>,
 }

@@ -1,142 +1,144 @@
-//! `shoal service update`.
+//! Arguments of `shoal service update`.
 
 use super::{ConfinementEdits, TaskArgs, WaitArgs, create::WAITING};
 use clap::Args;
 
-/// Options of `service update`. What is not given stays as it is.
+/// Options of `service update`. Omitted options keep their current values.
 #[derive(Debug, Args)]
-// A number below zero is a wrong number, not an unknown option.
+// Parse a negative number as a value, not as an unknown flag.
 #[command(after_help = WAITING, allow_negative_numbers = true)]
 pub struct UpdateArgs {
-    /// New command arguments
+    /// Replace the command arguments
     #[arg(long, value_name = "COMMAND", allow_hyphen_values = true)]
     pub args: Option<String>,
-    /// Add or replace an environment variable (NAME=VALUE)
+    /// Add or update an environment variable (NAME=VALUE)
     #[arg(long, value_name = "VARIABLE")]
     pub env_add: Vec<String>,
-    /// Remove an environment variable
+    /// Remove an environment variable by name
     #[arg(long, value_name = "NAME")]
     pub env_rm: Vec<String>,
-    /// Add or replace a label of the service (KEY=VALUE)
+    /// Add or update a service label (KEY=VALUE)
     #[arg(long, value_name = "LABEL")]
     pub label_add: Vec<String>,
-    /// Remove a label of the service
+    /// Remove a service label by key
     #[arg(long, value_name = "KEY")]
     pub label_rm: Vec<String>,
-    /// Add or replace a label of the containers (KEY=VALUE)
+    /// Add or update a container label (KEY=VALUE)
     #[arg(long, value_name = "LABEL")]
     pub container_label_add: Vec<String>,
-    /// Remove a label of the containers
+    /// Remove a container label by key
     #[arg(long, value_name = "KEY")]
     pub container_label_rm: Vec<String>,
-    /// Add a placement constraint (as with 'service create --constraint')
+    /// Add a placement constraint (see 'service create --constraint')
     #[arg(long, value_name = "CONSTRAINT")]
     pub constraint_add: Vec<String>,
     /// Remove a placement constraint
     #[arg(long, value_name = "CONSTRAINT")]
     pub constraint_rm: Vec<String>,
-    /// Add a placement preference
+    /// Add a placement preference, such as spread=node.labels.zone
     #[arg(long, value_name = "PREFERENCE")]
     pub placement_pref_add: Vec<String>,
     /// Remove a placement preference
     #[arg(long, value_name = "PREFERENCE")]
     pub placement_pref_rm: Vec<String>,
-    /// Set aside things that nodes offer by a name, or another number of them (KIND=COUNT)
+    /// Add or update a generic resource reservation (KIND=COUNT)
     #[arg(long, value_name = "RESOURCE")]
     pub generic_resource_add: Vec<String>,
-    /// Set nothing of this kind aside any more
+    /// Remove a generic resource reservation
     #[arg(long, value_name = "KIND")]
     pub generic_resource_rm: Vec<String>,
-    /// Add a further group of the containers' user
+    /// Add a supplementary group for the container user
     #[arg(long, value_name = "GROUP")]
     pub group_add: Vec<String>,
-    /// Remove a further group
+    /// Remove a supplementary group
     #[arg(long, value_name = "GROUP")]
     pub group_rm: Vec<String>,
-    /// Add a line to the containers' /etc/hosts (NAME:ADDRESS or NAME:host-gateway)
+    /// Add an /etc/hosts entry (NAME:ADDRESS or NAME:host-gateway)
     #[arg(long, value_name = "HOST")]
     pub host_add: Vec<String>,
-    /// Remove a name, or one of its addresses, from the containers' /etc/hosts (NAME or NAME:ADDRESS)
+    /// Remove all /etc/hosts entries for a name (NAME), or a single one (NAME:ADDRESS)
     #[arg(long, value_name = "HOST")]
     pub host_rm: Vec<String>,
-    /// Add a name server for names outside of the cluster
+    /// Add a DNS server for names outside the cluster
     #[arg(long, value_name = "ADDRESS")]
     pub dns_add: Vec<String>,
-    /// Remove a name server
+    /// Remove a DNS server
     #[arg(long, value_name = "ADDRESS")]
     pub dns_rm: Vec<String>,
-    /// Add an option to the containers' resolv.conf
+    /// Add a DNS resolver option to resolv.conf
     #[arg(long, value_name = "OPTION")]
     pub dns_option_add: Vec<String>,
-    /// Remove an option from the containers' resolv.conf
+    /// Remove a DNS resolver option from resolv.conf
     #[arg(long, value_name = "OPTION")]
     pub dns_option_rm: Vec<String>,
-    /// Add a domain in which the containers look for names
+    /// Add a DNS search domain
     #[arg(long, value_name = "DOMAIN")]
     pub dns_search_add: Vec<String>,
-    /// Remove a domain in which the containers look for names
+    /// Remove a DNS search domain
     #[arg(long, value_name = "DOMAIN")]
     pub dns_search_rm: Vec<String>,
-    /// Add or replace a kernel setting of the containers' own (NAME=VALUE)
+    /// Add or update a namespaced kernel parameter (NAME=VALUE)
     #[arg(long, value_name = "SETTING")]
     pub sysctl_add: Vec<String>,
-    /// Remove a kernel setting
+    /// Remove a kernel parameter by name
     #[arg(long, value_name = "NAME")]
     pub sysctl_rm: Vec<String>,
-    /// Add or replace a limit on each process (NAME=SOFT[:HARD])
+    /// Add or update a ulimit (NAME=SOFT[:HARD])
     #[arg(long, value_name = "LIMIT")]
     pub ulimit_add: Vec<String>,
-    /// Remove a limit on each process
+    /// Remove a ulimit by name
     #[arg(long, value_name = "NAME")]
     pub ulimit_rm: Vec<String>,
-    /// Add a secret, or have the containers find its newest content (NAME, or source=,target=,uid=,gid=,mode=)
+    /// Add a secret, or switch to its latest version (NAME, or
+    /// source=NAME,target=TARGET,uid=UID,gid=GID,mode=MODE)
     #[arg(long, value_name = "SECRET")]
     pub secret_add: Vec<String>,
-    /// Remove a secret
+    /// Remove a secret from the service
     #[arg(long, value_name = "SECRET")]
     pub secret_rm: Vec<String>,
-    /// Add a config, or have the containers find its newest content (NAME, or source=,target=,uid=,gid=,mode=)
+    /// Add a config, or switch to its latest version (NAME, or
+    /// source=NAME,target=TARGET,uid=UID,gid=GID,mode=MODE)
     #[arg(long, value_name = "CONFIG")]
     pub config_add: Vec<String>,
-    /// Remove a config
+    /// Remove a config from the service
     #[arg(long, value_name = "CONFIG")]
     pub config_rm: Vec<String>,
-    /// Add a mount, or replace the one with the same target
+    /// Add a mount, or replace the one with the same target (see 'service create --mount')
     #[arg(long, value_name = "MOUNT")]
     pub mount_add: Vec<String>,
-    /// Remove the mount with this target
+    /// Remove a mount by target path
     #[arg(long, value_name = "TARGET")]
     pub mount_rm: Vec<String>,
-    /// Connect the containers to a network, or replace their aliases there
+    /// Attach the service to a network, or replace its aliases on that network
     #[arg(long, value_name = "NETWORK")]
     pub network_add: Vec<String>,
-    /// Take the containers out of a network
+    /// Detach the service from a network
     #[arg(long, value_name = "NETWORK")]
     pub network_rm: Vec<String>,
-    /// Publish a port, or replace what is published for its target (as with 'service create --publish')
+    /// Publish a port, or replace the one with the same target port (see 'service create --publish')
     #[arg(long, value_name = "PORT")]
     pub publish_add: Vec<String>,
-    /// Stop publishing a target port (TARGET[/PROTOCOL])
+    /// Unpublish a port by target port (TARGET[/PROTOCOL])
     #[arg(long, value_name = "TARGET")]
     pub publish_rm: Vec<String>,
-    /// New image
+    /// Image to update the service to
     #[arg(long)]
     pub image: Option<String>,
-    /// Replace every task, even if nothing else changes
+    /// Force a rolling update that replaces every task, even if nothing has changed
     #[arg(long)]
     pub force: bool,
-    /// Bring back the spec before the last update
+    /// Roll back to the spec before the last update
     #[arg(long)]
     pub rollback: bool,
-    /// How closely the containers are confined.
+    /// Changes to devices and security options.
     #[command(flatten)]
     pub confinement: ConfinementEdits,
-    /// What the tasks are.
+    /// Task options.
     #[command(flatten)]
     pub task: TaskArgs,
-    /// Whether to wait.
+    /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
-    /// The service by id or name
+    /// Service name or ID
     pub service: String,
 }

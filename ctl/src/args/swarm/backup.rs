@@ -1,40 +1,40 @@
-//! `shoal swarm backup`: the cluster's state in a file, and back.
+//! Arguments of `shoal swarm backup`, which backs up and restores the cluster state.
 
 use clap::{Args, Subcommand};
 
-/// The verbs.
+/// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum BackupCommand {
-    /// Write a backup now: every manager into its own folder, or one into a file
+    /// Create a backup now, in a file or in every manager's backup directory
     Create(CreateArgs),
-    /// List the backups of this node
+    /// List the backups on this node
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Restore a backup for a try, into a folder that is thrown away
+    /// Verify a backup by restoring it into a temporary directory
     Verify(VerifyArgs),
-    /// Make a cluster of a backup, with this node as its only manager
+    /// Restore a cluster from a backup, with this node as its only manager
     ///
-    /// Nodes find it if it has the address of a manager that they know. Their containers run on; those that the backup
-    /// does not know are stopped after ten minutes.
+    /// Nodes reconnect if this node has the address of a manager that they know. Their containers keep
+    /// running; containers that are not in the backup are stopped after ten minutes.
     Restore(RestoreArgs),
-    /// Print the key that the cluster's backups are encrypted with: keep it outside of the cluster
+    /// Print the backup encryption key; store it outside the cluster
     Key,
 }
 
 /// Options of `swarm backup create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Where to write it
+    /// File to write the backup to [default: every manager writes to its own backup directory]
     pub file: Option<String>,
 }
 
 /// Options of `swarm backup ls`.
 #[derive(Debug, Args)]
 pub struct LsArgs {
-    /// 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
-    /// Only show the files
+    /// Print only the backup files
     #[arg(short, long)]
     pub quiet: bool,
 }
@@ -42,37 +42,37 @@ pub struct LsArgs {
 /// Options of `swarm backup verify`.
 #[derive(Debug, Args)]
 pub struct VerifyArgs {
-    /// Where the key is.
+    /// Backup key options.
     #[command(flatten)]
     pub key: KeyArgs,
-    /// The backup
+    /// Backup file
     pub file: String,
 }
 
 /// Options of `swarm backup restore`.
 #[derive(Debug, Args)]
 pub struct RestoreArgs {
-    /// Where the key is.
+    /// Backup key options.
     #[command(flatten)]
     pub key: KeyArgs,
-    /// Address other nodes reach this one at (ADDRESS[:PORT]) [default: found by the daemon]
+    /// Address advertised to other nodes (ADDRESS[:PORT]) [default: detected by the daemon]
     #[arg(long, value_name = "ADDRESS")]
     pub advertise_addr: Option<String>,
-    /// Address to listen at (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
+    /// Listen address for cluster traffic (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
-    /// Address other nodes send container traffic to [default: the advertised one]
+    /// Address for container traffic from other nodes [default: the advertised address]
     #[arg(long, value_name = "ADDRESS")]
     pub data_path_addr: Option<String>,
-    /// The backup
+    /// Backup file
     pub file: String,
 }
 
-/// Where the key is. It is no argument, which other users of the machine could see.
+/// Source of the backup key. The key is never an argument, because other local users could read it.
 #[derive(Debug, Default, Args)]
 pub struct KeyArgs {
-    /// File with the key that 'shoal swarm backup key' printed, or - for standard input [default: SHOAL_BACKUP_KEY in the
-    /// environment]
+    /// File containing the key from 'shoal swarm backup key', or '-' for stdin [default: the key in
+    /// $SHOAL_BACKUP_KEY]
     #[arg(long, value_name = "FILE")]
     pub key_file: Option<String>,
 }

@@ -1,4 +1,4 @@
-//! `shoal swarm join-token`: what lets nodes in.
+//! Arguments of `shoal swarm join-token`.
 
 use crate::args::context::LsArgs;
 use clap::{Args, Subcommand, ValueEnum};
@@ -7,33 +7,33 @@ use clap::{Args, Subcommand, ValueEnum};
 #[derive(Debug, Args)]
 #[command(args_conflicts_with_subcommands = true, subcommand_negates_reqs = true)]
 pub struct JoinTokenArgs {
-    /// What else there is to do with tokens.
+    /// Subcommand for limited join tokens.
     #[command(subcommand)]
     pub command: Option<JoinTokenCommand>,
-    /// Only show the token
+    /// Print only the token
     #[arg(short, long)]
     pub quiet: bool,
-    /// Make a new token; the old one lets nobody in any more
+    /// Rotate the join token, invalidating the old one
     #[arg(long, conflicts_with_all = ["expires", "uses"])]
     pub rotate: bool,
-    /// Make another token that lets nodes in for so long
+    /// Create an additional token that expires after this duration
     #[arg(long, value_name = "DURATION")]
     pub expires: Option<String>,
-    /// Make another token that lets in so many nodes
+    /// Create an additional token that admits at most this many nodes
     #[arg(long, value_name = "COUNT")]
     pub uses: Option<String>,
-    /// What the token makes of a node
+    /// Role of the nodes that join with the token
     #[arg(required = true)]
     pub role: Option<TokenRole>,
 }
 
-/// What there is to do with tokens that have bounds.
+/// Subcommands for limited join tokens.
 #[derive(Debug, Subcommand)]
 pub enum JoinTokenCommand {
-    /// List the tokens that were made with --expires or --uses, and are still good
+    /// List the valid tokens created with --expires or --uses
     #[command(visible_alias = "list")]
     Ls(LsArgs),
-    /// Revoke such tokens: they let nobody in any more
+    /// Revoke tokens created with --expires or --uses
     #[command(visible_alias = "revoke")]
     Rm(RmArgs),
 }
@@ -41,16 +41,16 @@ pub enum JoinTokenCommand {
 /// Options of `swarm join-token rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// By the id that 'ls' shows
+    /// Token IDs, as shown by 'shoal swarm join-token ls'
     #[arg(required = true, value_name = "TOKEN")]
     pub tokens: Vec<String>,
 }
 
-/// What a token makes of a node.
+/// Role that a join token assigns to a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
 pub enum TokenRole {
     /// Runs tasks
     Worker,
-    /// Also keeps the state and answers calls
+    /// Runs tasks, stores the cluster state and serves the API
     Manager,
 }

@@ -1,28 +1,30 @@
-//! Moving tasks to nodes that have fewer.
+//! Arguments of `shoal swarm rebalance`, and the cluster's rebalancing settings.
 
 use clap::Args;
 
-/// Whether the cluster moves tasks of its own accord, and how gently.
+/// Mode and rate limits of automatic rebalancing.
 #[derive(Debug, Default, Args)]
 pub struct RebalanceSettings {
-    /// Whether tasks are moved to nodes that have fewer, such as new ones: off or gradual (a new cluster has off)
+    /// Automatically move tasks to nodes that run fewer, such as new nodes: off or gradual [default: off]
     ///
-    /// Moves spread tasks as the scheduler would, and keep constraints, volumes and --min-available. A task serves until its
-    /// replacement does, also in services that are updated stop-first, unless both can't be there at once. 'shoal swarm rebalance
-    /// --dry-run' shows what would be moved, which tasks would be stopped first, and what has to stay. 'shoal service update
-    /// --rebalance=false' is for programs of which two must not run at once.
+    /// Rebalancing spreads tasks as the scheduler would and respects constraints, volumes and
+    /// --min-available. A task keeps serving until its replacement is ready, even in stop-first services,
+    /// unless the two cannot run at the same time. 'shoal swarm rebalance --dry-run' shows which tasks would
+    /// move, which would be stopped first and which cannot move. Use 'shoal service update --rebalance=false'
+    /// for services that must never run two instances at once.
     #[arg(long, value_name = "MODE")]
     pub rebalance: Option<String>,
-    /// Tasks on the move at the same time; of one service no more than its --update-parallelism (a new cluster has 1)
+    /// Maximum number of tasks moved at once; each service is also limited by its --update-parallelism
+    /// [default: 1]
     #[arg(long, value_name = "COUNT")]
     pub rebalance_moves: Option<String>,
-    /// How long a task has run before it may be moved (a new cluster has 10m)
+    /// Minimum uptime before a task can be moved [default: 10m]
     #[arg(long, value_name = "DURATION")]
     pub rebalance_min_uptime: Option<String>,
-    /// Wait between two moves (a new cluster has 1m)
+    /// Delay between moves [default: 1m]
     #[arg(long, value_name = "DURATION")]
     pub rebalance_cooldown: Option<String>,
-    /// Wait between two moves of tasks of the same service (a new cluster has 10m)
+    /// Delay between moves within the same service [default: 10m]
     #[arg(long, value_name = "DURATION")]
     pub rebalance_service_cooldown: Option<String>,
 }
@@ -30,16 +32,16 @@ pub struct RebalanceSettings {
 /// Options of `swarm rebalance`.
 #[derive(Debug, Args)]
 pub struct RebalanceArgs {
-    /// Only show which tasks would be moved, and what that gains
+    /// Show which tasks would move and how the balance would improve, without moving them
     #[arg(long, conflicts_with_all = ["detach", "stop"])]
     pub dry_run: bool,
-    /// Exit at once instead of waiting until nothing is left to move
+    /// Return immediately instead of waiting for rebalancing to complete
     #[arg(short, long, conflicts_with = "stop")]
     pub detach: bool,
-    /// Move no further task; those under way come to their end
+    /// Stop rebalancing; moves in progress are completed
     #[arg(long)]
     pub stop: bool,
-    /// How --dry-run shows the moves: 'table', 'table TEMPLATE', 'json' or a Go template
+    /// Output format for --dry-run: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long, requires = "dry_run")]
     pub format: Option<String>,
 }
