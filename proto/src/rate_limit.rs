@@ -16,7 +16,7 @@ pub struct Rate {
 
 /// Says that it was too often.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("too many calls: at most {per_second} a second are answered; wait {} ms", wait.as_millis().max(1))]
+#[error("too many requests: the rate limit is {per_second} per second; retry in {} ms", wait.as_millis().max(1))]
 pub struct TooOften {
     /// How often it may be.
     pub per_second: u32,

@@ -15,7 +15,7 @@ pub struct TmpfsOptions<'a> {
 
 /// Says what is no mode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a mode: write octal digits, such as 1777")]
+#[error("`{0}` is not a mode: expected octal digits, such as 1777")]
 pub struct ModeError(String);
 
 impl<'a> TmpfsOptions<'a> {

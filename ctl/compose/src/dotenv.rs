@@ -61,7 +61,7 @@ enum Written {
 
 #[derive(Debug, thiserror::Error)]
 enum DotenvError {
-    #[error("`{0}` is not a variable: write NAME=VALUE, the name of letters, digits, `_`, `.` and `-`")]
+    #[error("`{0}` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`")]
     Name(String),
     #[error("the {0} quote of {1} is never closed")]
     OpenQuote(char, String),
@@ -205,8 +205,8 @@ mod tests {
         assert_eq!(
             errors,
             [
-                ".env:2:1: `2B=x` is not a variable: write NAME=VALUE, the name of letters, digits, `_`, `.` and `-`",
-                ".env:3:1: `C x` is not a variable: write NAME=VALUE, the name of letters, digits, `_`, `.` and `-`",
+                ".env:2:1: `2B=x` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`",
+                ".env:3:1: `C x` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`",
                 ".env:4:1: `b` follows the closing quote of D: quote the whole value",
                 ".env:5:1: variable F is required: please",
                 ".env:6:1: the ' quote of G is never closed",

@@ -32,7 +32,7 @@ impl<'a> Fields<'a> {
                 report.error(
                     &node.place,
                     &path,
-                    format!("this must be a map of keys with values, and is {}", other.kind()),
+                    format!("expected a map, got {}", other.kind()),
                 );
                 None
             }
@@ -57,7 +57,7 @@ impl<'a> Fields<'a> {
         self.report.error(
             &node.place,
             &self.at(key),
-            format!("is another name for {other}: give one of them"),
+            format!("is an alias of {other}: set only one of them"),
         );
     }
 
@@ -65,7 +65,7 @@ impl<'a> Fields<'a> {
     pub fn wrong(&self, key: &str, node: &Node, expected: &str) {
         let kind = node.value.kind();
         let hint = match node.value {
-            Value::Bool(_) | Value::Int(_) | Value::Float(_) if expected.contains("text") => {
+            Value::Bool(_) | Value::Int(_) | Value::Float(_) if expected.contains("string") => {
                 ": put it in quotes"
             }
             _ => "",
@@ -73,7 +73,7 @@ impl<'a> Fields<'a> {
         self.report.error(
             &node.place,
             &self.at(key),
-            format!("this must be {expected}, and is {kind}{hint}"),
+            format!("expected {expected}, got {kind}{hint}"),
         );
     }
 
@@ -93,12 +93,12 @@ impl<'a> Fields<'a> {
 
     /// A text.
     pub fn text(&self, key: &'static str) -> Option<At<String>> {
-        self.read(key, "a text", |node| node.as_text().map(str::to_owned))
+        self.read(key, "a string", |node| node.as_text().map(str::to_owned))
     }
 
     /// A text or a number, as a text.
     pub fn text_or_number(&self, key: &'static str) -> Option<At<String>> {
-        self.read(key, "a text or a number", |node| match node.value {
+        self.read(key, "a string or a number", |node| match node.value {
             Value::Bool(_) => None,
             _ => node.scalar_text(),
         })
@@ -106,7 +106,7 @@ impl<'a> Fields<'a> {
 
     /// A whole number, which may be in quotes.
     pub fn number(&self, key: &'static str) -> Option<At<i128>> {
-        self.read(key, "a whole number", |node| match &node.value {
+        self.read(key, "an integer", |node| match &node.value {
             Value::Int(number) => Some(*number),
             Value::Float(number) if number.fract() == 0.0 && number.abs() < 1e15 => Some(*number as i128),
             Value::Text(text) => text.trim().parse().ok(),
@@ -159,7 +159,7 @@ impl<'a> Fields<'a> {
             match one.scalar_text() {
                 Some(value) => texts.push(At { value, place: one.place.clone(), path }),
                 None => {
-                    let message = format!("this must be a text, and is {}", one.value.kind());
+                    let message = format!("expected a string, got {}", one.value.kind());
                     self.report.error(&one.place, &path, message);
                 }
             }
@@ -181,7 +181,7 @@ impl<'a> Fields<'a> {
             match value {
                 Some(value) => pairs.push((name.text.clone(), At { value, place: one.place.clone(), path })),
                 None => {
-                    let message = format!("this must be a text or a number, and is {}", one.value.kind());
+                    let message = format!("expected a string or a number, got {}", one.value.kind());
                     self.report.error(&one.place, &path, message);
                 }
             }
@@ -236,7 +236,7 @@ impl<'a> Fields<'a> {
             if let Some((key, node)) = self.map.entry(key)
                 && !means_nothing(node)
             {
-                self.report.warn(&key.place, &self.at(&key.text), format!("not honoured: {why}"));
+                self.report.warn(&key.place, &self.at(&key.text), format!("ignored: {why}"));
             }
         }
     }
@@ -261,12 +261,12 @@ impl<'a> Fields<'a> {
                     format!(": did you mean {near}?")
                 }
                 _ if self.path.as_str().is_empty() && key.text == "apiVersion" => {
-                    ": this is a manifest of Kubernetes, and stacks are made of Compose files".to_owned()
+                    ": this is a Kubernetes manifest, but a stack requires a Compose file".to_owned()
                 }
-                _ if self.path.as_str().is_empty() => ": keys of your own begin with x-".to_owned(),
-                _ => format!(": the keys here are {}", known.iter().copied().collect::<Vec<_>>().join(", ")),
+                _ if self.path.as_str().is_empty() => ": extension keys must start with x-".to_owned(),
+                _ => format!(": valid keys are {}", known.iter().copied().collect::<Vec<_>>().join(", ")),
             };
-            self.report.error(&key.place, &self.at(&key.text), format!("there is no such key{hint}"));
+            self.report.error(&key.place, &self.at(&key.text), format!("unknown key{hint}"));
         }
     }
 }

@@ -13,14 +13,14 @@ pub struct Filled {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum InterpolationError {
     /// A `$` begins nothing.
-    #[error("`{0}` has a `$` that names no variable: write $NAME or ${{NAME}}, or $$ for a `$`")]
+    #[error("`{0}` has a `$` without a variable name: use $NAME or ${{NAME}}, or $$ for a literal `$`")]
     NoName(String),
     /// A brace is not closed.
-    #[error("`{0}` has no }} for its ${{")]
+    #[error("`{0}` has a ${{ without }}")]
     Open(String),
     /// Something stands behind the name that is none of the operators.
     #[error(
-        "`{0}` is not known behind the name of a variable: use :- or - for a default, :? or ? for an error, :+ or + for another value"
+        "unknown operator `{0}` after a variable name: use :- or - for a default, :? or ? for an error, :+ or + for an alternative value"
     )]
     Operator(String),
     /// Defaults of defaults, without end.
@@ -236,12 +236,12 @@ mod tests {
         for (text, says) in [
             ("${B:?set it to $A}", "variable B is required: set it to a"),
             ("${B?}", "variable B is required: set it"),
-            ("cost: $5", "write $NAME or ${NAME}, or $$ for a `$`"),
-            ("$", "write $NAME"),
-            ("${A", "no } for its ${"),
-            ("${A:-${B}", "no } for its ${"),
-            ("${A!}", "`!}` is not known"),
-            ("${}", "names no variable"),
+            ("cost: $5", "use $NAME or ${NAME}, or $$ for a literal `$`"),
+            ("$", "use $NAME"),
+            ("${A", "has a ${ without }"),
+            ("${A:-${B}", "has a ${ without }"),
+            ("${A!}", "unknown operator `!}`"),
+            ("${}", "without a variable name"),
         ] {
             let error = filled(text).unwrap_err().to_string();
             assert!(error.contains(says), "{text}: {error}");

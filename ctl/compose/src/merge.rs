@@ -99,7 +99,7 @@ fn merge_at(first: Node, over: Node, path: &mut Vec<String>, report: &Report) ->
         (first_value, value) => {
             let key_path = path.iter().fold(KeyPath::root(), |path, key| path.key(key));
             let message = format!(
-                "this is {} and can't be merged with what {} has there, {}: write both in the same form, or put !override before it",
+                "cannot merge {} with the value in {}, which is {}: use the same form in both, or tag this value with !override",
                 value.kind(),
                 first.place,
                 first_value.kind()

@@ -86,7 +86,7 @@ impl Report {
         self.values.set(before.saturating_add(values));
         if before <= VALUES_MAX && self.values.get() > VALUES_MAX {
             let message = format!(
-                "more than {VALUES_MAX} values, with aliases, variables, extended services and included files written out: make it smaller"
+                "the project exceeds the limit of {VALUES_MAX} values after expanding aliases, variables, extends and includes: reduce its size"
             );
             self.error(place, &KeyPath::root(), message);
         }

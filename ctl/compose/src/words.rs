@@ -7,7 +7,7 @@ pub enum WordsError {
     #[error("a {0} quote is never closed")]
     OpenQuote(char),
     /// A backslash with nothing after it.
-    #[error("nothing follows the last backslash")]
+    #[error("trailing backslash")]
     OpenEscape,
 }
 

@@ -25,7 +25,7 @@ impl ApiResponse {
                 ApiResponse::new(status, "application/json", Full::new(text.into()).map_err(Into::into))
             }
             Err(error) => {
-                tracing::error!(%error, "an answer can't be written as JSON");
+                tracing::error!(%error, "cannot encode response as JSON");
                 ApiResponse::empty(StatusCode::INTERNAL_SERVER_ERROR)
             }
         }

@@ -70,7 +70,7 @@ impl ApiError {
     /// Someone else changed the object since the client read it.
     pub fn out_of_sequence(what: &str) -> Self {
         let message =
-            format!("update out of sequence: {what} has changed meanwhile; look at it again and repeat");
+            format!("update out of sequence: {what} was modified concurrently; inspect it again and retry");
         ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, message)
     }
 

@@ -120,7 +120,7 @@ async fn send_on(
                     say(container_input::Kind::Stdin(part.to_vec())).await;
                 }
             }
-            Err(error) => return ApiError::bad_request(format!("the archive did not arrive whole: {error}")),
+            Err(error) => return ApiError::bad_request(format!("incomplete archive: {error}")),
         }
     }
     say(container_input::Kind::StdinEnd(StdinEnd {})).await;
@@ -146,7 +146,7 @@ async fn file(
             StatusCode::NOT_FOUND,
             format!("Could not find the file {path} in container {name}"),
         )),
-        _ => Err(ApiError::internal("the container's node did not say what is there")),
+        _ => Err(ApiError::internal("the container's node returned no file information")),
     }
 }
 

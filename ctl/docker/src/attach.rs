@@ -45,7 +45,7 @@ async fn join(backend: &Backend, mut call: Call, found: &ResolvedContainer) -> R
     let wanted = AttachRequest { stdin, terminal: None };
     let mut joined = open(backend, found, Action::Attach(wanted)).await?;
     let Some(Kind::Attached(attached)) = first(&mut joined).await? else {
-        return Err(ApiError::internal("the container's node did not say whether it can be attached to"));
+        return Err(ApiError::internal("the container's node did not confirm the attach request"));
     };
     let Conversation { inputs, outputs } = joined;
     let (stdout, stderr) = (call.query.flag("stdout"), call.query.flag("stderr"));

@@ -97,11 +97,11 @@ impl Backend {
                 "This node is not a swarm manager. Use \"docker swarm init\" or \"docker swarm join\" to connect this node to swarm and try again.",
             ),
             ClusterMembership::Changing => {
-                unavailable("This node is about to join or to leave a swarm. Try again in a moment.")
+                unavailable("This node is joining or leaving a swarm. Try again shortly.")
             }
             ClusterMembership::Locked => unavailable(LOCKED),
             ClusterMembership::Trouble => {
-                unavailable("This node can't take up its place in the swarm. \"docker info\" says why.")
+                unavailable("This node cannot rejoin the swarm. Run \"docker info\" for the cause.")
             }
         }
     }

@@ -70,7 +70,7 @@ impl Call {
         self.query.value("version")?.ok_or_else(|| {
             let name = &self.name;
             ApiError::bad_request(format!(
-                "invalid {kind} version: add ?version=N with the Version.Index that {kind} {name} has now"
+                "invalid {kind} version: add ?version=N with the current Version.Index of {kind} {name}"
             ))
         })
     }
@@ -99,7 +99,7 @@ impl Call {
         // Boxed, since the compiler can't see otherwise that what comes out can be sent between threads.
         let body = Limited::new(&mut self.body, OBJECT_BYTES_MAX).collect().boxed().await;
         let bytes =
-            body.map_err(|error| ApiError::bad_request(format!("failed to read the request body: {error}")))?;
+            body.map_err(|error| ApiError::bad_request(format!("cannot read the request body: {error}")))?;
         serde_json::from_slice(&bytes.to_bytes())
             .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))
     }

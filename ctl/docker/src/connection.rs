@@ -42,7 +42,7 @@ pub async fn serve(listener: Listener, backend: Backend, stop: impl Future<Outpu
                     connections.spawn(answer_all(caller, backend.clone(), guests.clone(), stopped.clone()));
                 }
                 Err(error) => {
-                    warn!(%error, "can't take a connection to the docker socket");
+                    warn!(%error, "cannot accept Docker API connection");
                     tokio::time::sleep(PAUSE).await;
                 }
             }
@@ -60,7 +60,7 @@ async fn answer_all(
 ) {
     let (stream, guest) = match guests.receive(caller).await {
         Ok(received) => received,
-        Err(error) => return debug!(%error, "a client was not let in"),
+        Err(error) => return debug!(%error, "Docker API client rejected"),
     };
     let backend = match &guest {
         Some(guest) => backend.called_by(guest.clone()),
@@ -94,7 +94,7 @@ async fn answer_all(
         }
     };
     if let Err(error) = ended {
-        debug!(%error, "a connection to the docker socket broke");
+        debug!(%error, "Docker API connection failed");
     }
 }
 
@@ -116,7 +116,7 @@ where
         Err(error) => Err(ApiError::from(error)),
     };
     let answer = answered.unwrap_or_else(|refusal| refusal.answer());
-    debug!(%method, path, status = answer.0.status().as_u16(), "docker call answered");
+    debug!(%method, path, status = answer.0.status().as_u16(), "Docker API request served");
     with_engine(answer, &backend.version)
 }
 

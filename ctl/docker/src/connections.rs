@@ -61,7 +61,7 @@ async fn carried_out(backend: &Backend, mut task: Task) -> Result<ApiResponse, A
         }
         if Instant::now() > give_up {
             let message = format!(
-                "the node of task {} has not done it yet, and goes on trying: {}",
+                "the node of task {} has not applied the change yet and is still retrying: {}",
                 task.id, status.message
             );
             return Err(ApiError::new(StatusCode::GATEWAY_TIMEOUT, message));

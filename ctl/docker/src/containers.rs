@@ -49,14 +49,14 @@ pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiEr
 pub async fn top(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     if call.query.get("ps_args").is_some_and(|args| args != "-ef") {
         return Err(ApiError::bad_request(
-            "processes are shown as by `ps -ef` only: leave the options of ps out",
+            "only `ps -ef` is supported: remove the ps options",
         ));
     }
     let found = find_container(backend, &call.name).await?;
     let mut asked = open(backend, &found, Action::Processes(ProcessesRequest {})).await?;
     match first(&mut asked).await? {
         Some(Kind::Processes(table)) => Ok(ApiResponse::ok(&Top::new(table, now_ms()))),
-        _ => Err(ApiError::internal("the container's node did not say what runs in it")),
+        _ => Err(ApiError::internal("the container's node returned no process list")),
     }
 }
 

@@ -159,7 +159,7 @@ pub async fn ended(
             // It may run for long yet: its log is not kept.
             (pause, ran_at) = ((pause * 2).min(LOOK_MAX), Instant::now());
         } else if ran_at.elapsed() >= WRITTEN_DOWN {
-            return Err(ApiError::internal(format!("the exit code of container {id} is not known")));
+            return Err(ApiError::internal(format!("the exit code of container {id} is unknown")));
         }
         sleep(pause).await;
     }

@@ -12,7 +12,7 @@ pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiEr
     let resolved = backend.node().resolve_image(request).await?.into_inner();
     let warning = resolved.warning.clone();
     let image = DistributionInspect::new(resolved).ok_or_else(|| {
-        let why = if warning.is_empty() { "its digest is not known".to_owned() } else { warning };
+        let why = if warning.is_empty() { "its digest is unknown".to_owned() } else { warning };
         ApiError::new(StatusCode::NOT_FOUND, format!("image {} not found at its registry: {why}", call.name))
     })?;
     Ok(ApiResponse::ok(&image))

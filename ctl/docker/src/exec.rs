@@ -105,7 +105,7 @@ impl Run {
                 Ok(Some(output)) => output.kind,
                 Ok(None) => break,
                 Err(status) => {
-                    let reason = format!("nothing more is heard of the program: {}\r\n", status.message());
+                    let reason = format!("lost the connection to the exec process: {}\r\n", status.message());
                     self.send(Stream::Stderr, reason.as_bytes()).await;
                     break;
                 }
@@ -190,6 +190,6 @@ pub async fn resize(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
             say(&inputs, container_input::Kind::Resize(size)).await;
             Ok(ApiResponse::empty(StatusCode::OK))
         }
-        _ => Err(ApiError::conflict(format!("exec {} does not run", call.name))),
+        _ => Err(ApiError::conflict(format!("exec {} is not running", call.name))),
     }
 }

@@ -43,7 +43,7 @@ impl Execs {
             matches!(exec.progress, Progress::Running(_)) || since.elapsed() < KEPT
         });
         if known.len() >= KNOWN_MAX {
-            let reason = format!("{KNOWN_MAX} exec instances are known already: try again later");
+            let reason = format!("the limit of {KNOWN_MAX} exec instances is reached: try again later");
             return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason));
         }
         let id = docker_core::names::random_id().map_err(|error| ApiError::internal(error.to_string()))?;

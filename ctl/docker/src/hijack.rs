@@ -31,7 +31,7 @@ pub fn take_over<F: Future<Output = ()> + Send + 'static>(
                     () = hear(said) => {}
                 }
             }
-            Err(error) => debug!(%error, "a client has not taken over its connection"),
+            Err(error) => debug!(%error, "client did not complete the connection upgrade"),
         }
     });
     let mut answer = ApiResponse::empty(StatusCode::SWITCHING_PROTOCOLS).with_header("upgrade", "tcp");
@@ -53,7 +53,7 @@ async fn send(
         let sent = match piece {
             Ok(piece) => to_client.write_all(&piece).await,
             Err(error) => {
-                debug!(%error, "what a client listens to has broken");
+                debug!(%error, "output stream to client failed");
                 break;
             }
         };

@@ -23,13 +23,13 @@ const PIECE_BYTES: usize = 1 << 20;
 pub async fn pull(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(image) = call.query.get("fromImage") else {
         let message =
-            "images are pulled or loaded here, not made from file systems: use fromImage, or /images/load";
+            "importing a root file system is not supported: use fromImage, or /images/load";
         return Err(ApiError::bad_request(message));
     };
     let image = reference(image, call.query.get("tag"));
     if let Some(platform) = call.query.get("platform").filter(|platform| !is_own_platform(platform)) {
         let message =
-            format!("image {image} is pulled for this node only, not for {platform}: leave --platform out");
+            format!("cannot pull image {image} for {platform}: only this node's platform is supported; remove --platform");
         return Err(ApiError::bad_request(message));
     }
     let registry_login = call.registry_login(&image)?;
@@ -148,7 +148,7 @@ async fn send_on(
     sender: mpsc::Sender<LoadImageRequest>,
 ) -> Result<(), ApiError> {
     let mut pieces = std::pin::pin!(pieces);
-    let broken = |error| ApiError::bad_request(format!("the image archive did not arrive whole: {error}"));
+    let broken = |error| ApiError::bad_request(format!("incomplete image archive: {error}"));
     loop {
         let Some(piece) = pieces.try_next().await.map_err(broken)? else { return Ok(()) };
         for part in piece.chunks(PIECE_BYTES) {

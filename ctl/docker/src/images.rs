@@ -54,13 +54,13 @@ async fn get(backend: &Backend, name: &str) -> Result<InspectImageResponse, ApiE
 }
 
 fn unreadable(error: serde_json::Error) -> ApiError {
-    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("the image's config can't be read: {error}"))
+    ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, format!("cannot read the image config: {error}"))
 }
 
 /// Gives an image a further name.
 pub async fn tag(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(repository) = call.query.get("repo") else {
-        return Err(ApiError::bad_request("no name is given: add ?repo=NAME"));
+        return Err(ApiError::bad_request("a repository name is required: add ?repo=NAME"));
     };
     let reference = image::reference(repository, call.query.get("tag"));
     let tagged = backend.node().tag_image(TagImageRequest { image: call.name.clone(), reference }).await;

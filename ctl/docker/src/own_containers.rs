@@ -94,7 +94,7 @@ async fn own(backend: &Backend, name: &str) -> Result<String, ApiError> {
 
 fn of_service(name: &str) -> String {
     format!(
-        "container {name} is of a service, which would start another one: use `docker service scale` or `docker service rm`"
+        "container {name} is managed by a service, which would replace it: use `docker service scale` or `docker service rm`"
     )
 }
 

@@ -67,7 +67,7 @@ pub async fn pull(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiE
 
 fn remote(call: &Call) -> Result<String, ApiError> {
     let remote = call.query.get("remote").map(str::to_owned);
-    remote.ok_or_else(|| ApiError::bad_request("the parameter remote has to name a plugin"))
+    remote.ok_or_else(|| ApiError::bad_request("the parameter `remote` is required: set it to a plugin name"))
 }
 
 /// Starts a plugin.

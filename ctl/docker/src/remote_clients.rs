@@ -61,9 +61,9 @@ impl RemoteClients {
         let admitted = Abortable::new(caller.admit(), ended).await;
         lock(&self.0.handshakes).end(number);
         let (stream, certificate) =
-            admitted.map_err(|_| io::Error::other("it took long, and others waited"))??;
+            admitted.map_err(|_| io::Error::other("slow handshake aborted to admit other clients"))??;
         let seat = self.0.crowd.enter(addr);
-        let seat = seat.ok_or_else(|| io::Error::other("there are too many connections from its address"))?;
+        let seat = seat.ok_or_else(|| io::Error::other("too many connections from this address"))?;
         Ok((Box::new(Seated { stream, _seat: seat }), Some(RemoteClient { addr, certificate })))
     }
 

@@ -26,7 +26,7 @@ pub struct TlsFiles {
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file can't be read, or holds something else.
-    #[error("failed to read the {what} of docker's clients' port in `{path}`")]
+    #[error("cannot read the {what} for the Docker API port from `{path}`")]
     File {
         /// What it is to hold.
         what: &'static str,
@@ -37,7 +37,7 @@ pub enum TlsError {
         source: rustls::pki_types::pem::Error,
     },
     /// The authority is none.
-    #[error("`{path}` holds no certificate of an authority that could sign those of clients")]
+    #[error("`{path}` contains no usable CA certificate to verify clients")]
     Authority {
         /// The file.
         path: PathBuf,
@@ -46,7 +46,7 @@ pub enum TlsError {
         source: VerifierBuilderError,
     },
     /// They don't fit each other.
-    #[error("the certificate in `{path}` can't be used with its key")]
+    #[error("the certificate in `{path}` cannot be used with its key")]
     Certificate {
         /// The file of the certificate.
         path: PathBuf,
@@ -60,7 +60,7 @@ pub enum TlsError {
 pub fn acceptor(files: &TlsFiles) -> Result<TlsAcceptor, TlsError> {
     let unusable = |source| TlsError::Certificate { path: files.cert.clone(), source };
     let mut authorities = RootCertStore::empty();
-    authorities.add_parsable_certificates(certificates("authority's certificate", &files.ca)?);
+    authorities.add_parsable_certificates(certificates("CA certificate", &files.ca)?);
     let provider = Arc::new(rustls::crypto::ring::default_provider());
     let verifier = WebPkiClientVerifier::builder_with_provider(Arc::new(authorities), provider.clone())
         .build()

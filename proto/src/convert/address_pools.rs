@@ -24,7 +24,7 @@ pub(super) fn read(texts: &[String], mask_length: Option<u32>, problems: &mut Pr
     for pool in problems.take_all(POOL, texts.iter().map(|text| pool(text))) {
         let known = ipv4.iter().copied().map(IpNet::V4).chain(ipv6.iter().copied().map(IpNet::V6));
         if let Some(other) = known.into_iter().find(|other| other.contains(&pool) || pool.contains(other)) {
-            problems.add(POOL, format!("{pool} overlaps {other}: leave one of them out"));
+            problems.add(POOL, format!("{pool} overlaps {other}: remove one of them"));
             continue;
         }
         match pool {
@@ -67,12 +67,11 @@ fn pool(text: &str) -> Result<IpNet, String> {
         IpNet::V6(_) => (IPV6_PREFIX_MIN, IPV6_MASK_LENGTH),
     };
     if !(shortest..=longest).contains(&pool.prefix_len()) {
-        return Err(format!("{pool} has a prefix of {}: use {shortest} to {longest}", pool.prefix_len()));
+        return Err(format!("{pool} has prefix length {}: use {shortest} to {longest}", pool.prefix_len()));
     }
     match subnet::reserved(pool) {
         Some(reserved) => Err(format!(
-            "{pool} overlaps {reserved}, which has a meaning of its own: use a private range, such as 10.20.0.0/16 \
-             or fd00:20::/48"
+            "{pool} overlaps the reserved range {reserved}: use a private range, such as 10.20.0.0/16 or fd00:20::/48"
         )),
         None => Ok(pool),
     }
@@ -108,12 +107,12 @@ mod tests {
         let bad = ["10.0.0.0", "10.0.0.1/8", "10.0.0.0/30", "fd00::/96", "127.0.0.0/9", "0.0.0.0/3"];
         let (_, problems) = read_all(&bad, Some(30));
         let expected = "\
---default-addr-pool: `10.0.0.0` is not a subnet: write ADDRESS/PREFIX, such as 10.0.9.0/24
---default-addr-pool: 10.0.0.1/8 has bits set beyond its prefix: use 10.0.0.0/8
---default-addr-pool: 10.0.0.0/30 has a prefix of 30: use 4 to 29
---default-addr-pool: fd00::/96 has a prefix of 96: use 16 to 64
---default-addr-pool: 127.0.0.0/9 overlaps 127.0.0.0/8, which has a meaning of its own: use a private range, such as 10.20.0.0/16 or fd00:20::/48
---default-addr-pool: 0.0.0.0/3 has a prefix of 3: use 4 to 29
+--default-addr-pool: `10.0.0.0` is not a subnet: expected ADDRESS/PREFIX, such as 10.0.9.0/24
+--default-addr-pool: 10.0.0.1/8 has host bits set: use 10.0.0.0/8
+--default-addr-pool: 10.0.0.0/30 has prefix length 30: use 4 to 29
+--default-addr-pool: fd00::/96 has prefix length 96: use 16 to 64
+--default-addr-pool: 127.0.0.0/9 overlaps the reserved range 127.0.0.0/8: use a private range, such as 10.20.0.0/16 or fd00:20::/48
+--default-addr-pool: 0.0.0.0/3 has prefix length 3: use 4 to 29
 --default-addr-pool-mask-length: 30 is out of range: use 10 to 29";
         assert_eq!(problems, expected);
     }
@@ -122,7 +121,7 @@ mod tests {
     fn pools_that_overlap_or_hold_no_subnet_are_refused() {
         let (_, problems) = read_all(&["10.0.0.0/8", "10.1.0.0/16", "172.20.0.0/26"], None);
         let expected = "\
---default-addr-pool: 10.1.0.0/16 overlaps 10.0.0.0/8: leave one of them out
+--default-addr-pool: 10.1.0.0/16 overlaps 10.0.0.0/8: remove one of them
 --default-addr-pool-mask-length: 24 makes subnets larger than the pool 172.20.0.0/26: use 26 to 29, or a larger pool";
         assert_eq!(problems, expected);
     }

@@ -76,12 +76,12 @@ pub(super) fn autoscale(
     let mut wrong = |what: String| problems.add(OPTION, what);
     if !matches!(mode, ServiceMode::Replicated { .. }) {
         wrong(
-            "only replicated services have a number of tasks that can follow their load: leave it out".into(),
+            "only replicated services can be autoscaled: remove the option".into(),
         );
     }
     let idle = Some(Duration::from_millis(wire.idle_ms)).filter(|idle| !idle.is_zero());
     if idle.is_some_and(|idle| idle < IDLE_MIN) {
-        wrong(format!("idle is too short to tell whether anybody connects: use at least {IDLE_MIN:?}"));
+        wrong(format!("idle is too short: must be at least {IDLE_MIN:?}"));
     }
     let follows_load =
         wire.cpu_percent > 0 || wire.memory_percent > 0 || wire.connections != 0.0 || wire.query.is_some();
@@ -95,25 +95,25 @@ pub(super) fn autoscale(
     };
     if min == 0 {
         wrong(
-            "min=0 would leave nobody to see that there is work again: use at least 1, and idle=10m to have none while nobody connects"
+            "min=0 is not supported: use at least 1, and add idle=10m to scale to zero while there are no connections"
                 .into(),
         );
     }
     if max == 0 && min > 0 {
-        wrong("max is missing: say how many tasks there may be at most, such as max=10".into());
+        wrong("max is required: set the maximum number of replicas, such as max=10".into());
     } else if max < min || max > REPLICAS_MAX {
-        wrong(format!("max={max} must be at least min, which is {min}, and at most {REPLICAS_MAX}"));
+        wrong(format!("max={max} must be at least min ({min}) and at most {REPLICAS_MAX}"));
     }
     for (name, percent, base, options) in [
         ("cpu", wire.cpu_percent, task.cpu_base(), "--reserve-cpu or --limit-cpu"),
         ("memory", wire.memory_percent, task.memory_base(), "--reserve-memory or --limit-memory"),
     ] {
         if percent > TARGET_MAX {
-            wrong(format!("{name}={percent} is a share in percent: use at most {TARGET_MAX}"));
+            wrong(format!("{name}={percent} is too high: must be at most {TARGET_MAX} percent"));
         }
         if percent > 0 && base.is_none() {
             wrong(format!(
-                "{name}={percent} is a share of what a task may use, and nothing says how much that is: give {options}, which `shoal service update` takes"
+                "{name}={percent} is a percentage and requires a reservation or limit: set {options} with `shoal service update`"
             ));
         }
     }
@@ -124,7 +124,7 @@ pub(super) fn autoscale(
     if connections.is_some_and(|target| !(target.is_finite() && target > 0.0)) {
         problems.add(
             OPTION,
-            "connections has to be how many new ones a second each task is to have: use more than 0",
+            "connections must be greater than 0: it is the target of new connections per second per task",
         );
     }
     if !follows_load && wire.schedules.is_empty() {
@@ -132,13 +132,13 @@ pub(super) fn autoscale(
             None => problems.add(
                 OPTION,
                 format!(
-                    "nothing says what the number of tasks is to follow: give {FOLLOWED}, or idle to have none while nobody connects"
+                    "a scaling trigger is required: set {FOLLOWED}, or idle to scale to zero while there are no connections"
                 ),
             ),
             Some(_) if min < max => problems.add(
                 OPTION,
                 format!(
-                    "nothing says when there are to be more tasks than min={min}: give {FOLLOWED}, or leave max out"
+                    "scaling above min={min} requires a trigger: set {FOLLOWED}, or remove max"
                 ),
             ),
             Some(_) => {}
@@ -148,7 +148,7 @@ pub(super) fn autoscale(
     let tolerance = wire.tolerance_percent.unwrap_or(TOLERANCE_PERCENT);
     if tolerance >= 100 {
         problems
-            .add(OPTION, format!("tolerance={tolerance} would see no difference at all: use less than 100"));
+            .add(OPTION, format!("tolerance={tolerance} is too high: must be less than 100"));
     }
     let up = scaling_pace::read(wire.up, ScalingPace::UP, problems);
     let down = scaling_pace::read(wire.down, ScalingPace::DOWN, problems);
@@ -158,7 +158,7 @@ pub(super) fn autoscale(
 /// Reads when the bounds are higher than between `min` and `max`.
 fn schedules(wires: Vec<wire::ScheduledBounds>, max: u32, problems: &mut Problems) -> Vec<ScheduledBounds> {
     if wires.len() > SCHEDULES_MAX {
-        problems.add(SCHEDULE_OPTION, format!("{} are too many: use at most {SCHEDULES_MAX}", wires.len()));
+        problems.add(SCHEDULE_OPTION, format!("too many schedules ({}): the limit is {SCHEDULES_MAX}", wires.len()));
     }
     wires.into_iter().filter_map(|wire| schedule(wire, max, problems)).collect()
 }
@@ -167,14 +167,14 @@ fn schedule(wire: wire::ScheduledBounds, usual_max: u32, problems: &mut Problems
     let wire::ScheduledBounds { cron, time_zone, duration_ms, min, max } = wire;
     let mut wrong = |what: String| problems.add(SCHEDULE_OPTION, what);
     if (min, max) == (0, 0) {
-        wrong(format!("`{cron}` changes nothing: give min, max or both"));
+        wrong(format!("`{cron}` has no effect: set min, max or both"));
     }
     if duration_ms == 0 {
-        wrong(format!("`{cron}` does not say for how long: give for, such as for=10h"));
+        wrong(format!("`{cron}` requires a duration, such as for=10h"));
     }
     let most = usual_max.max(max);
     if min > most {
-        wrong(format!("`{cron}` has min={min}, which must be at most {most}: give it a higher max too"));
+        wrong(format!("`{cron}` has min={min}, which must be at most {most}: raise the schedule's max too"));
     }
     if max > REPLICAS_MAX {
         wrong(format!("`{cron}` has max={max}, which must be at most {REPLICAS_MAX}"));
@@ -193,7 +193,7 @@ pub(super) fn check_idle(
     if autoscale.is_some_and(|by| by.idle.is_some()) && endpoint_mode == EndpointMode::Dnsrr {
         problems.add(
             OPTION,
-            "with --endpoint-mode dnsrr the service's name leads to its tasks, and while there are none nobody could connect and have one start: use vip, or leave idle out",
+            "idle conflicts with --endpoint-mode dnsrr, which has no VIP to receive connections at zero replicas: use vip, or remove idle",
         );
     }
 }
@@ -204,12 +204,12 @@ fn query(wire: wire::MetricQuery, problems: &mut Problems) -> Option<MetricQuery
         url.strip_prefix("http://").or(url.strip_prefix("https://")).is_some_and(|rest| !rest.is_empty())
     };
     if !is_web(&url) {
-        problems.add(OPTION, "url has to be that of a Prometheus server, such as http://prometheus.lan:9090");
+        problems.add(OPTION, "url must be the URL of a Prometheus server, such as http://prometheus.lan:9090");
     }
     if url.contains(['?', '#']) {
         problems.add(
             OPTION,
-            "url has a `?` or `#` in it, and the path of the server's API comes after it: leave out what begins there",
+            "url must not have a query or fragment, because the API path is appended to it: remove everything from `?` or `#` on",
         );
     }
     let has_login = |url: &str| {
@@ -219,27 +219,27 @@ fn query(wire: wire::MetricQuery, problems: &mut Problems) -> Option<MetricQuery
     if has_login(&url) {
         problems.add(
             OPTION,
-            "url has a login in it, which everybody would see: leave out what is before the `@`, and give login=USER:PASSWORD",
+            "url must not contain credentials, because all users can read it: remove the part before `@` and set login=USER:PASSWORD",
         );
     }
     if login.len() > LOGIN_BYTES_MAX || login.contains(char::is_control) {
         problems.add(
             OPTION,
             format!(
-                "login has to be USER:PASSWORD, or a token, in one line of at most {LOGIN_BYTES_MAX} bytes"
+                "login must be USER:PASSWORD or a token, on one line of at most {LOGIN_BYTES_MAX} bytes"
             ),
         );
     }
     if !(target.is_finite() && target > 0.0) {
         problems.add(
             OPTION,
-            "target has to be how much of the query's value each task is to have: use more than 0",
+            "target must be greater than 0: it is the target query value per task",
         );
     }
     let url = bounds::text(OPTION, url, problems)?;
     let query = bounds::text(OPTION, query, problems);
     if query.is_none() {
-        problems.add(OPTION, "url is given, and query is not: give both, and target");
+        problems.add(OPTION, "url requires query: set url, query and target");
     }
     let login = Some(login).filter(|login| !login.is_empty()).map(MetricLogin);
     Some(MetricQuery { url, query: query?, target, login })
@@ -287,7 +287,7 @@ mod tests {
         assert_eq!(numbers(wire::Autoscale { min: 3, max: 3, ..idle.clone() }), expected(3));
         let more = wire::Autoscale { max: 3, ..idle };
         let refused = numbers(more.clone()).unwrap_err();
-        assert!(refused.contains("more tasks than min=1"), "{refused}");
+        assert!(refused.contains("scaling above min=1"), "{refused}");
         let daily =
             wire::ScheduledBounds { cron: "@daily".into(), duration_ms: 1000, min: 3, ..Default::default() };
         let (min, max, _) = numbers(wire::Autoscale { schedules: vec![daily], ..more }).unwrap().unwrap();
@@ -305,7 +305,7 @@ mod tests {
             ..Default::default()
         };
         let refused = ServiceSpec::try_from(spec).unwrap_err().to_string();
-        assert!(refused.starts_with("--autoscale: with --endpoint-mode dnsrr"), "{refused}");
+        assert!(refused.starts_with("--autoscale: idle conflicts with --endpoint-mode dnsrr"), "{refused}");
     }
 
     #[test]
@@ -335,7 +335,7 @@ mod tests {
             (wire::ScheduledBounds { cron: "often".into(), ..daily.clone() }, "not a cron expression"),
             (wire::ScheduledBounds { time_zone: "Mars".into(), ..daily.clone() }, "not a time zone"),
             (wire::ScheduledBounds { duration_ms: 0, ..daily.clone() }, "such as for=10h"),
-            (wire::ScheduledBounds { min: 0, ..daily.clone() }, "changes nothing"),
+            (wire::ScheduledBounds { min: 0, ..daily.clone() }, "has no effect"),
             (wire::ScheduledBounds { min: 10, ..daily.clone() }, "must be at most 9"),
         ] {
             let refused = given(&wrong).unwrap_err();
@@ -360,31 +360,31 @@ mod tests {
         for (wrong, says) in [
             (wire::Autoscale { min: 0, ..good.clone() }, "min=0"),
             (wire::Autoscale { min: 10, ..good.clone() }, "max=9 must be at least min"),
-            (wire::Autoscale { max: 0, ..good.clone() }, "max is missing"),
-            (wire::Autoscale { cpu_percent: 0, ..good.clone() }, "give cpu, memory, connections, query"),
+            (wire::Autoscale { max: 0, ..good.clone() }, "max is required"),
+            (wire::Autoscale { cpu_percent: 0, ..good.clone() }, "set cpu, memory, connections, query"),
             (
                 wire::Autoscale { memory_percent: 50, ..good.clone() },
-                "give --reserve-memory or --limit-memory",
+                "set --reserve-memory or --limit-memory",
             ),
             (
                 wire::Autoscale { query: Some(query("prometheus:9090", 1.0)), ..good.clone() },
                 "such as http://",
             ),
-            (wire::Autoscale { query: Some(query("http://p/?a=b", 1.0)), ..good.clone() }, "has a `?`"),
+            (wire::Autoscale { query: Some(query("http://p/?a=b", 1.0)), ..good.clone() }, "everything from `?`"),
             (wire::Autoscale { query: Some(query("http://p/#graph", 1.0)), ..good.clone() }, "or `#`"),
-            (wire::Autoscale { query: Some(query("http://p", f64::NAN)), ..good.clone() }, "use more than 0"),
+            (wire::Autoscale { query: Some(query("http://p", f64::NAN)), ..good.clone() }, "target must be greater than 0"),
             (
                 wire::Autoscale { query: Some(query("http://me:secret@p/x", 1.0)), ..good.clone() },
-                "give login=USER:PASSWORD",
+                "set login=USER:PASSWORD",
             ),
-            (wire::Autoscale { query: Some(login("token\n")), ..good.clone() }, "in one line"),
+            (wire::Autoscale { query: Some(login("token\n")), ..good.clone() }, "on one line"),
             (wire::Autoscale { tolerance_percent: Some(100), ..good.clone() }, "less than 100"),
-            (wire::Autoscale { connections: -1.0, ..good.clone() }, "new ones a second"),
-            (wire::Autoscale { idle_ms: 9000, ..good.clone() }, "use at least 10s"),
+            (wire::Autoscale { connections: -1.0, ..good.clone() }, "new connections per second"),
+            (wire::Autoscale { idle_ms: 9000, ..good.clone() }, "must be at least 10s"),
         ] {
             let refused = read(wrong, 1_000_000_000).unwrap_err();
             assert!(refused.starts_with("--autoscale: ") && refused.contains(says), "{says}: {refused}");
         }
-        assert!(read(good, 0).unwrap_err().contains("give --reserve-cpu or --limit-cpu"));
+        assert!(read(good, 0).unwrap_err().contains("set --reserve-cpu or --limit-cpu"));
     }
 }

@@ -28,14 +28,14 @@ pub const SPAN_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 pub(super) fn total(option: &str, bytes: usize, problems: &mut Problems) {
     if bytes > TEXTS_BYTES_MAX {
         problems
-            .add(option, format!("together {bytes} bytes: must be at most {} KiB", TEXTS_BYTES_MAX >> 10));
+            .add(option, format!("total size is {bytes} bytes: must be at most {} KiB", TEXTS_BYTES_MAX >> 10));
     }
 }
 
 /// Notes a list that is too long.
 pub(super) fn count(option: &str, entries: usize, problems: &mut Problems) {
     if entries > ENTRIES_MAX {
-        problems.add(option, format!("given {entries} times: must be at most {ENTRIES_MAX} times"));
+        problems.add(option, format!("specified {entries} times: the limit is {ENTRIES_MAX}"));
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) fn arguments(option: &str, texts: &[String], problems: &mut Problems)
         if text.contains('\0') {
             problems.add(
                 option,
-                format!("`{}` contains a NUL character, which no process can be given", shown(text)),
+                format!("`{}` contains a NUL character, which cannot be passed to a process", shown(text)),
             );
         }
         if text.len() > ARGUMENT_BYTES_MAX {
@@ -82,7 +82,7 @@ pub(super) fn labels(
 ) -> BTreeMap<String, String> {
     if let Some(value) = labels.get("") {
         problems
-            .add(option, format!("a label needs a name: write NAME=VALUE instead of `={}`", shown(value)));
+            .add(option, format!("a label needs a name: use NAME=VALUE instead of `={}`", shown(value)));
     }
     total(option, labels.iter().map(|(name, value)| name.len() + value.len()).sum(), problems);
     labels.into_iter().collect()

@@ -70,9 +70,9 @@ pub(super) fn confinement(wire: wire::Confinement, problems: &mut Problems) -> C
                 .add("--shm-size", format!("{bytes} bytes is too small: must be at least {SHM_BYTES_MIN}"));
         }
         (Some(_), IpcNamespace::Host) => problems
-            .add("--shm-size", "with --ipc host the node's /dev/shm is used: leave one of the two out"),
+            .add("--shm-size", "conflicts with --ipc host, which uses the node's /dev/shm: remove one of them"),
         (Some(_), IpcNamespace::None) => {
-            problems.add("--shm-size", "with --ipc none there is no /dev/shm: leave one of the two out");
+            problems.add("--shm-size", "conflicts with --ipc none, which mounts no /dev/shm: remove one of them");
         }
         _ => {}
     }
@@ -85,19 +85,19 @@ pub(super) fn check_container(container: &ContainerSpec, problems: &mut Problems
     if let (true, Some(runtime)) = (container.init, runtime) {
         problems.add(
             "--init",
-            format!("runtime `{runtime}` can't begin containers with it: leave it out, or --runtime"),
+            format!("not supported by runtime `{runtime}`: remove --init or --runtime"),
         );
     }
     if *host_uts && container.hostname.is_some() {
         problems
-            .add("--hostname", "with --uts host containers have the node's name: leave one of the two out");
+            .add("--hostname", "conflicts with --uts host, which uses the node's hostname: remove one of them");
     }
     let own = container.sysctls.iter().find(|setting| !setting.is_of_network());
     if let (IpcNamespace::Host, Some(setting)) = (ipc, own) {
         let name = setting.name();
         problems.add(
             "--sysctl",
-            format!("`{name}` would be the node's own with --ipc host: set it on the nodes"),
+            format!("`{name}` would change the host with --ipc host: set it on the nodes instead"),
         );
     }
 }
@@ -119,13 +119,13 @@ pub(super) fn check_address(
         ServiceMode::Global | ServiceMode::GlobalJob => false,
     };
     if !is_one {
-        problems.add(OPTION, "several tasks would have the same address: use one replica, or leave it out");
+        problems.add(OPTION, "multiple tasks would have the same MAC address: use one replica, or remove the option");
     }
     if rollouts.iter().any(|config| config.order == RolloutOrder::StartFirst) {
-        problems.add(OPTION, "with start-first two tasks would have the same address: use stop-first");
+        problems.add(OPTION, "with start-first, two tasks would have the same MAC address: use stop-first");
     }
     if task.network != TaskNetwork::Node {
-        problems.add(OPTION, "with --network host or none a container has no interface of its own");
+        problems.add(OPTION, "conflicts with --network host or none: the container has no interface of its own");
     }
 }
 
@@ -135,7 +135,7 @@ fn devices(texts: &[String], problems: &mut Problems) -> Vec<DeviceMapping> {
     let devices: Vec<DeviceMapping> = problems.take_all(OPTION, texts.iter().map(|text| text.parse()));
     for (place, device) in devices.iter().enumerate() {
         if devices[..place].iter().any(|earlier| earlier.target == device.target) {
-            problems.add(OPTION, format!("two devices are to be at `{}`", shown(&device.target)));
+            problems.add(OPTION, format!("duplicate container path `{}`", shown(&device.target)));
         }
     }
     devices
@@ -162,7 +162,7 @@ fn cgroup_parent(path: &str, problems: &mut Problems) -> Option<String> {
     };
     if inside.len() > bounds::TEXT_BYTES_MAX || !inside.split('/').all(is_part) {
         let message =
-            format!("`{}` is no cgroup below the root: write a path such as /batch/night", shown(path));
+            format!("invalid cgroup parent `{}`: expected a path below the root cgroup, such as /batch/night", shown(path));
         problems.add(OPTION, message);
         return None;
     }

@@ -114,7 +114,7 @@ fn check_env(env: &[String], problems: &mut Problems) {
     const OPTION: &str = "--env";
     for variable in env {
         if variable.split_once('=').is_none_or(|(name, _)| name.is_empty()) {
-            problems.add(OPTION, format!("`{}` is not a variable: write NAME=VALUE", shown(variable)));
+            problems.add(OPTION, format!("`{}` is not a variable: expected NAME=VALUE", shown(variable)));
         }
         problems.take(OPTION, Template::sample(variable));
     }
@@ -138,7 +138,7 @@ fn user(user: String, problems: &mut Problems) -> Option<String> {
     if !is_account(name) || !is_account(group) {
         problems.add(
             OPTION,
-            format!("`{}` is not valid: write USER or USER:GROUP, by name or number", shown(&user)),
+            format!("`{}` is not valid: expected USER or USER:GROUP, by name or ID", shown(&user)),
         );
     }
     Some(user)
@@ -148,7 +148,7 @@ fn groups(groups: Vec<String>, problems: &mut Problems) -> Vec<String> {
     const OPTION: &str = "--group";
     bounds::count(OPTION, groups.len(), problems);
     for group in groups.iter().filter(|group| !is_account(group)) {
-        problems.add(OPTION, format!("`{}` is not a group: use its name or number", shown(group)));
+        problems.add(OPTION, format!("`{}` is not a group: expected a name or GID", shown(group)));
     }
     groups
 }
@@ -177,7 +177,7 @@ fn hostname(hostname: String, problems: &mut Problems) -> Option<String> {
         problems.add(
             "--hostname",
             format!(
-                "`{}` is not a host name (RFC 1123): use letters, digits and `-`, with `.` between parts, at most {HOSTNAME_CHARS_MAX} characters",
+                "`{}` is not a valid hostname (RFC 1123): use letters, digits and `-`, with `.` between labels, at most {HOSTNAME_CHARS_MAX} characters",
                 shown(&hostname)
             ),
         );
@@ -200,9 +200,9 @@ mod tests {
         let env = ["A=1", "B=", "NAME", "=x", "N\0=x"].map(String::from).to_vec();
         assert_eq!(
             problems_of(wire::ContainerSpec { env, ..Default::default() }),
-            "--env: `NAME` is not a variable: write NAME=VALUE\n\
-             --env: `=x` is not a variable: write NAME=VALUE\n\
-             --env: `N\\0=x` contains a NUL character, which no process can be given"
+            "--env: `NAME` is not a variable: expected NAME=VALUE\n\
+             --env: `=x` is not a variable: expected NAME=VALUE\n\
+             --env: `N\\0=x` contains a NUL character, which cannot be passed to a process"
         );
     }
 
@@ -211,7 +211,7 @@ mod tests {
         let env = (0..5).map(|n| format!("V{n}={}", "x".repeat(102_400))).collect();
         assert_eq!(
             problems_of(wire::ContainerSpec { env, ..Default::default() }),
-            "--env: together 512015 bytes: must be at most 500 KiB"
+            "--env: total size is 512015 bytes: must be at most 500 KiB"
         );
     }
 
@@ -219,7 +219,7 @@ mod tests {
     fn a_host_name_may_be_different_for_each_task() {
         let hostname = |text: &str| wire::ContainerSpec { hostname: text.into(), ..Default::default() };
         assert_eq!(problems_of(hostname("{{.Node.Hostname}}-{{.Task.Slot}}")), "");
-        assert!(problems_of(hostname("{{.Node.Hostname}}_")).contains("is not a host name"));
+        assert!(problems_of(hostname("{{.Node.Hostname}}_")).contains("is not a valid hostname"));
     }
 
     #[test]
@@ -241,20 +241,20 @@ mod tests {
             ),
             (
                 wire::ContainerSpec { hostname: text("a_b"), ..Default::default() },
-                "--hostname: `a_b` is not a host name",
+                "--hostname: `a_b` is not a valid hostname",
             ),
-            (wire::ContainerSpec { hosts: vec![text("db")], ..Default::default() }, "--host: `db` is not a"),
+            (wire::ContainerSpec { hosts: vec![text("db")], ..Default::default() }, "--host: invalid host entry `db`"),
             (
                 wire::ContainerSpec { hostname: text("{{.Node.Name}}"), ..Default::default() },
-                "--hostname: `.Node.Name` is not known",
+                "--hostname: unknown field `.Node.Name`",
             ),
             (
                 wire::ContainerSpec { env: vec![text("A={{.Task.Slot")], ..Default::default() },
-                "--env: `A={{.Task.Slot` has no }}",
+                "--env: `A={{.Task.Slot` has a {{ without }}",
             ),
             (
                 wire::ContainerSpec { hostname: text("a..b"), ..Default::default() },
-                "--hostname: `a..b` is not a host name",
+                "--hostname: `a..b` is not a valid hostname",
             ),
             (
                 wire::ContainerSpec { hostname: "a.".repeat(32) + "a", ..Default::default() },

@@ -43,7 +43,7 @@ pub(super) fn honour(mut spec: ServiceSpec, problems: &mut Problems) -> ServiceS
     let Some(is_enabled) = value::<Go>(&spec, ENABLE, problems) else { return spec };
     let Some(cron) = spec.labels.get(SCHEDULE).cloned() else {
         if is_enabled.0 {
-            problems.add("--label", format!("{ENABLE} needs a time: add {SCHEDULE}, such as `0 3 * * *`"));
+            problems.add("--label", format!("{ENABLE} requires a schedule: add {SCHEDULE}, such as `0 3 * * *`"));
         }
         return spec;
     };
@@ -101,7 +101,7 @@ pub fn names_zone(cron: &str) -> bool {
 fn value<T: FromStr>(spec: &ServiceSpec, label: &str, problems: &mut Problems) -> Option<T> {
     let text = spec.labels.get(label)?;
     let read = text.parse().map_err(|_| match label {
-        REPLICAS => format!("{label}: `{text}` is not a count: write a whole number"),
+        REPLICAS => format!("{label}: `{text}` is not a count: expected an integer"),
         _ => format!("{label}: `{text}` is neither true nor false"),
     });
     problems.take("--label", read)

@@ -33,19 +33,19 @@ pub(super) fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsC
     }
     let server = |text: &String| match text.parse() {
         Ok(IpAddr::V4(NAME_SERVER)) => {
-            Err(format!("{NAME_SERVER} is a container's own name server, which would ask itself"))
+            Err(format!("{NAME_SERVER} is the container's embedded DNS server and cannot be its own upstream"))
         }
         Ok(address) => Ok(address),
-        Err(_) => Err(format!("`{}` is not an address: write one such as 192.0.2.53", shown(text))),
+        Err(_) => Err(format!("`{}` is not an IP address, such as 192.0.2.53", shown(text))),
     };
     for search in wire.searches.iter().filter(|search| !is_domain(search)) {
-        problems.add(SEARCH, format!("`{}` is not a domain: write one such as example.org", shown(search)));
+        problems.add(SEARCH, format!("`{}` is not a domain name, such as example.org", shown(search)));
     }
     if wire.searches.len() > 1 && wire.searches.iter().any(|search| search == NO_SEARCH) {
-        problems.add(SEARCH, format!("`{NO_SEARCH}` stands for no domain at all: leave the others out"));
+        problems.add(SEARCH, format!("`{NO_SEARCH}` disables search domains: remove the other domains"));
     }
     for option in wire.options.iter().filter(|option| !is_word(option)) {
-        problems.add(OPTION, format!("`{}` is not an option: write one such as ndots:2", shown(option)));
+        problems.add(OPTION, format!("`{}` is not a resolver option, such as ndots:2", shown(option)));
     }
     let servers = problems.take_all(SERVER, wire.servers.iter().map(server));
     DnsConfig { servers, searches: wire.searches, options: wire.options }
@@ -80,11 +80,11 @@ mod tests {
         assert_eq!(dns.servers.len(), 2);
         assert_eq!(
             problems.to_string(),
-            "--dns-search: `a b` is not a domain: write one such as example.org\n\
-             --dns-search: `.` stands for no domain at all: leave the others out\n\
-             --dns-option: `rotate\\n` is not an option: write one such as ndots:2\n\
-             --dns: `ns1` is not an address: write one such as 192.0.2.53\n\
-             --dns: 127.0.0.11 is a container's own name server, which would ask itself"
+            "--dns-search: `a b` is not a domain name, such as example.org\n\
+             --dns-search: `.` disables search domains: remove the other domains\n\
+             --dns-option: `rotate\\n` is not a resolver option, such as ndots:2\n\
+             --dns: `ns1` is not an IP address, such as 192.0.2.53\n\
+             --dns: 127.0.0.11 is the container's embedded DNS server and cannot be its own upstream"
         );
     }
 }

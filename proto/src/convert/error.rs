@@ -13,7 +13,7 @@ pub enum WireError {
     },
     /// A number that stands for nothing this program knows.
     #[error(
-        "field `{field}` has the number {number}, which this program does not know; the sender may be newer"
+        "field `{field}` has unknown enum value {number}; the sender may run a newer version"
     )]
     UnknownNumber {
         /// The field.

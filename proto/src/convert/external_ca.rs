@@ -25,24 +25,24 @@ impl From<&ExternalCa> for wire::ExternalCa {
 /// Reads them; all that is wrong is reported.
 pub(super) fn read(cas: Vec<wire::ExternalCa>, problems: &mut Problems) -> Vec<ExternalCa> {
     if cas.len() > EXTERNAL_CAS_MAX {
-        problems.add(OPTION, format!("{} are given: there may be at most {EXTERNAL_CAS_MAX}", cas.len()));
+        problems.add(OPTION, format!("too many external CAs ({}): the limit is {EXTERNAL_CAS_MAX}", cas.len()));
     }
     for ca in &cas {
         if let Err(why) = check_url(&ca.url) {
-            problems.add(OPTION, format!("`{}` {why}: write https://HOST[:PORT]/PATH", ca.url));
+            problems.add(OPTION, format!("`{}` {why}: expected https://HOST[:PORT]/PATH", ca.url));
         }
     }
     cas.into_iter().map(|wire::ExternalCa { url, root_pem }| ExternalCa { url, root_pem }).collect()
 }
 
 fn check_url(url: &str) -> Result<(), &'static str> {
-    let rest = url.strip_prefix("https://").ok_or("does not begin with https://")?;
+    let rest = url.strip_prefix("https://").ok_or("does not start with https://")?;
     let host = rest.split(['/', '?', '#']).next().unwrap_or_default();
     let is_plain = |byte: u8| byte.is_ascii_graphic();
     match () {
-        () if host.is_empty() || host.starts_with(':') => Err("names no host"),
-        () if host.contains('@') => Err("has a user in it, and the managers show their certificates"),
-        () if !url.bytes().all(is_plain) || url.len() > URL_BYTES_MAX => Err("is not an address"),
+        () if host.is_empty() || host.starts_with(':') => Err("has no host"),
+        () if host.contains('@') => Err("contains credentials, but managers authenticate with their certificates"),
+        () if !url.bytes().all(is_plain) || url.len() > URL_BYTES_MAX => Err("is not a valid URL"),
         () => Ok(()),
     }
 }

@@ -12,7 +12,7 @@ use crate::image_reference::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ImageReferenceError {
     /// Nothing given.
-    #[error("an image is needed, such as nginx:1.27 or registry.example.com/team/app:2")]
+    #[error("an image is required, such as nginx:1.27 or registry.example.com/team/app:2")]
     Empty,
     /// The name before tag and digest is too long.
     #[error("the image name has {chars} characters: must be at most {MAX_NAME}")]
@@ -34,7 +34,7 @@ pub enum ImageReferenceError {
     )]
     Tag(String),
     /// A digest that is not `sha256:` and hexadecimal digits, or the like.
-    #[error("image digest `{0}` is not valid: write sha256: and 64 hexadecimal digits")]
+    #[error("image digest `{0}` is not valid: expected sha256: and 64 hexadecimal digits")]
     Digest(String),
 }
 

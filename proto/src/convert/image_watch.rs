@@ -46,20 +46,19 @@ pub(super) fn image_updates(
     };
     if interval < INTERVAL_MIN {
         let ms = interval.as_millis();
-        problems.add(OPTION, format!("{ms} ms is too often for a registry: must be at least 1s"));
+        problems.add(OPTION, format!("polling interval of {ms} ms is too short: must be at least 1s"));
     }
     if runs_at_changes {
         problems.add(
             OPTION,
-            "a job without a schedule would run with each new image: add --schedule, or leave this out (--no-follow-image)",
+            "a job without a schedule would run on every new image: add --schedule, or remove the option (--no-follow-image)",
         );
     } else if !names_tag(image) {
         let shown = bounds::shown(image);
         problems.add(
             OPTION,
             format!(
-                "`{shown}` always stands for the same image: name one by its tag, such as nginx:1.27, or leave the option out \
-                 (--no-follow-image)"
+                "`{shown}` is pinned to one image: use a tag, such as nginx:1.27, or remove the option (--no-follow-image)"
             ),
         );
     }
@@ -86,7 +85,7 @@ mod tests {
         }
         for image in [format!("app{digest}"), format!("r.example:5000/app{digest}"), digest[1..].to_owned()] {
             let refused = read(0, &image, false).unwrap_err();
-            assert!(refused.contains("always stands for the same image"), "{image}: {refused}");
+            assert!(refused.contains("is pinned to one image"), "{image}: {refused}");
         }
     }
 

@@ -37,7 +37,7 @@ pub(super) fn io_limits(wire: wire::IoLimits, problems: &mut Problems) -> IoLimi
     for wire in wire.rates {
         let Some(rate) = device_rate(wire, problems) else { continue };
         if rates.iter().any(|known| (known.kind, &known.device) == (rate.kind, &rate.device)) {
-            problems.add(rate.kind.option(), format!("`{}` is given twice", shown(&rate.device)));
+            problems.add(rate.kind.option(), format!("`{}` is specified twice", shown(&rate.device)));
         }
         rates.push(rate);
     }
@@ -65,7 +65,7 @@ fn device_rate(wire: wire::io_limits::DeviceRate, problems: &mut Problems) -> Op
         Kind::ReadOperations => RateKind::ReadOperations,
         Kind::WriteOperations => RateKind::WriteOperations,
         Kind::Unspecified => {
-            let why = format!("kind of limit {} is not known: leave it out", wire.kind);
+            let why = format!("unknown I/O limit type {}: remove the limit", wire.kind);
             problems.add(RateKind::ReadBytes.option(), why);
             return None;
         }
@@ -73,12 +73,12 @@ fn device_rate(wire: wire::io_limits::DeviceRate, problems: &mut Problems) -> Op
     let device = bounds::text(kind.option(), wire.device, problems).unwrap_or_default();
     // Others would tell which files a node has.
     if !device.starts_with("/dev/") || device.split('/').any(|part| part == "..") {
-        let why = format!("`{}` is not a disk of a node: write its path, such as /dev/sda", shown(&device));
+        let why = format!("`{}` is not a block device path, such as /dev/sda", shown(&device));
         problems.add(kind.option(), why);
     }
     if wire.per_second == 0 {
         problems
-            .add(kind.option(), format!("`{}` could not be used at all: allow more than 0", shown(&device)));
+            .add(kind.option(), format!("the rate for `{}` must be greater than 0", shown(&device)));
     }
     Some(DeviceRate { kind, device, per_second: wire.per_second })
 }
@@ -105,10 +105,10 @@ mod tests {
         let mut problems = Problems::default();
         io_limits(wire::IoLimits { weight: 9, rates }, &mut problems);
         let expected = "\
---device-read-bps: `/dev/sda` is given twice
---device-read-iops: `sda` is not a disk of a node: write its path, such as /dev/sda
---device-read-iops: `/dev/../etc/x` is not a disk of a node: write its path, such as /dev/sda
---device-write-iops: `/dev/sda` could not be used at all: allow more than 0
+--device-read-bps: `/dev/sda` is specified twice
+--device-read-iops: `sda` is not a block device path, such as /dev/sda
+--device-read-iops: `/dev/../etc/x` is not a block device path, such as /dev/sda
+--device-write-iops: the rate for `/dev/sda` must be greater than 0
 --blkio-weight: 9 is out of range: must be from 10 to 1000";
         assert_eq!(problems.to_string(), expected);
     }

@@ -22,7 +22,7 @@ pub(super) fn config(wire: Option<wire::JobConfig>, problems: &mut Problems) -> 
     let deadline = deadline_ms.map(|millis| bounds::span("--job-deadline", millis, problems));
     if deadline.is_some_and(|deadline| deadline.is_zero()) {
         problems
-            .add("--job-deadline", "0s leaves no time for anything: give more, or `none` for no deadline");
+            .add("--job-deadline", "must be greater than 0s, or `none` for no deadline");
     }
     let ttl = ttl_ms.map(|millis| bounds::span("--job-ttl", millis, problems));
     JobConfig { deadline, backoff_limit, ttl }

@@ -25,7 +25,7 @@ fn named<T: FromStr<Err: Display>>(
     let read: Vec<T> = problems.take_all(option, texts.iter().map(|text| text.parse()));
     for (place, value) in read.iter().enumerate() {
         if read[..place].iter().any(|earlier| name(earlier) == name(value)) {
-            problems.add(option, format!("`{}` is given twice", shown(name(value))));
+            problems.add(option, format!("`{}` is specified twice", shown(name(value))));
         }
     }
     read
@@ -49,7 +49,7 @@ mod tests {
         let texts = ["nofile=1", "core=0", "nofile=2"].map(String::from);
         let mut problems = Problems::default();
         assert_eq!(ulimits(&texts, &mut problems).len(), 3);
-        assert_eq!(problems.to_string(), "--ulimit: `nofile` is given twice");
+        assert_eq!(problems.to_string(), "--ulimit: `nofile` is specified twice");
     }
 
     #[test]

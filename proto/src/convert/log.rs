@@ -97,7 +97,7 @@ pub(super) fn log(wire: Option<wire::LogConfig>, problems: &mut Problems) -> Log
         }
         Err(_) => {
             let names = LogDriver::ALL.map(LogDriver::name).join(", ");
-            problems.add("--log-driver", format!("{} is not known: use one of {names}", wire.driver));
+            problems.add("--log-driver", format!("unknown log driver {}: use one of {names}", wire.driver));
             LogDriver::default()
         }
     };
@@ -133,7 +133,7 @@ mod tests {
             problems.to_string(),
             "--log-opt: max-size 1023 bytes is too small: must be at least 1k\n\
              --log-opt: max-file 0 is not valid: must be 1 to 1000\n\
-             --log-driver: 9 is not known: use one of json-file, none, local, syslog, journald, gelf, fluentd"
+             --log-driver: unknown log driver 9: use one of json-file, none, local, syslog, journald, gelf, fluentd"
         );
     }
 

@@ -26,7 +26,7 @@ pub(super) fn min_available(
         Amount::Percent(percent) => match u8::try_from(percent) {
             Ok(percent @ 0..=100) => MinAvailable::Percent(percent),
             Ok(_) | Err(_) => {
-                problems.add("--min-available", format!("{percent}% is more than all: use at most 100%"));
+                problems.add("--min-available", format!("{percent}% is out of range: must be at most 100%"));
                 return None;
             }
         },

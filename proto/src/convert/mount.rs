@@ -110,7 +110,7 @@ pub(super) fn mounts(mounts: Vec<wire::Mount>, problems: &mut Problems) -> Vec<M
     let mut targets = BTreeSet::new();
     for mount in &mounts {
         if !targets.insert(parts(&mount.target)) {
-            problems.add(OPTION, format!("target `{}` is given twice: mount it once", shown(&mount.target)));
+            problems.add(OPTION, format!("duplicate mount target `{}`: mount it once", shown(&mount.target)));
         }
     }
     mounts
@@ -142,7 +142,7 @@ mod tests {
     fn two_spellings_of_one_target_are_a_problem() {
         let mut problems = Problems::default();
         mounts(vec![mount(Kind::Volume, "a", "/data"), mount(Kind::Volume, "b", "/./data/")], &mut problems);
-        assert_eq!(problems.to_string(), "--mount: target `/./data/` is given twice: mount it once");
+        assert_eq!(problems.to_string(), "--mount: duplicate mount target `/./data/`: mount it once");
     }
 
     #[test]

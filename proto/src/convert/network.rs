@@ -95,7 +95,7 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
         let mut problems = Problems::default();
         let name = problems.take("NETWORK", Name::try_from(wire.name));
         if name.as_ref().is_some_and(|name| ["host", "none", "default", "bridge"].contains(&name.as_str())) {
-            problems.add("NETWORK", "this name stands for a network of each node's own: choose another one");
+            problems.add("NETWORK", "this name is reserved for a predefined network: choose another name");
         }
         let labels = bounds::labels("--label", wire.labels, &mut problems);
         let (mut ipv4_pool, mut ipv6_pool) = (None, None);
@@ -110,20 +110,20 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
                 Some(subnet) => problems.add(
                     SUBNET,
                     format!(
-                        "{subnet} is the second of its family: give one IPv4 and one IPv6 subnet at most"
+                        "{subnet} is a second subnet of the same IP family: specify at most one IPv4 and one IPv6 subnet"
                     ),
                 ),
                 None => {}
             }
         }
         if ipv6_pool.is_some() && !wire.ipv6 {
-            problems.add("--ipv6", "an IPv6 subnet is given: add --ipv6, or leave the subnet out");
+            problems.add("--ipv6", "required for an IPv6 subnet: add --ipv6, or remove the subnet");
         }
         if wire.ingress && wire.attachable {
-            problems.add("--attachable", "the network of published ports can't be attached to: leave it out");
+            problems.add("--attachable", "the ingress network cannot be attachable: remove the option");
         }
         if wire.ingress && wire.internal {
-            problems.add("--internal", "published ports are reached from outside: leave it out");
+            problems.add("--internal", "the ingress network cannot be internal: remove the option");
         }
         let mtu = wire.mtu.and_then(|mtu| problems.take("--opt mtu", read_mtu(mtu, wire.ipv6, wire.ingress)));
         let kind = network_kind::from_wire(&wire.driver, wire.options, &mut problems);
@@ -157,12 +157,12 @@ fn read_mtu(mtu: u32, ipv6: bool, ingress: bool) -> Result<u16, String> {
     let (first, last) = MTUS.into_inner();
     match u16::try_from(mtu) {
         Ok(mtu) if mtu < IPV6_MTU_MIN && MTUS.contains(&mtu) && (ipv6 || ingress) => {
-            let what = if ipv6 { "IPv6" } else { "the network of published ports" };
+            let what = if ipv6 { "IPv6" } else { "the ingress network" };
             Err(format!("{mtu} is too small for {what}: use {IPV6_MTU_MIN} to {last}"))
         }
         Ok(mtu) if MTUS.contains(&mtu) => Ok(mtu),
         _ => {
-            Err(format!("{mtu} is out of range: use {first} to {last}, or {IPV6_MTU_MIN} at least with IPv6"))
+            Err(format!("{mtu} is out of range: use {first} to {last}, and at least {IPV6_MTU_MIN} with IPv6"))
         }
     }
 }
@@ -172,7 +172,7 @@ fn subnet(text: &str) -> Result<IpNet, String> {
     let prefixes = if subnet.addr().is_ipv4() { IPV4_PREFIXES } else { IPV6_PREFIXES };
     if !prefixes.contains(&subnet.prefix_len()) {
         return Err(format!(
-            "{text} has a prefix of {}: use {} to {}",
+            "{text} has prefix length {}: use {} to {}",
             subnet.prefix_len(),
             prefixes.start(),
             prefixes.end()
@@ -180,8 +180,7 @@ fn subnet(text: &str) -> Result<IpNet, String> {
     }
     match subnet::reserved(subnet) {
         Some(reserved) => Err(format!(
-            "{text} overlaps {reserved}, which has a meaning of its own: use a private range, such as 10.0.9.0/24 \
-             or fd00:9::/64"
+            "{text} overlaps the reserved range {reserved}: use a private range, such as 10.0.9.0/24 or fd00:9::/64"
         )),
         None => Ok(subnet),
     }
@@ -192,12 +191,12 @@ fn ipv4(subnet: Ipv4Net, pool: &wire::IpamPool, problems: &mut Problems) -> Opti
     let gateway = given(GATEWAY, &pool.gateway, first, problems)?;
     let range = given(RANGE, &pool.range, subnet, problems)?;
     if !subnet.contains(&gateway) || gateway == subnet.network() || gateway == subnet.broadcast() {
-        problems.add(GATEWAY, format!("{gateway} is no host's address in {subnet}: use {first}, say"));
+        problems.add(GATEWAY, format!("{gateway} is not a host address in {subnet}: use one such as {first}"));
     }
     if !subnet.contains(&range) {
-        problems.add(RANGE, format!("{range} is not a part of {subnet}"));
+        problems.add(RANGE, format!("{range} is not within {subnet}"));
     } else if range.prefix_len() > *IPV4_PREFIXES.end() {
-        problems.add(RANGE, format!("{range} is too small: use a prefix of {} at most", IPV4_PREFIXES.end()));
+        problems.add(RANGE, format!("{range} is too small: use a prefix length of at most {}", IPV4_PREFIXES.end()));
     }
     Some(Ipv4Pool { subnet, gateway, range: range.trunc() })
 }
@@ -206,10 +205,10 @@ fn ipv6(subnet: Ipv6Net, pool: &wire::IpamPool, problems: &mut Problems) -> Opti
     let first = subnet.hosts().nth(1)?;
     let gateway = given(GATEWAY, &pool.gateway, first, problems)?;
     if !subnet.contains(&gateway) {
-        problems.add(GATEWAY, format!("{gateway} is not in {subnet}: use {first}, say"));
+        problems.add(GATEWAY, format!("{gateway} is not in {subnet}: use an address such as {first}"));
     }
     if !pool.range.is_empty() {
-        problems.add(RANGE, "IPv6 addresses follow the IPv4 ones: give a range for IPv4 only");
+        problems.add(RANGE, "IPv6 addresses are derived from the IPv4 addresses: specify a range for IPv4 only");
     }
     Some(Ipv6Pool { subnet, gateway })
 }
@@ -275,10 +274,10 @@ mod tests {
             ("10.5.0.0/30", "use 10 to 29"),
             ("10.0.0.0/8", "use 10 to 29"),
             ("fd00::/112", "use 16 to 96"),
-            ("127.0.0.0/16", "a meaning of its own"),
-            ("169.254.0.0/16", "a meaning of its own"),
-            ("224.0.0.0/16", "a meaning of its own"),
-            ("fe80::/64", "a meaning of its own"),
+            ("127.0.0.0/16", "overlaps the reserved range"),
+            ("169.254.0.0/16", "overlaps the reserved range"),
+            ("224.0.0.0/16", "overlaps the reserved range"),
+            ("fe80::/64", "overlaps the reserved range"),
         ] {
             let problems = problems_of(spec(vec![pool(subnet, "", "")]));
             assert!(problems.starts_with("--subnet: ") && problems.contains(said), "{subnet}: {problems}");
@@ -299,7 +298,7 @@ mod tests {
             (65_466, false, false, "65466 is out of range"),
             (70_000, false, false, "70000 is out of range"),
             (1279, true, false, "1279 is too small for IPv6: use 1280 to 65465"),
-            (1279, false, true, "1279 is too small for the network of published ports"),
+            (1279, false, true, "1279 is too small for the ingress network"),
         ] {
             let problem = asked(mtu, ipv6, ingress).unwrap_err();
             assert!(problem.starts_with("--opt mtu: ") && problem.contains(said), "{problem}");
@@ -318,7 +317,7 @@ mod tests {
     fn a_macvlan_network_has_the_addresses_of_its_link_and_ways_out_of_its_own() {
         let options = [("parent".to_owned(), "eth1".to_owned())].into();
         let wire = wire::NetworkSpec { driver: "macvlan".into(), options, ..spec(vec![]) };
-        assert!(problems_of(wire.clone()).starts_with("--subnet: a macvlan network"));
+        assert!(problems_of(wire.clone()).starts_with("--subnet: required for a macvlan network"));
         let wire =
             wire::NetworkSpec { pools: vec![pool("192.0.2.0/24", "192.0.2.1", "192.0.2.128/25")], ..wire };
         let read = NetworkSpec::try_from(wire.clone()).unwrap();

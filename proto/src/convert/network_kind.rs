@@ -34,18 +34,18 @@ pub(super) fn from_wire(
             problems.add(
                 DRIVER,
                 format!(
-                    "`{driver}` is on every node by itself: use it with 'service create --network {driver}'"
+                    "`{driver}` is predefined on every node: use it with 'service create --network {driver}'"
                 ),
             );
             NetworkKind::Overlay
         }
         "ipvlan" => {
-            problems.add(DRIVER, "`ipvlan` networks can't be made: use macvlan, overlay or bridge");
+            problems.add(DRIVER, "`ipvlan` networks are not supported: use macvlan, overlay or bridge");
             NetworkKind::Overlay
         }
         other => {
             let shown: String = other.chars().take(60).collect();
-            problems.add(DRIVER, format!("there is no driver `{shown}`: use overlay, bridge or macvlan"));
+            problems.add(DRIVER, format!("unknown driver `{shown}`: use overlay, bridge or macvlan"));
             NetworkKind::Overlay
         }
     };
@@ -55,7 +55,7 @@ pub(super) fn from_wire(
             "macvlan" => "parent, macvlan_mode and mtu",
             _ => "mtu",
         };
-        problems.add("--opt", format!("there is no option `{shown}` of this driver: use {known}"));
+        problems.add("--opt", format!("unknown option `{shown}` for this driver: use {known}"));
     }
     kind
 }
@@ -71,22 +71,22 @@ pub(super) struct Wanted {
 /// Notes what a network can't be that is not an overlay; `has_subnets` tells whether those are given that it needs.
 pub(super) fn check(kind: &NetworkKind, wanted: Wanted, has_subnets: [bool; 2], problems: &mut Problems) {
     if wanted.ingress && *kind != NetworkKind::Overlay {
-        problems.add("--ingress", format!("a {} network doesn't span nodes: use an overlay", kind.driver()));
+        problems.add("--ingress", format!("a {} network does not span nodes: use an overlay", kind.driver()));
     }
     if !matches!(kind, NetworkKind::Macvlan(_)) {
         return;
     }
     if wanted.attachable {
-        let why = "a container that runs can't be put on a link of its node: attach services, which have new tasks then";
+        let why = "a running container cannot be connected to a macvlan network: attach a service instead, which replaces its tasks";
         problems.add("--attachable", why);
     }
     if wanted.internal {
         let why =
-            "nobody keeps containers of a macvlan network from what else is on their link: use an overlay";
+            "a macvlan network cannot be isolated from other hosts on its link: use an overlay";
         problems.add("--internal", why);
     }
     if has_subnets != [true, true] {
-        let why = "a macvlan network has the addresses of its link: give them, and IPv6 ones with --ipv6";
+        let why = "required for a macvlan network: specify the subnet of the parent link, and its IPv6 subnet with --ipv6";
         problems.add("--subnet", why);
     }
 }
@@ -98,7 +98,7 @@ fn macvlan(options: &mut BTreeMap<String, String>, problems: &mut Problems) -> O
     };
     let Some(parent) = options.remove(PARENT) else {
         problems
-            .add("--opt parent", "a macvlan network is on a link of the nodes: name it, such as parent=eth1");
+            .add("--opt parent", "a macvlan network requires a parent interface, such as parent=eth1");
         return None;
     };
     let parent = problems.take("--opt parent", parent.parse());
@@ -130,17 +130,17 @@ mod tests {
     #[test]
     fn what_is_wrong_with_a_driver_is_told_with_what_would_be_right() {
         for (driver, options, says) in [
-            ("macvlan", &[][..], "--opt parent: a macvlan network is on a link"),
-            ("macvlan", &[("parent", "a/b")], "--opt parent: `a/b` is not"),
+            ("macvlan", &[][..], "--opt parent: a macvlan network requires a parent interface"),
+            ("macvlan", &[("parent", "a/b")], "--opt parent: invalid interface name `a/b`"),
             (
                 "macvlan",
                 &[("parent", "eth1"), ("macvlan_mode", "x")],
-                "--opt macvlan_mode: there is no mode `x`",
+                "--opt macvlan_mode: unknown mode `x`",
             ),
-            ("overlay", &[("parent", "eth1")], "--opt: there is no option `parent`"),
+            ("overlay", &[("parent", "eth1")], "--opt: unknown option `parent`"),
             ("host", &[], "service create --network host"),
             ("ipvlan", &[], "use macvlan"),
-            ("weave", &[], "no driver `weave`"),
+            ("weave", &[], "unknown driver `weave`"),
         ] {
             let problems = read(driver, options).1;
             assert!(problems.starts_with(says) || problems.contains(says), "{driver}: {problems}");

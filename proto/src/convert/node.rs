@@ -175,11 +175,11 @@ impl TryFrom<wire::NodeSpec> for NodeSpec {
         let taints = placement_rules::taints(wire.taints, &mut problems);
         let role = role("role", wire.role).ok();
         if role.is_none() {
-            problems.add("--role", "must be given: use worker or manager");
+            problems.add("--role", "is required: use worker or manager");
         }
         let availability = availability("availability", wire.availability).ok();
         if availability.is_none() {
-            problems.add("--availability", "must be given: use active, pause or drain");
+            problems.add("--availability", "is required: use active, pause or drain");
         }
         match (role, availability) {
             (Some(role), Some(availability)) => {
@@ -187,7 +187,7 @@ impl TryFrom<wire::NodeSpec> for NodeSpec {
                 if drain_deadline.is_some() && availability != Availability::Drain {
                     problems.add(
                         "--drain-deadline",
-                        "is for nodes that are drained: use --availability drain, or leave it out",
+                        "applies only to draining nodes: use --availability drain, or remove the option",
                     );
                 }
                 problems.finish(NodeSpec { labels, role, availability, drain_deadline, taints })
@@ -305,8 +305,8 @@ mod tests {
         let problems = NodeSpec::try_from(wire::NodeSpec::default()).unwrap_err();
         assert_eq!(
             problems.to_string(),
-            "--role: must be given: use worker or manager\n\
-             --availability: must be given: use active, pause or drain"
+            "--role: is required: use worker or manager\n\
+             --availability: is required: use active, pause or drain"
         );
     }
 

@@ -46,7 +46,7 @@ pub fn roll(number: i32, signal: &str) -> Result<Roll, Problems> {
         Ok(wire::Roll::File) => Some(Roll::File),
         Ok(wire::Roll::Signal) => problems.take("--roll", signal.parse()).map(Roll::Signal),
         Err(_) => {
-            problems.add("--roll", format!("{number} is not known: use restart, signal or file"));
+            problems.add("--roll", format!("unknown value {number}: use restart, signal or file"));
             None
         }
     };
@@ -92,7 +92,7 @@ impl TryFrom<wire::PayloadSpec> for PayloadSpec {
             "" => false,
             GOLANG => true,
             other => {
-                let message = format!("`{}` is not known: use {GOLANG}, or leave it out", shown(other));
+                let message = format!("unknown template driver `{}`: use {GOLANG}, or remove the option", shown(other));
                 problems.add("--template-driver", message);
                 false
             }
@@ -173,7 +173,7 @@ pub(super) fn check_targets(container: &ContainerSpec, problems: &mut Problems) 
             problems.add(
                 option(kind),
                 format!(
-                    "target `{}` of `{}` is given twice: give it another target",
+                    "duplicate target `{}` for `{}`: use a different target",
                     shown(&path),
                     used.name
                 ),
@@ -265,8 +265,8 @@ mod tests {
         let content = || Some(wire::Content { data: b"{{nope}}".to_vec() });
         assert!(spec(false).content(content()).is_ok());
         let refused = spec(true).content(content()).unwrap_err().to_string();
-        assert!(refused.starts_with("FILE: line 1 has an expression that is not known"), "{refused}");
-        assert!(spec(false).content(None).unwrap_err().to_string().contains("nothing in it"));
+        assert!(refused.starts_with("FILE: line 1 has an unknown expression"), "{refused}");
+        assert!(spec(false).content(None).unwrap_err().to_string().contains("content is empty"));
     }
 
     fn used(name: &str, target: &str) -> wire::PayloadUse {
@@ -303,8 +303,8 @@ mod tests {
         check_targets(&container, &mut problems);
         assert_eq!(
             problems.to_string(),
-            "--secret: target `/run/secrets/c` of `c` is given twice: give it another target\n\
-             --config: target `/run/secrets/a` of `b` is given twice: give it another target"
+            "--secret: duplicate target `/run/secrets/c` for `c`: use a different target\n\
+             --config: duplicate target `/run/secrets/a` for `b`: use a different target"
         );
     }
 

@@ -43,15 +43,15 @@ impl wire::UserSpec {
             wire::Level::Operator => Some(UserRole::Operator),
             wire::Level::Admin => Some(UserRole::Admin),
             wire::Level::Unspecified => {
-                problems.add("--role", "is not given: use viewer, operator or admin");
+                problems.add("--role", "is required: use viewer, operator or admin");
                 None
             }
         };
         if self.stacks.len() > STACKS_MAX {
-            problems.add("--stack", format!("must be given at most {STACKS_MAX} times"));
+            problems.add("--stack", format!("can be specified at most {STACKS_MAX} times"));
         }
         if level == Some(UserRole::Admin) && !self.stacks.is_empty() {
-            problems.add("--stack", "an admin decides about the whole cluster: use operator");
+            problems.add("--stack", "the admin role applies to the whole cluster: use operator");
         }
         let name = problems.take("NAME", self.name.parse::<Name>());
         let stacks = problems.take_all("--stack", self.stacks.iter().map(|stack| stack.parse::<Name>()));

@@ -56,7 +56,7 @@ fn devices(wire: &wire::TaskSpec, problems: &mut Problems) -> DeviceChoices {
         problems.add(
             "--device",
             format!(
-                "`{kind}` is asked for by name and, as a generic resource, by number: leave one of them out"
+                "`{kind}` is requested both by name and as a generic resource count: remove one of them"
             ),
         );
     }
@@ -88,7 +88,7 @@ pub(super) fn check_mode(mode: ServiceMode, rules: &PlacementRules, problems: &m
         if is_given {
             problems.add(
                 option,
-                "a global service has a task on every node that fits: leave the option out, or use --constraint",
+                "a global service runs a task on every eligible node: remove the option, or use --constraint",
             );
         }
     }
@@ -106,7 +106,7 @@ pub(super) fn taints(wire: Option<wire::Taints>, problems: &mut Problems) -> BTr
     let mut known = BTreeSet::new();
     for taint in taints.iter().filter(|taint| !known.insert((&taint.key, taint.effect))) {
         let (key, effect) = (&taint.key, taint.effect);
-        problems.add("--taint-add", format!("taint {key}:{effect} is given twice: leave one of them out"));
+        problems.add("--taint-add", format!("taint {key}:{effect} is specified twice: remove one of them"));
     }
     taints.into_iter().collect()
 }
@@ -163,7 +163,7 @@ mod tests {
         let mut problems = Problems::default();
         assert_eq!(rules(&wire, &mut problems).devices.len(), 2);
         assert_eq!(problems.0.len(), 1);
-        assert!(problems.to_string().contains("`a.example/x` is asked for by name and"), "{problems}");
+        assert!(problems.to_string().contains("`a.example/x` is requested both by name and"), "{problems}");
     }
 
     #[test]
@@ -190,7 +190,7 @@ mod tests {
         assert_eq!(taints(Some(wire::Taints { list }), &mut problems).len(), 3);
         assert_eq!(
             problems.to_string(),
-            "--taint-add: taint gpu:NoSchedule is given twice: leave one of them out"
+            "--taint-add: taint gpu:NoSchedule is specified twice: remove one of them"
         );
     }
 }

@@ -45,7 +45,7 @@ pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) ->
                 problems.add(OPTION, format!("port {number}/{protocol} is published twice"));
             }
             None if !chosen.insert((protocol, target)) => {
-                let problem = "is published twice without a published port: once will do, or name the ports";
+                let problem = "is published twice without a published port: remove one, or specify the published ports";
                 problems.add(OPTION, format!("target port {target}/{protocol} {problem}"));
             }
             Some(_) | None => {}
@@ -84,13 +84,13 @@ fn check_host_mode(port: &PublishedPort, problems: &mut Problems) {
         return;
     }
     if port.published.is_none() {
-        let advice = format!("give a published port: published=PORT,target={}", port.target);
+        let advice = format!("a published port is required: use published=PORT,target={}", port.target);
         problems
-            .add(OPTION, format!("{advice},mode=host; only ports of every node are chosen by the cluster"));
+            .add(OPTION, format!("{advice},mode=host; only ingress ports are assigned automatically"));
     }
     if port.traffic == PortTraffic::LocalFirst {
         problems
-            .add(OPTION, "with mode=host a node sends to its own tasks only: leave traffic=local-first out");
+            .add(OPTION, "traffic=local-first conflicts with mode=host, which only reaches local tasks: remove traffic=local-first");
     }
 }
 
@@ -101,7 +101,7 @@ fn mode(mode: i32, problems: &mut Problems) -> Option<PortMode> {
         // Docker's default.
         Ok(Mode::Ingress | Mode::Unspecified) => Some(PortMode::Ingress),
         Err(_) => {
-            problems.add(OPTION, format!("publish mode {mode} is not known: use ingress or host"));
+            problems.add(OPTION, format!("unknown publish mode {mode}: use ingress or host"));
             None
         }
     }
@@ -114,7 +114,7 @@ fn protocol(number: i32, problems: &mut Problems) -> Option<PortProtocol> {
         Ok(Protocol::Udp) => Some(PortProtocol::Udp),
         Ok(Protocol::Sctp) => Some(PortProtocol::Sctp),
         Err(_) => {
-            problems.add(OPTION, format!("protocol {number} is not known: use tcp, udp or sctp"));
+            problems.add(OPTION, format!("unknown protocol {number}: use tcp, udp or sctp"));
             None
         }
     }
@@ -126,7 +126,7 @@ fn traffic(number: i32, problems: &mut Problems) -> Option<PortTraffic> {
         Ok(Traffic::Cluster | Traffic::Unspecified) => Some(PortTraffic::Cluster),
         Ok(Traffic::LocalFirst) => Some(PortTraffic::LocalFirst),
         Err(_) => {
-            problems.add(OPTION, format!("traffic {number} is not known: use cluster or local-first"));
+            problems.add(OPTION, format!("unknown traffic policy {number}: use cluster or local-first"));
             None
         }
     }
@@ -196,7 +196,7 @@ mod tests {
         assert_eq!(problems_of(vec![ingress(0, 80), ingress(0, 81)]), "");
         let problem = problems_of(vec![host(Protocol::Tcp, 0, 80)]);
         assert!(
-            problem.starts_with("--publish: give a published port: published=PORT,target=80,"),
+            problem.starts_with("--publish: a published port is required: use published=PORT,target=80,"),
             "{problem}"
         );
         let twice = problems_of(vec![ingress(0, 80), ingress(0, 80)]);
@@ -210,13 +210,13 @@ mod tests {
             |port: wire::PublishedPort| wire::PublishedPort { traffic: Traffic::LocalFirst.into(), ..port };
         assert_eq!(problems_of(vec![local_first(ingress(80, 80))]), "");
         let problem = problems_of(vec![local_first(host(Protocol::Tcp, 80, 80))]);
-        assert!(problem.contains("leave traffic=local-first out"), "{problem}");
+        assert!(problem.contains("remove traffic=local-first"), "{problem}");
     }
 
     #[test]
     fn an_address_that_nothing_can_be_published_at_is_a_problem() {
         let at = |host_ip: &str| wire::PublishedPort { host_ip: host_ip.into(), ..ingress(80, 80) };
         assert_eq!(problems_of(vec![at("10.0.0.0/24")]), "");
-        assert!(problems_of(vec![at("eth0")]).starts_with("--publish: `eth0` is not an address"));
+        assert!(problems_of(vec![at("eth0")]).starts_with("--publish: invalid host IP `eth0`"));
     }
 }

@@ -55,7 +55,7 @@ pub(super) fn health(wire: Option<wire::Probe>, problems: &mut Problems) -> Prob
 pub(super) fn own(option: &str, wire: Option<wire::Probe>, problems: &mut Problems) -> Option<Probe> {
     let probe = probe(option, wire?, problems);
     if matches!(probe.kind, ProbeKind::Image | ProbeKind::Disabled) {
-        problems.add(option, "says nothing to do: write one such as http=8080/ready".to_owned());
+        problems.add(option, "a check is required, such as http=8080/ready".to_owned());
     }
     Some(probe)
 }
@@ -69,10 +69,10 @@ fn probe(option: &str, wire: wire::Probe, problems: &mut Problems) -> Probe {
         Some(bounds::span(option, ms, problems))
     };
     Probe {
-        interval: span("its interval", wire.interval_ms, INTERVAL_MS_MIN),
-        timeout: span("its timeout", wire.timeout_ms, 1),
-        start_period: span("its start period", wire.start_period_ms, 0),
-        start_interval: span("its start interval", wire.start_interval_ms, INTERVAL_MS_MIN),
+        interval: span("interval", wire.interval_ms, INTERVAL_MS_MIN),
+        timeout: span("timeout", wire.timeout_ms, 1),
+        start_period: span("start period", wire.start_period_ms, 0),
+        start_interval: span("start interval", wire.start_interval_ms, INTERVAL_MS_MIN),
         retries: Some(wire.retries).filter(|retries| *retries > 0),
         kind: kind(option, wire.kind, problems),
     }
@@ -94,7 +94,7 @@ fn kind(option: &str, wire: Option<Kind>, problems: &mut Problems) -> ProbeKind 
             let kind = ProbeKind::Http { port: port(number), path: path.clone(), tls };
             let is_path = path.starts_with('/') && path.chars().all(|c| c.is_ascii_graphic());
             if !is_path || path.len() > bounds::TEXT_BYTES_MAX {
-                problems.add(option, format!("`{}` is not a path: it begins with /", shown(&path)));
+                problems.add(option, format!("`{}` is not a valid path: must start with /", shown(&path)));
             }
             kind
         }
@@ -113,7 +113,7 @@ fn kind(option: &str, wire: Option<Kind>, problems: &mut Problems) -> ProbeKind 
         Some(Kind::Exec(Exec { args })) => {
             bounds::arguments(option, &args, problems);
             if args.first().is_none_or(String::is_empty) {
-                problems.add(option, "the program is not named".to_owned());
+                problems.add(option, "an executable is required".to_owned());
             }
             ProbeKind::Exec(args)
         }

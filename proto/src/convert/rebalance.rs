@@ -34,14 +34,14 @@ pub(super) fn read(wire: Option<wire::Rebalance>, problems: &mut Problems) -> Re
         Ok(Mode::Unspecified | Mode::Off) => RebalanceMode::Off,
         Ok(Mode::Gradual) => RebalanceMode::Gradual,
         Err(_) => {
-            problems.add("--rebalance", format!("{} is not known: use off or gradual", wire.mode));
+            problems.add("--rebalance", format!("unknown mode {}: use off or gradual", wire.mode));
             RebalanceMode::Off
         }
     };
     if wire.moves == Some(0) {
         problems.add(
             "--rebalance-moves",
-            "0 is not valid: must be at least 1; --rebalance off is what moves nothing",
+            "0 is not valid: must be at least 1; use --rebalance off to disable rebalancing",
         );
     }
     let mut span = |option: &str, given: Option<u64>, default: Duration| {

@@ -74,14 +74,14 @@ fn swap(wire: &wire::Resources, problems: &mut Problems) -> SwapLimit {
     };
     let problem = match total {
         None => Some(format!(
-            "{} is not a size: write one of at most 1 EiB, or -1 for no limit",
+            "{} is not a valid size: must be at most 1 EiB, or -1 for no limit",
             wire.memory_swap_bytes
         )),
         Some(_) if wire.memory_bytes == 0 => {
-            Some("it is the limit of memory and swap together: limit the memory too".to_owned())
+            Some("requires a memory limit, because it limits memory plus swap".to_owned())
         }
         Some(total) if total < wire.memory_bytes => Some(format!(
-            "{total} bytes are less than the {} of memory: it is the limit of memory and swap together",
+            "{total} bytes is less than the memory limit of {}: the value limits memory plus swap",
             wire.memory_bytes
         )),
         Some(_) => None,
@@ -95,7 +95,7 @@ fn swap(wire: &wire::Resources, problems: &mut Problems) -> SwapLimit {
 /// Reads what is set aside for a task.
 pub(super) fn reservations(wire: &wire::Resources, problems: &mut Problems) -> Reservations {
     if wire.pids > 0 {
-        problems.add("--reserve-pids", "processes can't be reserved: limit them with --limit-pids");
+        problems.add("--reserve-pids", "PIDs cannot be reserved: limit them with --limit-pids");
     }
     Reservations {
         nano_cpus: nano_cpus("--reserve-cpu", wire.nano_cpus, problems).unwrap_or(0),
@@ -156,8 +156,8 @@ mod tests {
         assert_eq!(read(64 << 20, 128 << 20), (SwapLimit::Total(128 << 20), String::new()));
         assert_eq!(read(0, -1), (SwapLimit::Unlimited, String::new()));
         for (memory, swap, says) in [
-            (0, 1 << 20, "limit the memory too"),
-            (64 << 20, 1 << 20, "are less than"),
+            (0, 1 << 20, "requires a memory limit"),
+            (64 << 20, 1 << 20, "is less than"),
             (64 << 20, -2, "-1 for"),
         ] {
             let (_, problem) = read(memory, swap);

@@ -35,7 +35,7 @@ pub(super) fn restart(wire: Option<wire::RestartPolicy>, problems: &mut Problems
         Err(_) => {
             problems.add(
                 "--restart-condition",
-                format!("{} is not known: use none, on-failure or any", wire.condition),
+                format!("unknown condition {}: use none, on-failure or any", wire.condition),
             );
             RestartPolicy::default().condition
         }
@@ -66,7 +66,7 @@ mod tests {
         restart(Some(policy), &mut problems);
         assert_eq!(
             problems.to_string(),
-            "--restart-condition: 7 is not known: use none, on-failure or any\n\
+            "--restart-condition: unknown condition 7: use none, on-failure or any\n\
              --restart-delay: 18446744073709551615 ms is too long: must be at most 3650 days"
         );
     }

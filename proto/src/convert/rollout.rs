@@ -106,7 +106,7 @@ pub(super) fn config(
         );
     }
     if direction == Direction::Rollback && wire.canary > 0 {
-        problems.add(direction.option("canary"), "a rollback has no canaries: leave it out".to_owned());
+        problems.add(direction.option("canary"), "a rollback has no canaries: remove the option".to_owned());
     }
     let deadline = wire.progress_deadline_ms.unwrap_or_else(|| millis(PROGRESS_DEADLINE));
     RolloutConfig {
@@ -132,8 +132,8 @@ fn failure_action(direction: Direction, number: i32, problems: &mut Problems) ->
         (Ok(WireAction::Continue), _) => return FailureAction::Continue,
         (Ok(WireAction::Unspecified), _) => return RolloutConfig::default().failure_action,
         (Ok(WireAction::Rollback), Direction::Update) => return FailureAction::Rollback,
-        (Ok(WireAction::Rollback), Direction::Rollback) => "a rollback can't be rolled back".to_owned(),
-        (Err(_), _) => format!("{number} is not known"),
+        (Ok(WireAction::Rollback), Direction::Rollback) => "a rollback cannot be rolled back".to_owned(),
+        (Err(_), _) => format!("unknown action {number}"),
     };
     problems.add(direction.option("failure-action"), format!("{refused}: use {choices}"));
     RolloutConfig::default().failure_action
@@ -148,7 +148,7 @@ fn order(direction: Direction, number: i32, problems: &mut Problems) -> RolloutO
         Err(_) => {
             problems.add(
                 direction.option("order"),
-                format!("{number} is not known: use stop-first or start-first"),
+                format!("unknown order {number}: use stop-first or start-first"),
             );
             RolloutConfig::default().order
         }
@@ -172,7 +172,7 @@ mod tests {
         assert_eq!(problems_of(Direction::Update, wire), "");
         assert_eq!(
             problems_of(Direction::Rollback, wire),
-            "--rollback-failure-action: a rollback can't be rolled back: use pause or continue"
+            "--rollback-failure-action: a rollback cannot be rolled back: use pause or continue"
         );
     }
 
@@ -192,8 +192,8 @@ mod tests {
         let unknown = wire::RolloutConfig { failure_action: 9, order: 9, ..Default::default() };
         assert_eq!(
             problems_of(Direction::Rollback, unknown),
-            "--rollback-failure-action: 9 is not known: use pause or continue\n\
-             --rollback-order: 9 is not known: use stop-first or start-first"
+            "--rollback-failure-action: unknown action 9: use pause or continue\n\
+             --rollback-order: unknown order 9: use stop-first or start-first"
         );
         assert_eq!(problems_of(Direction::Update, wire::RolloutConfig::default()), "");
     }

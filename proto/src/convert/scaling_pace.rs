@@ -54,7 +54,7 @@ pub(super) fn read(
         wire::StepChoice::Smallest => StepChoice::Smallest,
     };
     if wire.steps.len() > STEPS_MAX {
-        problems.add(OPTION, format!("{} steps are too many: use at most {STEPS_MAX}", wire.steps.len()));
+        problems.add(OPTION, format!("too many steps ({}): the limit is {STEPS_MAX}", wire.steps.len()));
     }
     let steps: Vec<ScalingStep> =
         wire.steps.into_iter().filter_map(|wire| problems.take(OPTION, step(wire))).collect();
@@ -65,14 +65,14 @@ fn step(wire: wire::ScalingStep) -> Result<ScalingStep, String> {
     let size = match (wire.tasks, wire.percent) {
         (tasks @ 1.., 0) => StepSize::Tasks(tasks),
         (0, percent @ 1..) => StepSize::Percent(percent),
-        _ => return Err("a step is a number of tasks such as 4, or a share such as 50%".to_owned()),
+        _ => return Err("a step must be a number of tasks, such as 4, or a percentage, such as 50%".to_owned()),
     };
     let period = match wire.period_ms {
         0 => ScalingStep::PERIOD,
         period => Duration::from_millis(period),
     };
     if period > SPAN_MAX {
-        return Err(format!("a step within {period:?} is too slow: use at most 1h"));
+        return Err(format!("a step period of {period:?} is too long: use at most 1h"));
     }
     Ok(ScalingStep { size, period })
 }
@@ -110,10 +110,10 @@ mod tests {
         };
         assert_eq!(given(&[(4, 0, 0), (0, 10, 60_000)], wire::StepChoice::Smallest), Ok(expected));
         for (steps, says) in [
-            (vec![(0, 0, 0)], "such as 4, or a share such as 50%"),
-            (vec![(4, 100, 0)], "such as 4, or a share such as 50%"),
+            (vec![(0, 0, 0)], "such as 4, or a percentage, such as 50%"),
+            (vec![(4, 100, 0)], "such as 4, or a percentage, such as 50%"),
             (vec![(4, 0, 3_600_001)], "use at most 1h"),
-            (vec![(4, 0, 0); 11], "11 steps are too many"),
+            (vec![(4, 0, 0); 11], "too many steps (11)"),
         ] {
             let refused = given(&steps, wire::StepChoice::Largest).unwrap_err();
             assert!(refused.starts_with("--autoscale: ") && refused.contains(says), "{says}: {refused}");

@@ -46,10 +46,10 @@ pub(super) fn schedule(
 ) -> Option<Schedule> {
     let wire = wire?;
     if !mode.is_job() {
-        problems.add("--schedule", "is for jobs: use the mode replicated-job or global-job");
+        problems.add("--schedule", "applies only to jobs: use mode replicated-job or global-job");
     }
     if job.ttl.is_some() {
-        problems.add("--job-ttl", "would remove the job with its schedule after the first run: leave it out");
+        problems.add("--job-ttl", "would remove the job and its schedule after the first run: remove the option");
     }
     let overlap = match wire.overlap() {
         wire::schedule::Overlap::Unspecified | wire::schedule::Overlap::Skip => Overlap::Skip,
@@ -59,7 +59,7 @@ pub(super) fn schedule(
     let start_deadline =
         wire.start_deadline_ms.map(|millis| bounds::span("--start-deadline", millis, problems));
     if start_deadline.is_some_and(|deadline| deadline.is_zero()) {
-        problems.add("--start-deadline", "0s leaves no time to begin: give more, or `none` for no deadline");
+        problems.add("--start-deadline", "must be greater than 0s, or `none` for no deadline");
     }
     let (catch_up, history) = (wire.catch_up.unwrap_or(CATCH_UP), wire.history.unwrap_or(HISTORY));
     if catch_up > RUNS_MAX {
@@ -91,7 +91,7 @@ pub(super) fn times(
         && own != beside
     {
         problems
-            .add(of_zone, format!("is {beside}, and the times begin with {own}: leave one of the two out"));
+            .add(of_zone, format!("{beside} conflicts with time zone {own} in the cron expression: remove one of them"));
     }
     Some((expression, own.or(beside).unwrap_or_default()))
 }
@@ -152,7 +152,7 @@ mod tests {
             assert_eq!(zone(cron, beside), Ok("Europe/Berlin".to_owned()), "{cron}");
         }
         let refused = zone(berlin, "UTC").unwrap_err().to_string();
-        assert!(refused.contains("leave one of the two out"), "{refused}");
+        assert!(refused.contains("remove one of them"), "{refused}");
     }
 
     #[test]

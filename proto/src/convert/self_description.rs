@@ -16,7 +16,7 @@ const ADDRESSES_MAX: usize = 10_000;
 pub enum DescriptionError {
     /// There is too much of it.
     #[error(
-        "what this node says of itself is too long: its {what} {} {found} {unit}, and may have {max}",
+        "node description is too large: its {what} {} {found} {unit}, and the limit is {max}",
         verb(what)
     )]
     TooLong {
@@ -30,7 +30,7 @@ pub enum DescriptionError {
         max: usize,
     },
     /// It would do something to the terminals of those who read it.
-    #[error("what this node says of itself can't be shown: its {0} has control characters")]
+    #[error("invalid node description: its {0} has control characters")]
     Control(&'static str),
 }
 
@@ -41,8 +41,8 @@ fn verb(what: &str) -> &'static str {
 /// Refuses a description that is too long to be kept, naming what of it is.
 pub fn check_description(said: &NodeDescription) -> Result<(), DescriptionError> {
     let names = [
-        ("host name", &said.hostname),
-        ("kind of operating system", &said.os),
+        ("hostname", &said.hostname),
+        ("OS type", &said.os),
         ("architecture", &said.arch),
         ("version", &said.version),
     ];
@@ -74,7 +74,7 @@ pub fn check_description(said: &NodeDescription) -> Result<(), DescriptionError>
 /// Refuses a word on disks that is too long to be kept.
 fn check_disk(disk: &DiskCondition) -> Result<(), DescriptionError> {
     let images = disk.reclaimed.as_ref().map_or("", |reclaimed| &reclaimed.images);
-    for (what, text) in [("word on its disk", disk.pressure.as_str()), ("list of removed images", images)] {
+    for (what, text) in [("disk pressure message", disk.pressure.as_str()), ("list of removed images", images)] {
         bytes(what, text.len(), DISK_BYTES_MAX)?;
         if text.contains(char::is_control) {
             return Err(DescriptionError::Control(what));
@@ -107,11 +107,11 @@ mod tests {
         };
         assert_eq!(
             refused(&|said| said.hostname = "x".repeat(256)),
-            "what this node says of itself is too long: its host name has 256 bytes, and may have 255"
+            "node description is too large: its hostname has 256 bytes, and the limit is 255"
         );
         assert_eq!(
             refused(&|said| drop(said.engine_labels.insert("a".into(), "x".repeat(70_000)))),
-            "what this node says of itself is too long: its engine labels have 70001 bytes, and may have 65536"
+            "node description is too large: its engine labels have 70001 bytes, and the limit is 65536"
         );
         assert!(refused(&|said| said.hostname = "a\u{1b}[2J".into()).contains("control characters"));
         let gpus = (0..10_000).map(|number| format!("gpu-{number}")).collect();

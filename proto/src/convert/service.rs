@@ -108,13 +108,13 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         if !mode.is_job() && job != JobConfig::default() {
             problems.add(
                 "--mode",
-                "a deadline, back-off limit or time to live is for jobs: use replicated-job or global-job",
+                "a deadline, backoff limit or TTL applies only to jobs: use replicated-job or global-job",
             );
         }
         if mode.is_job() && (&update, &rollback) != (&RolloutConfig::default(), &RolloutConfig::default()) {
             problems.add(
                 "--update-parallelism",
-                "an update runs a job anew: leave options of updates and rollbacks out",
+                "updating a job reruns it: remove the update and rollback options",
             );
         }
         if matches!(mode, ServiceMode::Global | ServiceMode::GlobalJob)
@@ -122,20 +122,20 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         {
             problems.add(
                 "--replicas-max-per-node",
-                "a global service has one task per node: leave the option out",
+                "a global service has one task per node: remove the option",
             );
         }
         placement_rules::check_mode(mode, &task.rules, &mut problems);
         if !ports.is_empty() && task.network != TaskNetwork::Node {
             problems.add(
                 "--publish",
-                "with --network host or none there is nothing to publish: leave one of them out",
+                "conflicts with --network host or none: remove one of them",
             );
         }
         if !task.attachments.is_empty() && task.network != TaskNetwork::Node {
             problems.add(
                 "--network",
-                "host and none can't be combined with other networks: leave one of them out",
+                "host and none cannot be combined with other networks: remove one of them",
             );
         }
         let autoscale = autoscale::autoscale(wire.autoscale, (mode, &task), &mut problems);
@@ -145,7 +145,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         let min_available = min_available::min_available(wire.min_available, &mut problems);
         if mode.is_job() && min_available.is_some() {
             problems
-                .add("--min-available", "is for services whose tasks go on running: leave it out of a job");
+                .add("--min-available", "does not apply to jobs: remove the option");
         }
         let image = &task.container.image;
         let image_updates =
@@ -155,7 +155,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         if endpoint_mode == EndpointMode::Dnsrr && ports.iter().any(|port| port.mode == PortMode::Ingress) {
             problems.add(
                 "--endpoint-mode",
-                "with dnsrr ports can't be published through the ingress network: publish them with mode=host, or use vip",
+                "dnsrr does not support ingress ports: publish them with mode=host, or use vip",
             );
         }
         match name {
@@ -195,7 +195,7 @@ fn endpoint_mode(number: i32, problems: &mut Problems) -> EndpointMode {
         Ok(wire::EndpointMode::Unspecified | wire::EndpointMode::Vip) => EndpointMode::Vip,
         Ok(wire::EndpointMode::Dnsrr) => EndpointMode::Dnsrr,
         Err(_) => {
-            problems.add("--endpoint-mode", format!("mode {number} is not known: use vip or dnsrr"));
+            problems.add("--endpoint-mode", format!("unknown mode {number}: use vip or dnsrr"));
             EndpointMode::default()
         }
     }
@@ -302,7 +302,7 @@ mod tests {
     #[test]
     fn a_spec_without_an_image_says_that_one_is_needed() {
         let problems = problems_of(wire::ServiceSpec { task: None, ..nginx() });
-        assert!(problems.starts_with("IMAGE: an image is needed"), "{problems}");
+        assert!(problems.starts_with("IMAGE: an image is required"), "{problems}");
     }
 
     #[test]
@@ -329,11 +329,11 @@ mod tests {
         let update = Some(wire::RolloutConfig { parallelism: 7, ..Default::default() });
         let mode = Some(Mode::GlobalJob(GlobalJob {}));
         let problems = problems_of(wire::ServiceSpec { mode, job: deadline, update, ..nginx() });
-        assert!(problems.contains("--job-deadline: 0s leaves no time"), "{problems}");
-        assert!(problems.contains("an update runs a job anew"), "{problems}");
+        assert!(problems.contains("--job-deadline: must be greater than 0s"), "{problems}");
+        assert!(problems.contains("updating a job reruns it"), "{problems}");
         let bounded = Some(wire::JobConfig { backoff_limit: Some(1), ..Default::default() });
         let problems = problems_of(wire::ServiceSpec { job: bounded, ..nginx() });
-        assert!(problems.contains("is for jobs: use replicated-job or global-job"), "{problems}");
+        assert!(problems.contains("applies only to jobs: use replicated-job or global-job"), "{problems}");
     }
 
     #[test]
@@ -350,6 +350,6 @@ mod tests {
         };
         let mut unconnected = wire::ServiceSpec { ports: vec![port], ..nginx() };
         unconnected.task.as_mut().unwrap().network = wire::TaskNetwork::None.into();
-        assert!(problems_of(unconnected).starts_with("--publish: with --network host or none"));
+        assert!(problems_of(unconnected).starts_with("--publish: conflicts with --network host or none"));
     }
 }

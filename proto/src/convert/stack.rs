@@ -71,14 +71,14 @@ impl TryFrom<wire::StackSpec> for StackSpec {
         let mut problems = Problems::default();
         let name = problems.take("STACK", Name::try_from(wire.name));
         if wire.services.is_empty() {
-            problems.add("services", "a stack has one service at least");
+            problems.add("services", "a stack requires at least one service");
         }
         let objects = wire.services.len() + wire.networks.len() + wire.payloads.len();
         if objects > STACK_OBJECTS_MAX {
             problems.add(
                 "services",
                 format!(
-                    "{objects} services, networks, secrets and configs are too many for one stack: at most {STACK_OBJECTS_MAX}"
+                    "{objects} services, networks, secrets and configs exceed the limit of {STACK_OBJECTS_MAX} per stack"
                 ),
             );
         }
@@ -131,32 +131,32 @@ fn check(spec: &StackSpec, problems: &mut Problems) {
         let name = &service.spec.name;
         let field = format!("service {name}");
         if !names.insert(name) {
-            problems.add(&field, "there are two services of this name: give one of them another");
+            problems.add(&field, "duplicate service name: rename one of them");
         }
         if stack_of(&service.spec.labels) != Some(spec.name.as_str()) {
-            problems.add(&field, format!("its label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(&field, format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
         for dependency in &service.depends_on {
             if !spec.services.iter().any(|other| other.spec.name == dependency.service) {
                 problems.add(
                     &field,
-                    format!("it depends on `{}`, which is no service of the stack", dependency.service),
+                    format!("depends on `{}`, which is not a service of the stack", dependency.service),
                 );
             }
         }
     }
     for name in waits_for_itself(spec) {
-        let message = "it depends on itself, by way of others or not, and would never be started";
+        let message = "depends on itself, directly or indirectly, and would never start";
         problems.add(format!("service {name}"), message);
     }
     let mut names = BTreeSet::new();
     for network in &spec.networks {
         let field = format!("network {}", network.name);
         if !names.insert(&network.name) {
-            problems.add(&field, "there are two networks of this name: give one of them another");
+            problems.add(&field, "duplicate network name: rename one of them");
         }
         if stack_of(&network.labels) != Some(spec.name.as_str()) {
-            problems.add(&field, format!("its label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(&field, format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
     }
     stack_payloads::check(spec, problems);
@@ -233,10 +233,10 @@ mod tests {
             payloads: vec![],
         };
         let text = StackSpec::try_from(twice).unwrap_err().to_string();
-        assert!(text.contains("services: a stack has one service at least"), "{text}");
-        assert!(text.contains("network shop_front: there are two networks of this name"), "{text}");
+        assert!(text.contains("services: a stack requires at least one service"), "{text}");
+        assert!(text.contains("network shop_front: duplicate network name"), "{text}");
         assert!(
-            text.contains("network shop_front: its label com.docker.stack.namespace must be `shop`"),
+            text.contains("network shop_front: label com.docker.stack.namespace must be `shop`"),
             "{text}"
         );
     }

@@ -34,11 +34,11 @@ pub(super) fn check(spec: &StackSpec, problems: &mut Problems) {
     let mut names = BTreeSet::new();
     for payload in &spec.payloads {
         if !names.insert((payload.kind, &payload.name)) {
-            let message = format!("there are two {}s of this name: give one of them another", payload.kind);
+            let message = format!("duplicate {} name: rename one of them", payload.kind);
             problems.add(field(payload), message);
         }
         if stack_of(&payload.labels) != Some(spec.name.as_str()) {
-            problems.add(field(payload), format!("its label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(field(payload), format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
     }
 }
@@ -50,7 +50,7 @@ pub fn stack_contents(spec: &StackSpec, wires: Vec<wire::Content>) -> Result<Vec
         let (given, wanted) = (wires.len(), spec.payloads.len());
         problems.add(
             "contents",
-            format!("there are {given} for {wanted} secrets and configs: send one for each"),
+            format!("got {given} for {wanted} secrets and configs: send one for each"),
         );
         return Err(problems);
     }
@@ -70,14 +70,14 @@ pub fn check_stack_size(request: &wire::ApplyStackRequest) -> Result<(), Problem
         let largest = payloads.zip(&request.contents).max_by_key(|(_, content)| content.data.len());
         let largest = largest.map_or_else(String::new, |(spec, content)| {
             format!(
-                "; the largest of its secrets and configs is {}, with {} KiB",
+                "; the largest is {}, with {} KiB",
                 spec.name,
                 content.data.len() >> 10
             )
         });
         let message = format!(
-            "all of a stack is one change, which has {} KiB at most, and this has {} KiB with what its secrets and configs \
-             hold{largest}: make some of them by themselves, with `shoal config create`, and write external: true",
+            "the stack exceeds the limit of {} KiB per deployment: it has {} KiB including secrets and configs{largest}; \
+             create some of them separately with `shoal config create` and set external: true",
             REQUEST_BYTES_MAX >> 10,
             bytes.div_ceil(1 << 10),
         );
@@ -123,8 +123,8 @@ mod tests {
         assert_eq!(
             lines[1..],
             [
-                "config shop_key: there are two configs of this name: give one of them another",
-                "config shop_key: its label com.docker.stack.namespace must be `shop`"
+                "config shop_key: duplicate config name: rename one of them",
+                "config shop_key: label com.docker.stack.namespace must be `shop`"
             ]
         );
     }
@@ -138,9 +138,9 @@ mod tests {
         let read = stack_contents(&spec, vec![content("hunter2"), content("b")]).unwrap();
         assert_eq!(read.iter().map(Content::bytes).collect::<Vec<_>>(), [&b"hunter2"[..], b"b"]);
         let refused = stack_contents(&spec, vec![content("hunter2"), content("")]).unwrap_err().to_string();
-        assert!(refused.starts_with("config shop_site: FILE: there is nothing in it"), "{refused}");
+        assert!(refused.starts_with("config shop_site: FILE: content is empty"), "{refused}");
         let refused = stack_contents(&spec, vec![content("hunter2")]).unwrap_err().to_string();
-        assert_eq!(refused, "contents: there are 1 for 2 secrets and configs: send one for each");
+        assert_eq!(refused, "contents: got 1 for 2 secrets and configs: send one for each");
     }
 
     #[test]
@@ -154,8 +154,8 @@ mod tests {
         };
         assert!(check_stack_size(&request([900, 900, 900, 900, 400])).is_ok());
         let refused = check_stack_size(&request([900, 900, 950, 900, 900])).unwrap_err().to_string();
-        let expected = "STACK: all of a stack is one change, which has 4096 KiB at most, and this has 4551 KiB with what its \
-             secrets and configs hold; the largest of its secrets and configs is shop_c, with 950 KiB: make some";
+        let expected = "STACK: the stack exceeds the limit of 4096 KiB per deployment: it has 4551 KiB including \
+             secrets and configs; the largest is shop_c, with 950 KiB; create some";
         assert!(refused.starts_with(expected), "{refused}");
     }
 }

@@ -21,10 +21,10 @@ const RESERVED_IPV6: [Ipv6Net; 3] = [
 pub(super) fn read(text: &str) -> Result<IpNet, String> {
     let subnet: IpNet = text
         .parse()
-        .map_err(|_| format!("`{text}` is not a subnet: write ADDRESS/PREFIX, such as 10.0.9.0/24"))?;
+        .map_err(|_| format!("`{text}` is not a subnet: expected ADDRESS/PREFIX, such as 10.0.9.0/24"))?;
     match subnet.trunc() {
         whole if whole == subnet => Ok(subnet),
-        whole => Err(format!("{text} has bits set beyond its prefix: use {whole}")),
+        whole => Err(format!("{text} has host bits set: use {whole}")),
     }
 }
 

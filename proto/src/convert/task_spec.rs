@@ -66,7 +66,7 @@ pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSp
         let name = setting.name();
         problems.add(
             "--sysctl",
-            format!("`{name}` would be the node's own with --network host: set it on the nodes"),
+            format!("`{name}` would change the host with --network host: set it on the nodes instead"),
         );
     }
     task
@@ -80,7 +80,7 @@ fn network(number: i32, problems: &mut Problems) -> TaskNetwork {
         Err(_) => {
             problems.add(
                 "--network",
-                format!("network kind {number} is not known: use host or none, or leave it out"),
+                format!("unknown network mode {number}: use host or none, or remove the option"),
             );
             TaskNetwork::default()
         }
@@ -104,7 +104,7 @@ fn attachments(wires: Vec<wire::NetworkAttachment>, problems: &mut Problems) -> 
         let aliases = problems.take_all("--network", wire.aliases.into_iter().map(Alias::try_from));
         let Some(network) = problems.take("--network", wire.network.parse()) else { continue };
         if attachments.iter().any(|known| known.network == network) {
-            problems.add("--network", format!("network {network} is given twice"));
+            problems.add("--network", format!("network {network} is specified twice"));
         }
         attachments.push(NetworkAttachment { network, aliases: aliases.into_iter().collect() });
     }

@@ -47,7 +47,7 @@ pub enum TasksOf {
 pub enum AffinityError {
     /// About neither services nor nodes.
     #[error(
-        "`{0}` is neither about services nor about nodes: write service==NAME, service.labels.NAME==VALUE, or a constraint with a \
+        "invalid affinity `{0}`: expected service==NAME, service.labels.NAME==VALUE, or a node constraint with a \
          weight, such as node.labels.disk==ssd,weight=50"
     )]
     Target(String),
@@ -61,16 +61,16 @@ pub enum AffinityError {
     #[error("`{0}` is not a weight: use a number from 1 to {WEIGHT_MAX}")]
     Weight(String),
     /// Said again.
-    #[error("{0} is given twice: leave one of them out")]
+    #[error("{0} is specified twice: remove one of them")]
     Twice(String),
     /// It has to be met, and is a constraint then.
     #[error(
-        "`{0}` is a property of nodes: to prefer such nodes add a weight, such as {0},weight=50; what has to be met is a --constraint"
+        "node affinity `{0}` requires a weight, such as {0},weight=50; use --constraint for a hard requirement"
     )]
     Constraint(String),
     /// It makes no sense.
     #[error(
-        "`{0}`: within is for tasks that are to be together or apart, not for properties of nodes: leave it out"
+        "`{0}`: within applies only to service affinities, not to node affinities: remove it"
     )]
     Within(String),
 }
@@ -179,17 +179,17 @@ mod tests {
     #[test]
     fn a_malformed_affinity_says_what_would_be_right() {
         for (bad, says) in [
-            ("db", "neither about services nor about nodes"),
-            ("service!=db", "neither about services nor about nodes"),
-            ("service.name==db", "neither about services nor about nodes"),
-            ("service.labels.tier==", "neither about services nor about nodes"),
+            ("db", "invalid affinity"),
+            ("service!=db", "invalid affinity"),
+            ("service.name==db", "invalid affinity"),
+            ("service.labels.tier==", "invalid affinity"),
             ("service==-db", "not a valid name"),
             ("service==db,weight=0", "from 1 to 100"),
-            ("service==db,weight=1,weight=1", "weight is given twice"),
+            ("service==db,weight=1,weight=1", "weight is specified twice"),
             ("service==db,weight=much", "`much` is not a weight"),
-            ("service==db,within=rack", "`rack` is not known"),
-            ("node.labels.disk==ssd", "is a --constraint"),
-            ("node.labels.disk==ssd,weight=1,within=node.labels.rack", "leave it out"),
+            ("service==db,within=rack", "unknown placement key `rack`"),
+            ("node.labels.disk==ssd", "use --constraint"),
+            ("node.labels.disk==ssd,weight=1,within=node.labels.rack", "remove it"),
             ("node.labels.disk=ssd,weight=1", "no operator"),
         ] {
             let error = bad.parse::<Affinity>().unwrap_err().to_string();

@@ -48,30 +48,30 @@ pub struct Preference {
 pub enum PlacementError {
     /// No operator.
     #[error(
-        "constraint `{0}` has no operator: write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >"
+        "constraint `{0}` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >"
     )]
     NoOperator(String),
     /// No such property.
     #[error(
-        "placement key `{0}` is not known: use node.id, node.hostname, node.ip, node.role, node.platform.os, node.platform.arch, node.labels.NAME or engine.labels.NAME"
+        "unknown placement key `{0}`: use node.id, node.hostname, node.ip, node.role, node.platform.os, node.platform.arch, node.labels.NAME or engine.labels.NAME"
     )]
     Key(String),
     /// Nothing to compare with.
     #[error(
-        "constraint `{0}` has no value, or one with characters that are not allowed: use letters, digits and `.-_:/`"
+        "constraint `{0}` has an empty or invalid value: use letters, digits and `.-_:/`"
     )]
     Value(String),
     /// Not a regular expression.
     #[error("`{0}` is not a pattern: {1}")]
     Pattern(String, String),
     /// Not a number.
-    #[error("`{0}` is not a number: with < and > write one such as 8 or 2.5")]
+    #[error("`{0}` is not a number: < and > require one, such as 8 or 2.5")]
     Number(String),
     /// Only labels can be numbers.
-    #[error("{0} is not a number: < and > are for node.labels.NAME and engine.labels.NAME")]
+    #[error("{0} is not a number: < and > apply only to node.labels.NAME and engine.labels.NAME")]
     NotNumeric(NodeKey),
     /// Not `spread=KEY`.
-    #[error("placement preference `{0}` is not known: write spread=KEY, such as spread=node.labels.zone")]
+    #[error("unknown placement preference `{0}`: expected spread=KEY, such as spread=node.labels.zone")]
     Preference(String),
 }
 
@@ -207,14 +207,14 @@ mod tests {
     fn a_malformed_constraint_says_what_would_be_right() {
         for (bad, says) in [
             ("node.role=manager", "has no operator"),
-            ("node.rol==manager", "not known"),
-            ("node.role==", "no value"),
-            ("node.labels.==x", "not known"),
+            ("node.rol==manager", "unknown placement key"),
+            ("node.role==", "empty or invalid value"),
+            ("node.labels.==x", "unknown placement key"),
             ("node.role", "has no operator"),
             ("node.labels.zonein (a)", "has no operator"),
             ("node.labels.zone inside", "has no operator"),
-            ("node.labels.zone in ()", "no value"),
-            ("node.labels.zone in (a,)", "no value"),
+            ("node.labels.zone in ()", "empty or invalid value"),
+            ("node.labels.zone in (a,)", "empty or invalid value"),
             ("node.hostname=~web-[", "`web-[` is not a pattern"),
             ("node.hostname=~", "it is empty"),
             ("node.labels.cores>many", "`many` is not a number"),
@@ -233,7 +233,7 @@ mod tests {
             assert_eq!(text.parse::<Preference>().unwrap().to_string(), text);
         }
         for (bad, says) in
-            [("binpack=x", "write spread=KEY"), ("spread=node.name", "use node.id, node.hostname")]
+            [("binpack=x", "expected spread=KEY"), ("spread=node.name", "use node.id, node.hostname")]
         {
             let error = bad.parse::<Preference>().unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");

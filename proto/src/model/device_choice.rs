@@ -25,17 +25,17 @@ pub type DeviceChoices = BTreeMap<String, DeviceChoice>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DeviceChoiceError {
     /// Not of the form `KIND=NAME`.
-    #[error("`{0}` is not the name of a device: write KIND=NAME or KIND=all, such as nvidia.com/gpu=0")]
+    #[error("invalid device name `{0}`: expected KIND=NAME or KIND=all, such as nvidia.com/gpu=0")]
     Malformed(String),
     /// A kind or name that can't be one.
     #[error(transparent)]
     Name(#[from] GenericResourceError),
     /// There is nothing left for the others.
-    #[error("`{0}=all` stands for every device of its kind: leave the others out")]
+    #[error("`{0}=all` already selects every device of that kind: remove the others")]
     BesideAll(String),
     /// There is no other.
     #[error(
-        "no driver is known for devices that can `{0}`: name their kind as driver, such as nvidia.com/gpu"
+        "no known driver for device capability `{0}`: set driver to the device kind, such as nvidia.com/gpu"
     )]
     NoDriver(String),
 }
@@ -124,10 +124,10 @@ mod tests {
         let choices = parse_device_choices(texts).unwrap();
         assert_eq!(device_choice_texts(&choices), ["a.example/x=0", "a.example/x=1", "b.example/y=all"]);
         for (texts, says) in [
-            (&["a.example/x"][..], "write KIND=NAME"),
-            (&["a b=c"], "`a b` can't be a name"),
-            (&["a.example/x=all", "a.example/x=1"], "leave the others out"),
-            (&["a.example/x=1", "a.example/x=all"], "leave the others out"),
+            (&["a.example/x"][..], "expected KIND=NAME"),
+            (&["a b=c"], "invalid name `a b`"),
+            (&["a.example/x=all", "a.example/x=1"], "remove the others"),
+            (&["a.example/x=1", "a.example/x=all"], "remove the others"),
         ] {
             let refused = parse_device_choices(texts.iter().copied()).unwrap_err().to_string();
             assert!(refused.contains(says), "{texts:?}: {refused}");
@@ -151,7 +151,7 @@ mod tests {
         assert_eq!(kind("", "gpu").unwrap(), "nvidia.com/gpu");
         assert_eq!(kind("amd", "gpu").unwrap(), "amd.com/gpu");
         assert_eq!(kind("a.example/tpu", "tpu").unwrap(), "a.example/tpu");
-        assert!(kind("", "tpu").unwrap_err().to_string().contains("can `tpu`"));
+        assert!(kind("", "tpu").unwrap_err().to_string().contains("capability `tpu`"));
     }
 
     proptest! {

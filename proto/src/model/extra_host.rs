@@ -29,7 +29,7 @@ pub enum HostTarget {
 /// Says why a text is not a name with an address.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a name with an address: write NAME:ADDRESS, such as db:192.0.2.7, or NAME:{HOST_GATEWAY} for the task's own node"
+    "invalid host entry `{0}`: expected NAME:ADDRESS, such as db:192.0.2.7, or NAME:{HOST_GATEWAY} for the task's node"
 )]
 pub struct ExtraHostError(String);
 

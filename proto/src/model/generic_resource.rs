@@ -31,10 +31,10 @@ pub enum GenericResourceError {
     #[error("`{0}` is not of the form KIND=NUMBER or KIND=NAME, such as ssd=3 or gpu=UUID1")]
     Malformed(String),
     /// A name that can't be one.
-    #[error("`{0}` can't be a name: use 1 to {GENERIC_NAME_MAX} letters, digits, `-`, `_`, `.`, `:` and `/`")]
+    #[error("invalid name `{0}`: use 1 to {GENERIC_NAME_MAX} letters, digits, `-`, `_`, `.`, `:` and `/`")]
     Name(String),
     /// A number and names of one kind, or two numbers.
-    #[error("`{0}` is given twice: give one number (ssd=3), or each name once (gpu=UUID1 gpu=UUID2)")]
+    #[error("`{0}` is specified twice: use one count (ssd=3), or each name once (gpu=UUID1 gpu=UUID2)")]
     Mixed(String),
 }
 
@@ -160,10 +160,10 @@ mod tests {
             refused(&["gpu"]),
             "`gpu` is not of the form KIND=NUMBER or KIND=NAME, such as ssd=3 or gpu=UUID1"
         );
-        assert!(refused(&["=1"]).starts_with("`` can't be a name"));
-        assert!(refused(&["gpu=a b"]).starts_with("`a b` can't be a name"));
+        assert!(refused(&["=1"]).starts_with("invalid name ``"));
+        assert!(refused(&["gpu=a b"]).starts_with("invalid name `a b`"));
         for twice in [["gpu=1", "gpu=2"], ["gpu=1", "gpu=a"], ["gpu=a", "gpu=1"], ["gpu=a", "gpu=a"]] {
-            assert!(refused(&twice).starts_with("`gpu` is given twice"), "{twice:?}");
+            assert!(refused(&twice).starts_with("`gpu` is specified twice"), "{twice:?}");
         }
     }
 

@@ -13,7 +13,7 @@ pub struct HostIp(IpNet);
 pub enum HostIpError {
     /// It is neither an address nor a subnet.
     #[error(
-        "`{text}` is not an address of a node: write one such as 10.0.0.5 or fd00::5, or a subnet such as 10.0.0.0/24"
+        "invalid host IP `{text}`: expected an address such as 10.0.0.5 or fd00::5, or a subnet such as 10.0.0.0/24"
     )]
     Malformed {
         /// What was given.
@@ -21,12 +21,12 @@ pub enum HostIpError {
     },
     /// The kernel does not let such packets leave the loopback.
     #[error(
-        "packets for ::1 can't be led to a container: use 127.0.0.1, which only the node itself reaches too"
+        "cannot forward traffic for ::1 to a container: use 127.0.0.1, which is also reachable only from the node"
     )]
     Loopback,
     /// Routers do not forward from or to such addresses (RFC 4291, 2.5.6).
     #[error(
-        "packets for the link-local address {0} can't be led to a container: use another address of the nodes"
+        "cannot forward traffic for the link-local address {0} to a container: use another node address"
     )]
     LinkLocal(IpAddr),
 }
@@ -103,8 +103,8 @@ mod tests {
     #[test]
     fn addresses_that_no_packet_can_be_led_away_from_are_refused_with_the_reason() {
         for (text, says) in [
-            ("eth0", "`eth0` is not an address of a node"),
-            ("10.0.0.0/33", "`10.0.0.0/33` is not an address"),
+            ("eth0", "invalid host IP `eth0`"),
+            ("10.0.0.0/33", "invalid host IP `10.0.0.0/33`"),
             ("::1", "use 127.0.0.1"),
             ("fe80::1", "link-local address fe80::1"),
         ] {

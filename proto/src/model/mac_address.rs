@@ -14,10 +14,10 @@ pub struct MacAddress([u8; 6]);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MacAddressError {
     /// It has another form.
-    #[error("`{0}` is not a hardware address: write six bytes, such as 02:42:ac:11:00:02")]
+    #[error("`{0}` is not a MAC address: expected six bytes, such as 02:42:ac:11:00:02")]
     Form(String),
     /// No interface can have it.
-    #[error("`{0}` can't be an interface's own: the first byte must be even, and not all may be zero")]
+    #[error("`{0}` is not a unicast MAC address: the first byte must be even, and the address must not be all zeros")]
     NotOneInterface(String),
 }
 

@@ -14,7 +14,7 @@ pub enum MinAvailable {
 
 /// Says why a text is no such amount.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is no number of tasks: use a count such as 2, or a share such as 50%")]
+#[error("invalid number of tasks `{0}`: use a count such as 2, or a percentage such as 50%")]
 pub struct MinAvailableError(String);
 
 impl MinAvailable {
@@ -76,7 +76,7 @@ mod tests {
             let refused = bad.parse::<MinAvailable>().unwrap_err().to_string();
             assert_eq!(
                 refused,
-                format!("`{bad}` is no number of tasks: use a count such as 2, or a share such as 50%")
+                format!("invalid number of tasks `{bad}`: use a count such as 2, or a percentage such as 50%")
             );
         }
     }

@@ -71,7 +71,7 @@ pub enum MountError {
     #[error(transparent)]
     Options(#[from] MountOptionError),
     /// An option of another kind of mount.
-    #[error("option `{option}` does not go with a {kind} mount")]
+    #[error("option `{option}` is not valid for a {kind} mount")]
     Option {
         /// The option.
         option: &'static str,
@@ -82,7 +82,7 @@ pub enum MountError {
     #[error("tmpfs mode {0:o} is not valid: use octal permission bits such as 1777")]
     Mode(u32),
     /// A kind that docker has and nodes can't mount.
-    #[error("mount type `{kind}` can't be had: {reason}; use bind, volume or tmpfs")]
+    #[error("mount type `{kind}` is not supported: {reason}; use bind, volume or tmpfs")]
     Refused {
         /// The kind.
         kind: &'static str,
@@ -90,15 +90,15 @@ pub enum MountError {
         reason: &'static str,
     },
     /// No such kind.
-    #[error("mount type `{0}` is not known: use bind, volume or tmpfs")]
+    #[error("unknown mount type `{0}`: use bind, volume or tmpfs")]
     Kind(String),
 }
 
 /// Kinds of mounts that docker has, and why nodes here can't mount them.
 const REFUSED: [(&str, &str); 3] = [
-    ("image", "a container sees the files of its own image only"),
-    ("npipe", "named pipes are Windows' own"),
-    ("cluster", "it takes a CSI plugin, and nodes run none"),
+    ("image", "a container can access only its own image"),
+    ("npipe", "named pipes are Windows-only"),
+    ("cluster", "it requires a CSI plugin"),
 ];
 
 impl MountError {

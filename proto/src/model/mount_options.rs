@@ -143,34 +143,34 @@ pub struct VolumePlugin {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MountOptionError {
     /// No such word.
-    #[error("bind-propagation `{0}` is not known: use rprivate, private, rslave, slave, rshared or shared")]
+    #[error("unknown bind-propagation `{0}`: use rprivate, private, rslave, slave, rshared or shared")]
     Propagation(String),
     /// No such word.
-    #[error("bind-recursive `{0}` is not known: use enabled, disabled, writable or readonly")]
+    #[error("unknown bind-recursive `{0}`: use enabled, disabled, writable or readonly")]
     Recursion(String),
     /// It says something of read-only mounts.
-    #[error("bind-recursive={0} is for read-only mounts: add readonly")]
+    #[error("bind-recursive={0} requires a read-only mount: add readonly")]
     NeedsReadOnly(&'static str),
     /// What the node mounts later could be written to.
     #[error(
-        "bind-recursive=readonly goes with bind-propagation=rprivate only: later mounts would be writable"
+        "bind-recursive=readonly requires bind-propagation=rprivate: later submounts would be writable"
     )]
     NeedsPrivate,
     /// A path that leads out of the volume, or none.
     #[error("volume-subpath `{0}` must be a path within the volume: relative, and without `..`")]
     Subpath(String),
     /// A volume of the task's own has no parts yet.
-    #[error("volume-subpath needs a volume that is there: add source=NAME")]
+    #[error("volume-subpath requires a named volume: add source=NAME")]
     SubpathOfNothing,
     /// Half of a device.
-    #[error("a volume that mounts something needs both volume-opt=type=TYPE and volume-opt=device=DEVICE")]
+    #[error("a device-backed volume requires both volume-opt=type=TYPE and volume-opt=device=DEVICE")]
     HalfADevice,
     /// An option that the local driver does not have.
-    #[error("volume-opt `{0}` is not known: use type, device and o, as mount(8) has them")]
+    #[error("unknown volume-opt `{0}`: use type, device and o, as in mount(8)")]
     VolumeOption(String),
     /// Not the name of a plugin.
     #[error(
-        "volume driver `{0}` is not known: use local, or the name of a plugin of the nodes, such as netapp or vieux/sshfs:1"
+        "unknown volume driver `{0}`: use local, or the name of a plugin installed on the nodes, such as netapp or vieux/sshfs:1"
     )]
     Driver(String),
     /// A plugin has volumes by name only.

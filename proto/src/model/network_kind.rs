@@ -53,11 +53,11 @@ pub enum MacvlanMode {
 pub enum ParentLinkError {
     /// No link can be called so.
     #[error(
-        "`{0}` is not a link's name: write one such as eth1, or eth1.100 for VLAN 100 on it, of at most {LINK_BYTES_MAX} characters"
+        "invalid interface name `{0}`: expected at most {LINK_BYTES_MAX} characters, such as eth1, or eth1.100 for VLAN 100"
     )]
     Name(String),
     /// The number of the VLAN is none.
-    #[error("`{name}` names a VLAN that can't be: use {} to {}", VLANS.start(), VLANS.end())]
+    #[error("`{name}` has an invalid VLAN ID: use {} to {}", VLANS.start(), VLANS.end())]
     Vlan {
         /// The text.
         name: String,
@@ -66,7 +66,7 @@ pub enum ParentLinkError {
 
 /// Says why a text is no mode.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("there is no mode `{0}`: use bridge, private, vepa or passthru")]
+#[error("unknown mode `{0}`: use bridge, private, vepa or passthru")]
 pub struct MacvlanModeError(String);
 
 impl NetworkKind {

@@ -19,7 +19,7 @@ pub enum Permission {
 
 /// Says that a word is no permission.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` can't be allowed: use {known}, or all or none", known = words(&Permission::ALL.into()))]
+#[error("unknown permission `{0}`: use {known}, or all or none", known = words(&Permission::ALL.into()))]
 pub struct PermissionError(String);
 
 impl Permission {
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(read(&["none"]).unwrap(), "");
         assert_eq!(
             read(&["root"]).unwrap_err(),
-            "`root` can't be allowed: use devices,host-namespaces,privileged,unconfined, or all or none"
+            "unknown permission `root`: use devices,host-namespaces,privileged,unconfined, or all or none"
         );
     }
 }

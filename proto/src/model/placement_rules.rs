@@ -57,12 +57,12 @@ pub struct MaxReplicasPer {
 pub enum MaxReplicasPerError {
     /// No count.
     #[error(
-        "`{0}` is no number of tasks per value of a label: write LABEL=COUNT, such as node.labels.rack=2"
+        "invalid per-label limit `{0}`: expected LABEL=COUNT, such as node.labels.rack=2"
     )]
     Count(String),
     /// Not a label.
     #[error(
-        "{0} is not a label: use node.labels.NAME or engine.labels.NAME; for each node there is --replicas-max-per-node"
+        "{0} is not a label: use node.labels.NAME or engine.labels.NAME; for a per-node limit, use --replicas-max-per-node"
     )]
     NoLabel(NodeKey),
     /// No property of nodes.
@@ -128,11 +128,11 @@ mod tests {
         let read = |text: &str| text.parse::<MaxReplicasPer>().map(|it| it.to_string());
         assert_eq!(read("node.labels.rack = 2").unwrap(), "node.labels.rack=2");
         for (bad, says) in [
-            ("node.labels.rack", "write LABEL=COUNT"),
-            ("node.labels.rack=0", "write LABEL=COUNT"),
-            ("node.labels.rack==2", "not known"),
+            ("node.labels.rack", "expected LABEL=COUNT"),
+            ("node.labels.rack=0", "expected LABEL=COUNT"),
+            ("node.labels.rack==2", "unknown placement key"),
             ("node.hostname=2", "--replicas-max-per-node"),
-            ("rack=2", "`rack` is not known"),
+            ("rack=2", "unknown placement key `rack`"),
         ] {
             let error = read(bad).unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");

@@ -16,10 +16,10 @@ pub struct Platform {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PlatformError {
     /// Not of the form `OS[/ARCH]`.
-    #[error("`{0}` is no platform: use OS or OS/ARCH, such as linux/amd64")]
+    #[error("invalid platform `{0}`: use OS or OS/ARCH, such as linux/amd64")]
     Malformed(String),
     /// Nodes say nothing that it could be compared with.
-    #[error("the variant of `{0}` can't be asked for, as nodes do not tell theirs: leave it out")]
+    #[error("cannot select the variant of `{0}`, because nodes do not report one: remove the variant")]
     Variant(String),
 }
 
@@ -75,7 +75,7 @@ mod tests {
         assert_eq!(read("linux").unwrap(), "linux");
         assert_eq!(read("Linux/x86_64").unwrap(), "linux/amd64");
         assert_eq!(read("linux/arm64/v8").unwrap(), "linux/arm64");
-        assert!(read("linux/arm/v7").unwrap_err().to_string().starts_with("the variant of `linux/arm/v7`"));
+        assert!(read("linux/arm/v7").unwrap_err().to_string().starts_with("cannot select the variant of `linux/arm/v7`"));
         for bad in ["", "/", "linux/", "/amd64", "linux/amd64/v1/x", "linux amd64"] {
             assert_eq!(read(bad), Err(PlatformError::Malformed(bad.into())));
         }

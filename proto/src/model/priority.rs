@@ -39,10 +39,10 @@ pub struct Preemptor {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PriorityError {
     /// No number, or one that is out of range.
-    #[error("`{0}` is no priority: use a whole number from {min} to {max}", min = PRIORITIES.start(), max = PRIORITIES.end())]
+    #[error("invalid priority `{0}`: use an integer from {min} to {max}", min = PRIORITIES.start(), max = PRIORITIES.end())]
     Value(String),
     /// An unknown word.
-    #[error("`{0}` is not known: use lower (less important tasks may be stopped to make room) or never")]
+    #[error("unknown preemption policy `{0}`: use lower (may preempt lower-priority tasks) or never")]
     Preemption(String),
 }
 
@@ -84,7 +84,7 @@ mod tests {
         assert_eq!(["-1000", "0", " 7"].map(Priority::read_value), [Ok(-1000), Ok(0), Ok(7)]);
         for wrong in ["1001", "-1001", "", "high", "1.5", "99999999999999"] {
             let refused = Priority::read_value(wrong).unwrap_err().to_string();
-            assert_eq!(refused, format!("`{wrong}` is no priority: use a whole number from -1000 to 1000"));
+            assert_eq!(refused, format!("invalid priority `{wrong}`: use an integer from -1000 to 1000"));
         }
         for word in [Preemption::Lower, Preemption::Never] {
             assert_eq!(word.to_string().parse(), Ok(word));

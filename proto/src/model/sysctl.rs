@@ -34,11 +34,11 @@ pub struct Sysctl {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SysctlError {
     /// It has another form.
-    #[error("`{0}` is not a setting: write NAME=VALUE, such as net.core.somaxconn=1024")]
+    #[error("invalid sysctl `{0}`: expected NAME=VALUE, such as net.core.somaxconn=1024")]
     Form(String),
     /// It would change more than the container.
     #[error(
-        "`{0}` is the node's, not a container's: use net.*, fs.mqueue.* or one of {known}",
+        "`{0}` is not a namespaced sysctl: use net.*, fs.mqueue.* or one of {known}",
         known = IPC.join(", ")
     )]
     NotSeparate(String),
@@ -104,7 +104,7 @@ mod tests {
         }
         for text in ["kernel.panic=1", "vm.swappiness=1", "kernel.shmmaxx=1", "fs.mqueues=1"] {
             let refused = text.parse::<Sysctl>().unwrap_err().to_string();
-            assert!(refused.contains("is the node's") && refused.contains("kernel.shmall"), "{refused}");
+            assert!(refused.contains("is not a namespaced sysctl") && refused.contains("kernel.shmall"), "{refused}");
         }
     }
 

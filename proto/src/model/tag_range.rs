@@ -14,7 +14,7 @@ pub struct TagRange(String);
 
 /// Says why a text is no range of versions.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a range of versions ({why}): write 1.x, 1.25.x, ^1.2 or '>=1.2, <1.5'")]
+#[error("`{text}` is not a version range ({why}): use one such as 1.x, 1.25.x, ^1.2 or '>=1.2, <1.5'")]
 pub struct TagRangeError {
     text: String,
     why: String,
@@ -158,7 +158,7 @@ mod tests {
     fn what_is_no_range_is_refused_with_what_would_be_right() {
         for wrong in ["", "often", "v1", "1.x || 2.x", "1.x-alpine", ">=1.2 <1.5", "1.2,"] {
             let refused = wrong.parse::<TagRange>().unwrap_err().to_string();
-            assert!(refused.contains("write 1.x, 1.25.x"), "{wrong}: {refused}");
+            assert!(refused.contains("use one such as 1.x, 1.25.x"), "{wrong}: {refused}");
         }
     }
 }

@@ -57,21 +57,21 @@ pub struct TaintAge {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TaintError {
     /// No effect.
-    #[error("taint `{0}` has no effect: write KEY=VALUE:EFFECT or KEY:EFFECT, such as gpu=yes:NoSchedule")]
+    #[error("taint `{0}` has no effect: expected KEY=VALUE:EFFECT or KEY:EFFECT, such as gpu=yes:NoSchedule")]
     NoEffect(String),
     /// No such effect.
-    #[error("`{0}` is not an effect of taints: use NoSchedule, PreferNoSchedule or NoExecute")]
+    #[error("unknown taint effect `{0}`: use NoSchedule, PreferNoSchedule or NoExecute")]
     Effect(String),
     /// Empty, or with letters that are not allowed.
     #[error(
-        "`{0}` can't be the key or value of a taint: use letters, digits and `.-_/`, at most {PART_CHARS_MAX} characters"
+        "invalid taint key or value `{0}`: use letters, digits and `.-_/`, at most {PART_CHARS_MAX} characters"
     )]
     Part(String),
     /// Not a number of seconds.
-    #[error("`{0}` is not a number of seconds: write one such as seconds=300")]
+    #[error("`{0}` is not a number of seconds, such as seconds=300")]
     Seconds(String),
     /// There is no time in which it would matter.
-    #[error("`{0}`: only tasks that would have to leave stay for a time: write KEY:NoExecute,seconds=300")]
+    #[error("`{0}`: seconds applies only to NoExecute: use KEY:NoExecute,seconds=300")]
     TimeWithoutEnd(String),
 }
 
@@ -214,19 +214,19 @@ mod tests {
     fn a_malformed_one_says_what_would_be_right() {
         for (bad, says) in [
             ("gpu", "has no effect"),
-            ("gpu:No", "`No` is not an effect"),
-            (":NoSchedule", "can't be the key"),
-            ("a b:NoSchedule", "`a b` can't be the key"),
+            ("gpu:No", "unknown taint effect `No`"),
+            (":NoSchedule", "invalid taint key"),
+            ("a b:NoSchedule", "invalid taint key or value `a b`"),
         ] {
             let error = bad.parse::<Taint>().unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");
         }
         for (bad, says) in [
-            ("", "can't be the key"),
-            ("*=x", "can't be the key"),
+            ("", "invalid taint key"),
+            ("*=x", "invalid taint key"),
             ("gpu:NoExecute,300", "`300` is not a number of seconds"),
-            ("gpu:NoSchedule,seconds=300", "write KEY:NoExecute,seconds=300"),
-            ("gpu,seconds=300", "write KEY:NoExecute,seconds=300"),
+            ("gpu:NoSchedule,seconds=300", "use KEY:NoExecute,seconds=300"),
+            ("gpu,seconds=300", "use KEY:NoExecute,seconds=300"),
         ] {
             let error = bad.parse::<Toleration>().unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");

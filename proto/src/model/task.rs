@@ -260,7 +260,7 @@ impl From<SlotKey> for String {
 
 /// Says that a text names no slot.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is neither a replica's number nor a node's id")]
+#[error("invalid slot `{0}`: expected a replica number or a node ID")]
 pub struct SlotError(String);
 
 impl TryFrom<String> for SlotKey {

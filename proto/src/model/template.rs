@@ -63,11 +63,11 @@ pub(super) enum Fault<'a> {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum TemplateError {
     /// An expression has no end.
-    #[error("`{0}` has no }}}} for its {{{{")]
+    #[error("`{0}` has a {{{{ without }}}}")]
     Open(String),
     /// There is no such field.
     #[error(
-        "`{0}` is not known: use .Service.ID, .Service.Name, .Service.Labels.NAME, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot"
+        "unknown field `{0}`: use .Service.ID, .Service.Name, .Service.Labels.NAME, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot"
     )]
     Field(String),
 }
@@ -215,7 +215,7 @@ mod tests {
             assert!(matches!(filled(text), Err(TemplateError::Field(_))), "{text}");
         }
         let open = filled("a {{.Task.Slot").unwrap_err().to_string();
-        assert_eq!(open, "`a {{.Task.Slot` has no }} for its {{");
+        assert_eq!(open, "`a {{.Task.Slot` has a {{ without }}");
     }
 
     proptest! {

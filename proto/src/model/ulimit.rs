@@ -38,14 +38,14 @@ pub struct Ulimit {
 pub enum UlimitError {
     /// It has another form.
     #[error(
-        "`{0}` is not a limit: write NAME=SOFT[:HARD], such as nofile=1024:4096; {UNLIMITED} is no limit"
+        "invalid ulimit `{0}`: expected NAME=SOFT[:HARD], such as nofile=1024:4096; {UNLIMITED} means unlimited"
     )]
     Form(String),
     /// There is no limit of this name.
-    #[error("there is no limit `{0}`: use one of {known}", known = NAMES.join(", "))]
+    #[error("unknown ulimit `{0}`: use one of {known}", known = NAMES.join(", "))]
     Name(String),
     /// The soft limit is above the hard one.
-    #[error("`{0}`: the soft limit can't be above the hard one")]
+    #[error("`{0}`: the soft limit cannot exceed the hard limit")]
     Order(String),
 }
 
@@ -121,13 +121,13 @@ mod tests {
     #[test]
     fn what_is_no_limit_is_refused_with_what_would_be_one() {
         for (text, says) in [
-            ("nofile", "write NAME=SOFT[:HARD]"),
-            ("nofile=many", "write NAME=SOFT[:HARD]"),
-            ("nofile=1:2:3", "write NAME=SOFT[:HARD]"),
-            ("nofile=-2", "write NAME=SOFT[:HARD]"),
+            ("nofile", "expected NAME=SOFT[:HARD]"),
+            ("nofile=many", "expected NAME=SOFT[:HARD]"),
+            ("nofile=1:2:3", "expected NAME=SOFT[:HARD]"),
+            ("nofile=-2", "expected NAME=SOFT[:HARD]"),
             ("files=1", "use one of core, cpu,"),
-            ("nofile=2:1", "can't be above"),
-            ("nofile=-1:1", "can't be above"),
+            ("nofile=2:1", "cannot exceed"),
+            ("nofile=-1:1", "cannot exceed"),
         ] {
             let refused = text.parse::<Ulimit>().unwrap_err().to_string();
             assert!(refused.contains(says), "{text}: {refused}");

@@ -97,7 +97,7 @@ impl fmt::Debug for TokenDigest {
 
 /// Says that a text is no digest.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("a digest has 64 hexadecimal digits")]
+#[error("a digest must have 64 hexadecimal digits")]
 pub struct DigestError;
 
 impl FromStr for TokenDigest {

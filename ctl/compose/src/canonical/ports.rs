@@ -11,13 +11,13 @@ const PORT_WEIGHT: usize = 10;
 
 #[derive(Debug, thiserror::Error)]
 enum PortsError {
-    #[error("`{0}` is not a port: use a number from 1 to 65535, or a range of them such as 8080-8089")]
+    #[error("`{0}` is not a port: use a number from 1 to 65535, or a range such as 8080-8089")]
     Number(String),
     #[error(
-        "`{0}` is not [ADDRESS:][PUBLISHED:]TARGET[/PROTOCOL]: an IPv6 address takes brackets, as in [fd00::5]:8080:80"
+        "`{0}` is not [ADDRESS:][PUBLISHED:]TARGET[/PROTOCOL]: put an IPv6 address in brackets, as in [fd00::5]:8080:80"
     )]
     Form(String),
-    #[error("`{0}` has ranges of different lengths: as many ports must be published as targets named")]
+    #[error("`{0}` has ranges of different lengths: the published and target ranges must be the same size")]
     Lengths(String),
 }
 

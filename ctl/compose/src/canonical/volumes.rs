@@ -9,10 +9,10 @@ use crate::{
 
 #[derive(Debug, thiserror::Error)]
 enum VolumeError {
-    #[error("`{0}` is not [SOURCE:]TARGET[:OPTIONS]: write such as data:/var/lib/data or ./conf:/etc/app:ro")]
+    #[error("`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or ./conf:/etc/app:ro")]
     Form(String),
     #[error(
-        "there is no option `{0}` of a volume: use ro, rw, z, Z, nocopy, or a propagation such as rshared"
+        "unknown volume option `{0}`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared"
     )]
     Option(String),
 }

@@ -77,21 +77,21 @@ impl Loader<'_> {
             self.report.error(
                 &key.place,
                 &at.key(&key.text),
-                "there is no such key: use path, required and format",
+                "unknown key: valid keys are path, required and format",
             );
         }
         let Some(path) = map.get("path").and_then(Node::as_text) else {
-            self.report.error(&node.place, at, "no file is named: write path: FILE");
+            self.report.error(&node.place, at, "a file is required: add path: FILE");
             return Vec::new();
         };
         let is_optional = map
             .get("required")
             .is_some_and(|node| node.value == Value::Bool(false) || node.as_text() == Some("false"));
         let text = match self.files.read(path) {
-            Ok(bytes) => String::from_utf8(bytes).map_err(|_| format!("{path} is not a text in UTF-8")),
+            Ok(bytes) => String::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8")),
             Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Vec::new(),
             Err(error) => {
-                Err(format!("cannot read {path}: {error}; if it may be missing, write required: false"))
+                Err(format!("cannot read {path}: {error}; if the file is optional, set required: false"))
             }
         };
         let Some(text) = self.report.take(&node.place, at, text) else { return Vec::new() };
@@ -100,7 +100,7 @@ impl Loader<'_> {
             None => dotenv::parse(path, &text, &outer, self.report),
             Some("raw") => dotenv::parse_raw(&text, &outer),
             Some(other) => {
-                let message = format!("format `{other}` is not known: use raw, or leave it out");
+                let message = format!("unknown format `{other}`: use raw, or remove the key");
                 self.report.error(&node.place, &at.key("format"), message);
                 Vec::new()
             }

@@ -59,7 +59,7 @@ impl Loader<'_> {
         let chain = &mut trail.chain;
         let at = KeyPath::root().key("services").key(name).key("extends");
         let Some(service) = services.get(name) else {
-            let message = format!("there is no service `{name}` in {file} to extend");
+            let message = format!("cannot extend service `{name}`: not found in {file}");
             let asked = chain
                 .last()
                 .map_or(at.clone(), |(_, by)| KeyPath::root().key("services").key(by).key("extends"));
@@ -68,11 +68,11 @@ impl Loader<'_> {
         };
         let link = (file.to_owned(), name.to_owned());
         if chain.contains(&link) {
-            self.report.error(asked_at, &at, format!("service `{name}` extends itself, by way of others"));
+            self.report.error(asked_at, &at, format!("service `{name}` extends itself, directly or indirectly"));
             return None;
         }
         if chain.len() > CHAIN_MAX {
-            let message = format!("more than {CHAIN_MAX} services extend each other in a row");
+            let message = format!("the extends chain exceeds the limit of {CHAIN_MAX} services");
             self.report.error(asked_at, &at, message);
             return None;
         }
@@ -91,10 +91,10 @@ impl Loader<'_> {
             .flat_map(Map::iter)
             .filter(|(key, _)| !matches!(key.text.as_str(), "file" | "service"))
         {
-            self.report.error(&key.place, &at.key(&key.text), "there is no such key: use file and service");
+            self.report.error(&key.place, &at.key(&key.text), "unknown key: valid keys are file and service");
         }
         let Some(base_name) = text("service") else {
-            self.report.error(&place, &at, "no service is named: write service: NAME");
+            self.report.error(&place, &at, "a service is required: add service: NAME");
             return None;
         };
         chain.push(link);

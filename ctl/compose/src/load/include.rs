@@ -18,7 +18,7 @@ impl Loader<'_> {
         let node = document.as_map()?.get("include").filter(|node| !node.is_null())?;
         let path = KeyPath::root().key("include");
         let Some(list) = node.as_list() else {
-            self.report.error(&node.place, &path, "this is a list of files, or of maps with path:");
+            self.report.error(&node.place, &path, "expected a list of files, or of maps with path:");
             return None;
         };
         let mut all: Option<Node> = None;
@@ -42,7 +42,7 @@ impl Loader<'_> {
                 for (key, _) in map.iter().filter(|(key, _)| {
                     !matches!(key.text.as_str(), "path" | "project_directory" | "env_file")
                 }) {
-                    let message = "there is no such key: use path, project_directory and env_file";
+                    let message = "unknown key: valid keys are path, project_directory and env_file";
                     self.report.error(&key.place, &at.key(&key.text), message);
                 }
                 let texts = |key: &str| -> Vec<String> {
@@ -59,7 +59,7 @@ impl Loader<'_> {
             _ => (Vec::new(), None, Vec::new()),
         };
         let Some(first) = paths.first() else {
-            self.report.error(&node.place, at, "no file is named: write its path, or a map with path:");
+            self.report.error(&node.place, at, "a file is required: use a path, or a map with path:");
             return None;
         };
         let paths: Vec<String> = paths.iter().map(|path| join(scope.directory, path)).collect();
@@ -93,14 +93,14 @@ impl Loader<'_> {
                     Some((_, same)) if *same == node => {}
                     Some((other, _)) if kind.text == "services" => {
                         let message = format!(
-                            "an included file has this too, at {}: give one of them another name",
+                            "also defined in an included file, at {}: rename one of them",
                             key.place
                         );
                         self.report.error(&other.place, &at.key(&key.text), message);
                     }
                     Some((_, other)) if !other.is_null() && !node.is_null() => {
                         let message = format!(
-                            "an included file says something else of it, at {}: say the same in both",
+                            "conflicts with the definition in an included file, at {}: make both identical",
                             key.place
                         );
                         self.report.error(&other.place, &at.key(&key.text), message);

@@ -59,7 +59,7 @@ pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<
     let scope = Scope { directory: &directory, variables: &variables };
     let Some(mut tree) = loader.project(source.paths, &place, &scope, &mut Vec::new()) else {
         if !report.has_errors() {
-            let message = "there is nothing in it: a Compose file is a map with `services:`";
+            let message = "the file is empty: a Compose file is a map with `services:`";
             report.error(&SourceLocation::start_of(first), &KeyPath::root(), message);
         }
         return None;
@@ -134,7 +134,7 @@ impl Loader<'_> {
         }
         let read = self.files.read(path).map_err(|error| format!("{what}: {error}"));
         let bytes = self.report.take(place, at, read)?;
-        let text = String::from_utf8(bytes).map_err(|_| format!("{path} is not a text in UTF-8"));
+        let text = String::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"));
         self.report.take(place, at, text)
     }
 
@@ -149,12 +149,12 @@ impl Loader<'_> {
         let mut merged: Option<Node> = None;
         for path in paths {
             if chain.len() > INCLUDES_MAX {
-                let message = format!("files are included more than {INCLUDES_MAX} deep");
+                let message = format!("includes are nested more than {INCLUDES_MAX} deep");
                 self.report.error(place, &KeyPath::root(), message);
                 return None;
             }
             if chain.contains(path) {
-                let message = format!("{path} includes itself, by way of {}", chain.join(", "));
+                let message = format!("{path} includes itself through {}", chain.join(", "));
                 self.report.error(place, &KeyPath::root(), message);
                 continue;
             }
@@ -188,7 +188,7 @@ impl Loader<'_> {
             let is_map = document.as_map().is_some();
             if !is_map && !document.is_null() {
                 let message = format!(
-                    "a Compose file is a map with `services:`, and this is {}",
+                    "a Compose file must be a map with `services:`, got {}",
                     document.value.kind()
                 );
                 self.report.error(&document.place, &KeyPath::root(), message);
@@ -216,7 +216,7 @@ impl Loader<'_> {
                 for name in filled.unset {
                     if self.unset.borrow_mut().insert(name.clone()) {
                         let message = format!(
-                            "variable {name} is not set and taken as empty: set it, or write ${{{name}:-}}"
+                            "variable {name} is not set and defaults to an empty string: set it, or use ${{{name}:-}}"
                         );
                         self.report.warn(&node.place, path, message);
                     }

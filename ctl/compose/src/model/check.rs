@@ -27,7 +27,7 @@ impl Project {
             service.depends_on.retain(|dependency| {
                 let name = &dependency.service;
                 if left_out.contains(&name.value) && dependency.required {
-                    let message = format!("service `{}` is part of no profile that was chosen: choose one with --profile, or write required: false", name.value);
+                    let message = format!("service `{}` is not in an active profile: enable one with --profile, or set required: false", name.value);
                     report.error(&name.place, &name.path, message);
                 }
                 !left_out.contains(&name.value)
@@ -35,7 +35,7 @@ impl Project {
         }
         if self.services.is_empty() && !left_out.is_empty() && !report.has_errors() {
             let message = format!(
-                "no service is part of the profiles that were chosen: choose one with --profile (left out: {})",
+                "no service is in an active profile: enable one with --profile (disabled services: {})",
                 left_out.into_iter().collect::<Vec<_>>().join(", ")
             );
             report.error(&crate::SourceLocation::outside("--profile"), &crate::KeyPath::root(), message);
@@ -90,7 +90,7 @@ impl Project {
             {
                 let place = &dependency.service;
                 let message = format!(
-                    "services `{name}` and `{}` wait for each other, by way of others or not: take one of the dependencies out",
+                    "services `{name}` and `{}` form a dependency cycle: remove one of the dependencies",
                     place.value
                 );
                 report.error(&place.place, &place.path, message);
@@ -124,11 +124,11 @@ fn known<T>(all: &BTreeMap<String, T>, kind: &str, name: &At<String>, report: &R
     }
     let those = match all.is_empty() {
         true => format!("the project has no {kind}s"),
-        false => format!("the {kind}s are {}", all.keys().map(String::as_str).collect::<Vec<_>>().join(", ")),
+        false => format!("defined {kind}s: {}", all.keys().map(String::as_str).collect::<Vec<_>>().join(", ")),
     };
     report.error(
         &name.place,
         &name.path,
-        format!("there is no {kind} `{}` below {kind}s: {those}", name.value),
+        format!("{kind} `{}` is not defined under {kind}s; {those}", name.value),
     );
 }

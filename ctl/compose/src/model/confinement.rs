@@ -63,7 +63,7 @@ fn devices(fields: &Fields) -> Vec<At<String>> {
         let (source, target) = (one.text("source"), one.text("target"));
         let permissions = one.text("permissions");
         let Some(source) = source else {
-            one.report.error(one.place, &one.path, "no device is named: write source: /dev/...");
+            one.report.error(one.place, &one.path, "a device is required: add source: /dev/...");
             return None;
         };
         one.finish();

@@ -27,7 +27,7 @@ pub(super) fn read(service: &Fields) -> Disks {
         rates.extend(fields.list(key).into_iter().filter_map(rate).map(|rate| (kind, rate)));
     }
     let disks = Disks { weight: fields.number("weight"), rates };
-    fields.not_honoured(&[("weight_device", "a container has one weight for all disks: set weight")]);
+    fields.not_honoured(&[("weight_device", "per-device weights are not supported; set weight")]);
     fields.finish();
     disks
 }
@@ -38,7 +38,7 @@ fn rate(fields: Fields) -> Option<At<String>> {
         fields.report.error(
             fields.place,
             &fields.path,
-            "a limit has a disk and a rate: write path: /dev/... and rate:",
+            "a limit requires a device and a rate: add path: /dev/... and rate:",
         );
         return None;
     };

@@ -39,7 +39,7 @@ impl Healthcheck {
             && !matches!(first.as_str(), "CMD" | "CMD-SHELL" | "NONE")
         {
             let message =
-                format!("`{}` is not how a check begins: write CMD, CMD-SHELL or NONE first", first.value);
+                format!("invalid test type `{}`: the first item must be CMD, CMD-SHELL or NONE", first.value);
             fields.report.error(&first.place, &first.path, message);
         }
         fields.finish();

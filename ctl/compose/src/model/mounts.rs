@@ -41,7 +41,7 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
         let read = service.report.take(&text.place, &text.path, TmpfsOptions::read(options));
         let Some(TmpfsOptions { size, mode, read_only, others }) = read else { continue };
         for other in others {
-            service.report.warn(&text.place, &text.path, format!("not honoured: option {other} of a tmpfs"));
+            service.report.warn(&text.place, &text.path, format!("ignored: tmpfs option {other} is not supported"));
         }
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),
@@ -63,7 +63,7 @@ fn mount(fields: Fields) -> Option<Mount> {
             fields.report.error(
                 fields.place,
                 &fields.path,
-                "nothing says what is mounted: add type: bind, volume or tmpfs",
+                "a mount type is required: add type: bind, volume or tmpfs",
             );
             None
         }
@@ -73,9 +73,9 @@ fn mount(fields: Fields) -> Option<Mount> {
             "tmpfs" => Some(kind.with(MountKind::Tmpfs)),
             other => {
                 let what = if matches!(other, "image" | "npipe" | "cluster") {
-                    "can't be mounted here"
+                    "mounts are not supported"
                 } else {
-                    "is not a kind of mount"
+                    "is not a mount type"
                 };
                 fields.report.error(
                     &kind.place,
@@ -100,7 +100,7 @@ fn mount(fields: Fields) -> Option<Mount> {
         options.extend(made.map(|made| ("bind-create-src", made.with("true".to_owned()))));
         options.extend(bind.text("propagation").map(|word| ("bind-propagation", word)));
         options.extend(bind.text("recursive").map(|word| ("bind-recursive", word)));
-        bind.not_honoured(&[("selinux", "nothing is relabelled for SELinux")]);
+        bind.not_honoured(&[("selinux", "SELinux relabeling is not supported")]);
         bind.finish();
     }
     if let Some(volume) = fields.fields("volume") {
@@ -114,9 +114,9 @@ fn mount(fields: Fields) -> Option<Mount> {
         volume.finish();
     }
     fields.accepted(&["consistency"]);
-    fields.not_honoured(&[("image", "images can't be mounted here")]);
+    fields.not_honoured(&[("image", "image mounts are not supported")]);
     if target.is_none() {
-        fields.report.error(fields.place, &fields.path, "nothing says where it is seen: add target: /PATH");
+        fields.report.error(fields.place, &fields.path, "a mount target is required: add target: /PATH");
     }
     fields.finish();
     Some(Mount { kind: kind?, source, target: target?, read_only, tmpfs_size, tmpfs_mode, options })

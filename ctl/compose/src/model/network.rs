@@ -75,7 +75,7 @@ impl Network {
             ipam: fields.fields("ipam").map(ipam).unwrap_or_default(),
             labels: fields.pairs("labels"),
         };
-        fields.not_honoured(&[("enable_ipv4", "every network has IPv4")]);
+        fields.not_honoured(&[("enable_ipv4", "IPv4 is always enabled")]);
         fields.finish();
         Some(network)
     }
@@ -96,9 +96,9 @@ fn ipam(fields: Fields) -> Ipam {
     if fields.text("driver").is_some_and(|driver| *driver == "default") {
         fields.accepted(&["driver"]);
     } else {
-        fields.not_honoured(&[("driver", "addresses are always the cluster's own to give")]);
+        fields.not_honoured(&[("driver", "only the built-in IPAM driver is supported")]);
     }
-    fields.not_honoured(&[("options", "addresses are always the cluster's own to give")]);
+    fields.not_honoured(&[("options", "the built-in IPAM driver has no options")]);
     fields.finish();
     Ipam { pools }
 }
@@ -113,16 +113,16 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
             }
             let fields = Fields::of(node, network.path.clone(), service.report)?;
             let aliases = fields.texts("aliases");
-            let fixed = "a service has as many addresses as tasks, and the cluster gives them";
+            let fixed = "each task has its own addresses, which the cluster assigns";
             fields.not_honoured(&[
                 ("ipv4_address", fixed),
                 ("ipv6_address", fixed),
                 ("link_local_ips", fixed),
                 ("mac_address", fixed),
-                ("driver_opts", "no driver of ours has options for one service"),
-                ("priority", "the networks of a service are all the same to it"),
-                ("gw_priority", "the way out is by the first network that leads out"),
-                ("interface_name", "interfaces are named by the cluster"),
+                ("driver_opts", "per-service network driver options are not supported"),
+                ("priority", "network priorities are not supported"),
+                ("gw_priority", "the default route uses the first network with external access"),
+                ("interface_name", "interface names are assigned automatically"),
             ]);
             fields.finish();
             Some(Attachment { network, aliases })

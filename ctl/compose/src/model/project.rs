@@ -72,7 +72,7 @@ impl Project {
     pub fn read(tree: &Node, report: &Report) -> Project {
         let Some(root) = Fields::of(tree, KeyPath::root(), report) else { return Project::default() };
         root.accepted(&["version"]);
-        root.not_honoured(&[("models", "models are not run by the cluster")]);
+        root.not_honoured(&[("models", "AI models are not supported")]);
         let project = Project {
             name: root.text("name"),
             services: objects(&root, "services", |key, node| Service::read(key, node, report)),
@@ -84,14 +84,14 @@ impl Project {
         root.finish();
         if project.services.len() > SERVICES_MAX {
             let message = format!(
-                "{} services are too many for one stack, which has {SERVICES_MAX} at most: make several",
+                "{} services exceed the limit of {SERVICES_MAX} per stack: split them into several stacks",
                 project.services.len()
             );
             report.error(&tree.place, &KeyPath::root().key("services"), message);
             return Project::default();
         }
         if project.services.is_empty() && !report.has_errors() {
-            report.error(&tree.place, &KeyPath::root(), "there are no services: add them below services:");
+            report.error(&tree.place, &KeyPath::root(), "no services are defined: add them under services:");
         }
         project
     }
@@ -162,8 +162,8 @@ fn file_object(key: At<String>, node: &Node, report: &Report) -> Option<FileObje
         key,
     };
     fields.not_honoured(&[
-        ("driver", "no driver but the cluster's own"),
-        ("driver_opts", "no driver but the cluster's own"),
+        ("driver", "secrets and configs are always stored by the managers"),
+        ("driver_opts", "secrets and configs are always stored by the managers"),
     ]);
     let sources = [&object.file, &object.environment, &object.content];
     match (object.external, sources.into_iter().flatten().count()) {
@@ -171,17 +171,17 @@ fn file_object(key: At<String>, node: &Node, report: &Report) -> Option<FileObje
         (true, _) => report.error(
             &object.key.place,
             &object.key.path,
-            "an external one has its content already: leave file, environment and content out",
+            "external conflicts with file, environment and content: remove those keys",
         ),
         (false, 0) => report.error(
             &object.key.place,
             &object.key.path,
-            "nothing says what is in it: add one of file, environment and content, or external: true",
+            "content is required: add one of file, environment and content, or external: true",
         ),
         (false, _) => report.error(
             &object.key.place,
             &object.key.path,
-            "several keys say what is in it: leave one of file, environment and content",
+            "multiple content sources: keep only one of file, environment and content",
         ),
     }
     fields.finish();

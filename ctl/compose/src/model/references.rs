@@ -66,7 +66,7 @@ pub(super) fn ports(service: &Fields) -> Vec<Port> {
             fields.report.error(
                 fields.place,
                 &fields.path,
-                "nothing says which port of the container is meant: add target: PORT",
+                "a container port is required: add target: PORT",
             );
         }
         let port = (
@@ -95,7 +95,7 @@ pub(super) fn dependencies(service: &Fields) -> Vec<Dependency> {
                     "service_healthy" => Condition::Healthy,
                     "service_completed_successfully" => Condition::CompletedSuccessfully,
                     other => {
-                        let message = format!("condition `{other}` is not known: use service_started, service_healthy or service_completed_successfully");
+                        let message = format!("unknown condition `{other}`: use service_started, service_healthy or service_completed_successfully");
                         service.report.error(&word.place, &word.path, message);
                         Condition::Started
                     }
@@ -117,7 +117,7 @@ pub(super) fn files(service: &Fields, key: &'static str) -> Vec<FileReference> {
             fields.report.error(
                 fields.place,
                 &fields.path,
-                "nothing says which one is meant: add source: NAME",
+                "a source is required: add source: NAME",
             );
         }
         let (target, mode) = (fields.text("target"), mode(&fields));
@@ -136,7 +136,7 @@ fn mode(fields: &Fields) -> Option<At<u32>> {
             let read = |text: &String| {
                 let digits = text.trim_start_matches("0o");
                 u32::from_str_radix(digits, 8)
-                    .map_err(|_| format!("`{text}` is not a mode: write octal digits, such as 0440"))
+                    .map_err(|_| format!("`{text}` is not a mode: expected octal digits, such as 0440"))
             };
             fields.report.read(&text, read).map(|mode| text.with(mode))
         }

@@ -133,33 +133,33 @@ pub struct Logging {
 
 /// What is known of Compose and not honoured, and why.
 const NOT_HONOURED: &[(&str, &str)] = &[
-    ("annotations", "containers have labels only"),
-    ("attach", "a deployment shows no output: see `shoal service logs`"),
-    ("build", "the cluster builds no images: build it and give its name as image:"),
-    ("container_name", "a task's name is SERVICE.SLOT.ID, and its service answers to the service's name"),
-    ("cpu_count", "set deploy.resources.limits.cpus"),
-    ("cpu_percent", "set deploy.resources.limits.cpus"),
-    ("cpu_period", "set deploy.resources.limits.cpus"),
-    ("cpu_quota", "set deploy.resources.limits.cpus"),
-    ("cpu_rt_period", "set deploy.resources.limits.cpus"),
-    ("cpu_rt_runtime", "set deploy.resources.limits.cpus"),
-    ("cpu_shares", "containers share processors evenly: set deploy.resources.limits.cpus"),
-    ("cpuset", "processors are not given out one by one"),
-    ("credential_spec", "it is Windows' own"),
-    ("develop", "it is for `docker compose watch`"),
-    ("domainname", "set hostname"),
-    ("external_links", "attach both to one network"),
-    ("isolation", "it is Windows' own"),
-    ("links", "services of one network reach each other by name: use aliases of a network"),
-    ("models", "models are not run by the cluster"),
-    ("oom_kill_disable", "set oom_score_adj"),
-    ("post_start", "nothing is run beside a container's command"),
-    ("pre_stop", "nothing is run beside a container's command"),
-    ("provider", "the cluster runs containers only"),
-    ("pull_policy", "an image is pulled where its node does not have it"),
-    ("storage_opt", "layers have no size"),
-    ("use_api_socket", "containers have no way to the cluster's socket"),
-    ("volumes_from", "name the same volume in both services"),
+    ("annotations", "annotations are not supported; use labels"),
+    ("attach", "a deployment does not stream container output; use `shoal service logs`"),
+    ("build", "Shoal does not build images; build the image separately and set image"),
+    ("container_name", "containers are named SERVICE.SLOT.ID; use the service name to reach them"),
+    ("cpu_count", "set deploy.resources.limits.cpus instead"),
+    ("cpu_percent", "set deploy.resources.limits.cpus instead"),
+    ("cpu_period", "set deploy.resources.limits.cpus instead"),
+    ("cpu_quota", "set deploy.resources.limits.cpus instead"),
+    ("cpu_rt_period", "real-time CPU scheduling is not supported; set deploy.resources.limits.cpus"),
+    ("cpu_rt_runtime", "real-time CPU scheduling is not supported; set deploy.resources.limits.cpus"),
+    ("cpu_shares", "all containers have the same CPU weight; set deploy.resources.limits.cpus"),
+    ("cpuset", "CPU pinning is not supported"),
+    ("credential_spec", "applies only to Windows containers"),
+    ("develop", "applies only to `docker compose watch`"),
+    ("domainname", "set hostname instead"),
+    ("external_links", "attach both services to the same network instead"),
+    ("isolation", "applies only to Windows containers"),
+    ("links", "services on the same network resolve each other by name; use network aliases for other names"),
+    ("models", "AI models are not supported"),
+    ("oom_kill_disable", "the OOM killer cannot be disabled; set oom_score_adj"),
+    ("post_start", "lifecycle hooks are not supported"),
+    ("pre_stop", "lifecycle hooks are not supported"),
+    ("provider", "provider services are not supported; a service must run a container"),
+    ("pull_policy", "a node pulls an image when it is missing"),
+    ("storage_opt", "storage driver options, such as a size limit, are not supported"),
+    ("use_api_socket", "the API socket is not mounted into containers"),
+    ("volumes_from", "mount the same named volume in both services instead"),
 ];
 
 impl Service {
@@ -221,7 +221,7 @@ impl Service {
             report.error(
                 &mode.place,
                 &mode.path,
-                "a service has either this or networks: leave one of them out",
+                "conflicts with networks: remove one of them",
             );
         }
         fields.finish();
@@ -266,7 +266,7 @@ fn extra_hosts(fields: &Fields) -> Vec<(String, At<String>)> {
                 None => fields.report.error(
                     &address.place,
                     &name.path,
-                    format!("this must be an address, and is {}", address.value.kind()),
+                    format!("expected an address, got {}", address.value.kind()),
                 ),
             }
         }
@@ -285,7 +285,7 @@ fn ulimits(fields: &Fields) -> Vec<Ulimit> {
                     fields.report.error(
                         &node.place,
                         &name.path,
-                        format!("`{text}` is not a limit: write a number, or soft: and hard:"),
+                        format!("`{text}` is not a limit: expected a number, or soft: and hard:"),
                     );
                     None
                 }
@@ -297,7 +297,7 @@ fn ulimits(fields: &Fields) -> Vec<Ulimit> {
                     fields.report.error(
                         &node.place,
                         &name.path,
-                        "nothing says what the limit is: add soft: and hard:",
+                        "a limit is required: add soft: and hard:",
                     );
                 }
                 fields.finish();
@@ -319,7 +319,7 @@ fn network_mode(fields: &Fields) -> Option<At<NetworkMode>> {
         "host" => Ok(NetworkMode::Host),
         "none" => Ok(NetworkMode::None),
         other => Err(format!(
-            "`{other}` is not possible in a cluster, where containers are on different nodes: use bridge, host or none, or networks:"
+            "`{other}` is not supported, because containers may run on different nodes: use bridge, host or none, or networks:"
         )),
     };
     fields.report.read(&mode, read).map(|value| mode.with(value))

@@ -83,7 +83,7 @@ impl<'a> Reader<'a> {
 
     fn node(&mut self, event: Event<'a>, span: &Span) -> Read<Node> {
         if self.depth > DEPTH_MAX {
-            let message = format!("values lie more than {DEPTH_MAX} deep in each other");
+            let message = format!("values are nested more than {DEPTH_MAX} deep");
             return Err(Stop::At(self.place(&span.start), message));
         }
         self.depth += 1;
@@ -97,7 +97,7 @@ impl<'a> Reader<'a> {
         let (value, anchor, tag) = match event {
             Event::Alias(id) => {
                 let Some(node) = self.anchors.get(&id) else {
-                    return Err(Stop::At(place, "the alias stands inside of what it names".into()));
+                    return Err(Stop::At(place, "recursive alias: it is used inside its own anchor".into()));
                 };
                 self.has_room(node.weight(), &place)?;
                 return Ok(node.clone());
@@ -154,7 +154,7 @@ impl<'a> Reader<'a> {
             let Some((event, span)) = self.next()? else { break };
             let node = self.node(event, &span)?;
             let Some(text) = written.or_else(|| key.scalar_text()) else {
-                self.report.error(&place, &KeyPath::root(), "a key is a text: this is a list or a map");
+                self.report.error(&place, &KeyPath::root(), "a key must be a string, not a list or a map");
                 continue;
             };
             let twice = if is_merge {
@@ -163,7 +163,7 @@ impl<'a> Reader<'a> {
                 map.entry(&text).map(|(key, _)| &key.place)
             };
             if let Some(first) = twice {
-                let message = format!("key `{text}` is given twice: the first one is at line {}", first.line);
+                let message = format!("duplicate key `{text}`: first defined at line {}", first.line);
                 self.report.error(&place, &KeyPath::root(), message);
             } else if is_merge {
                 merged = Some(node);
@@ -193,7 +193,7 @@ impl<'a> Reader<'a> {
                 }
             }
             other => {
-                let message = format!("<< takes a map or a list of maps, and this is {}", other.kind());
+                let message = format!("<< requires a map or a list of maps, got {}", other.kind());
                 self.report.error(&merged.place, &KeyPath::root(), message);
             }
         }
@@ -250,8 +250,8 @@ mod tests {
         assert_eq!(
             errors,
             [
-                "f:2:1: key `a` is given twice: the first one is at line 1",
-                "f:5:3: key `c` is given twice: the first one is at line 4"
+                "f:2:1: duplicate key `a`: first defined at line 1",
+                "f:5:3: duplicate key `c`: first defined at line 4"
             ]
         );
     }
@@ -276,7 +276,7 @@ mod tests {
             text.push_str(&format!("a{nth}: &a{nth} [{aliases}]\n"));
         }
         let (_, errors) = read(&text);
-        assert!(errors[0].contains("more than 500000 values"), "{errors:?}");
+        assert!(errors[0].contains("exceeds the limit of 500000 values"), "{errors:?}");
     }
 
     #[test]

@@ -71,7 +71,7 @@ fn what_grows_without_end_is_refused() {
         ("deep", vec![("a.yml", lines(1_000, |nth| " ".repeat(nth) + "a:"))], none),
         ("more than", vec![("a.yml", "include: [0.yml]\nservices: {a: {image: x}}".into())], &twice),
         (
-            "in a row",
+            "the extends chain exceeds the limit",
             vec![(
                 "a.yml",
                 format!("services:\n{}", lines(900, |nth| format!("  s{nth}: {{extends: s{}}}", nth + 1))),
@@ -79,7 +79,7 @@ fn what_grows_without_end_is_refused() {
             none,
         ),
         (
-            "too many for one stack",
+            "services exceed the limit of 1000 per stack",
             vec![("a.yml", format!("services:\n{}", lines(9_000, |nth| format!("  s{nth}: {{image: x}}"))))],
             none,
         ),

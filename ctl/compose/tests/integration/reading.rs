@@ -234,26 +234,26 @@ fn included_and_extended_files_have_folders_and_variables_of_their_own() {
 fn everything_that_is_wrong_is_named_with_its_place() {
     let (_, errors, _) = read_with(&files(), &["wrong.yml"], &[]);
     let expected = [
-        "wrong.yml:3:5: services.web.imge: there is no such key: did you mean image?",
-        "wrong.yml:4:22: services.web.ports[1]: `eighty` is not a port: use a number from 1 to 65535, or a range of them such as 8080-8089",
-        "wrong.yml:4:32: services.web.ports[2]: nothing says which port of the container is meant: add target: PORT",
-        "wrong.yml:6:7: services.web.environment: this must be a map, or a list of NAME=VALUE, and is a list",
-        "wrong.yml:8:17: services.web.deploy.replicas: this must be a whole number, and is a text",
-        "wrong.yml:9:28: services.web.deploy.resources.limits.memroy: there is no such key: did you mean memory?",
-        "wrong.yml:10:15: services.web.volumes[0]: there is no option `rx` of a volume: use ro, rw, z, Z, nocopy, or a propagation such as rshared",
-        "wrong.yml:10:36: services.web.volumes[1].type: `bnd` is not a kind of mount: use bind, volume or tmpfs",
-        "wrong.yml:11:16: services.web.networks.front: there is no network `front` below networks: the project has no networks",
-        "wrong.yml:12:18: services.web.depends_on.db: there is no service `db` below services: the services are a, b, web",
-        "wrong.yml:12:34: services.web.depends_on.db.condition: condition `healthy` is not known: use service_started, service_healthy or service_completed_successfully",
-        "wrong.yml:13:26: services.web.healthcheck.test[0]: `curl` is not how a check begins: write CMD, CMD-SHELL or NONE first",
-        "wrong.yml:14:16: services.web.read_only: this must be true or false, and is a text",
-        "wrong.yml:15:11: services.web.user: this must be a text or a number, and is true or false: put it in quotes",
-        "wrong.yml:16:9: services.-bad: this must be a map of keys with values, and is a number",
-        "wrong.yml:17:30: services.a.depends_on.b: services `a` and `b` wait for each other, by way of others or not: take one of the dependencies out",
-        "wrong.yml:18:30: services.b.depends_on.a: services `b` and `a` wait for each other, by way of others or not: take one of the dependencies out",
-        "wrong.yml:19:1: network: there is no such key: did you mean networks?",
-        "wrong.yml:20:11: secrets.s: an external one has its content already: leave file, environment and content out",
-        "wrong.yml:20:41: secrets.t: nothing says what is in it: add one of file, environment and content, or external: true",
+        "wrong.yml:3:5: services.web.imge: unknown key: did you mean image?",
+        "wrong.yml:4:22: services.web.ports[1]: `eighty` is not a port: use a number from 1 to 65535, or a range such as 8080-8089",
+        "wrong.yml:4:32: services.web.ports[2]: a container port is required: add target: PORT",
+        "wrong.yml:6:7: services.web.environment: expected a map, or a list of NAME=VALUE, got a list",
+        "wrong.yml:8:17: services.web.deploy.replicas: expected an integer, got a string",
+        "wrong.yml:9:28: services.web.deploy.resources.limits.memroy: unknown key: did you mean memory?",
+        "wrong.yml:10:15: services.web.volumes[0]: unknown volume option `rx`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared",
+        "wrong.yml:10:36: services.web.volumes[1].type: `bnd` is not a mount type: use bind, volume or tmpfs",
+        "wrong.yml:11:16: services.web.networks.front: network `front` is not defined under networks; the project has no networks",
+        "wrong.yml:12:18: services.web.depends_on.db: service `db` is not defined under services; defined services: a, b, web",
+        "wrong.yml:12:34: services.web.depends_on.db.condition: unknown condition `healthy`: use service_started, service_healthy or service_completed_successfully",
+        "wrong.yml:13:26: services.web.healthcheck.test[0]: invalid test type `curl`: the first item must be CMD, CMD-SHELL or NONE",
+        "wrong.yml:14:16: services.web.read_only: expected true or false, got a string",
+        "wrong.yml:15:11: services.web.user: expected a string or a number, got a boolean: put it in quotes",
+        "wrong.yml:16:9: services.-bad: expected a map, got a number",
+        "wrong.yml:17:30: services.a.depends_on.b: services `a` and `b` form a dependency cycle: remove one of the dependencies",
+        "wrong.yml:18:30: services.b.depends_on.a: services `b` and `a` form a dependency cycle: remove one of the dependencies",
+        "wrong.yml:19:1: network: unknown key: did you mean networks?",
+        "wrong.yml:20:11: secrets.s: external conflicts with file, environment and content: remove those keys",
+        "wrong.yml:20:41: secrets.t: content is required: add one of file, environment and content, or external: true",
     ];
     assert_eq!(errors, expected);
 }
@@ -285,13 +285,13 @@ fn a_file_that_is_missing_or_includes_itself_is_an_error_and_no_end() {
     let missing = with("a.yml", "services:\n  a:\n    image: x\n    env_file: no.env\n");
     assert!(missing.starts_with("a.yml:4:15: services.a.env_file[0]: cannot read no.env"), "{missing}");
     assert!(with("a.yml", "services: {a: {extends: b}, b: {extends: a}}").contains("extends itself"));
-    assert!(with("a.yml", "services: {a: {extends: c}}").contains("there is no service `c`"));
+    assert!(with("a.yml", "services: {a: {extends: c}}").contains("cannot extend service `c`: not found"));
     let required = with("a.yml", "services:\n  a:\n    image: x:${V:?say which}\n");
     assert_eq!(required, "a.yml:3:12: services.a.image: variable V is required: say which");
     for empty in ["", "# services:\n"] {
         assert_eq!(
             with("a.yml", empty),
-            "a.yml:1:1: there is nothing in it: a Compose file is a map with `services:`"
+            "a.yml:1:1: the file is empty: a Compose file is a map with `services:`"
         );
     }
     let mut files = files();
@@ -301,7 +301,7 @@ fn a_file_that_is_missing_or_includes_itself_is_an_error_and_no_end() {
     files.0.insert("/project/k.yml".into(), b"apiVersion: v1\nkind: Service".to_vec());
     let manifest = read_with(&files, &["k.yml"], &[]).1;
     assert!(
-        manifest[0].ends_with("this is a manifest of Kubernetes, and stacks are made of Compose files"),
+        manifest[0].ends_with("this is a Kubernetes manifest, but a stack requires a Compose file"),
         "{manifest:?}"
     );
 }

@@ -189,22 +189,22 @@ impl Settings {
     fn unsupported(&self) -> [(&'static str, bool, &'static str); 5] {
         let (ca, name) = (&self.ca_config, self.name.as_str());
         [
-            ("Name", !["", NAME].contains(&name), "the cluster is always called `default`"),
-            ("Labels", !self.labels.is_empty(), "the cluster has no labels: leave them out"),
+            ("Name", !["", NAME].contains(&name), "the cluster name is always `default`"),
+            ("Labels", !self.labels.is_empty(), "cluster labels are not supported: remove them"),
             (
                 "Raft.KeepOldSnapshots",
                 self.raft.keep_old_snapshots > 0,
-                "only the newest is kept: leave it out",
+                "only the latest snapshot is kept: remove the field",
             ),
             (
                 "CAConfig.ExternalCAs",
                 ca.external_cas.iter().flatten().any(|ca| !["", "cfssl"].contains(&ca.protocol.as_str())),
-                "the only protocol is cfssl",
+                "only the cfssl protocol is supported",
             ),
             (
                 "TaskDefaults.LogDriver",
                 self.task_defaults.log_driver.is_some(),
-                "each service says how its output is kept: leave it out",
+                "a default log driver is not supported: set one per service",
             ),
         ]
     }
@@ -245,7 +245,7 @@ impl MemberBody {
     pub fn init(mut self) -> Result<InitRequest, Problems> {
         let mut problems = Problems::default();
         if ![0, DATA_PATH_PORT].contains(&self.data_path_port) {
-            problems.add("DataPathPort", format!("it is always {DATA_PATH_PORT}: leave it out"));
+            problems.add("DataPathPort", format!("the port is always {DATA_PATH_PORT}: remove the field"));
         }
         if self.auto_lock_managers {
             self.spec.encryption_config.auto_lock_managers = Some(true);
@@ -277,7 +277,7 @@ impl MemberBody {
     pub fn join(self) -> Result<Vec<SwarmJoinRequest>, Problems> {
         let mut problems = Problems::default();
         if self.remote_addrs.is_empty() {
-            problems.add("RemoteAddrs", "the address of a manager is missing");
+            problems.add("RemoteAddrs", "a manager address is required");
         }
         let availability = availability(&self.availability, &mut problems).into();
         let by = |remote_addr| SwarmJoinRequest {

@@ -6,7 +6,7 @@ pub const DEFAULT: &str = "ctrl-p,ctrl-q";
 /// Says that a text names no keys.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a key: write a character, or ctrl- and one of a-z @ [ \\ ] ^ _, with commas in between"
+    "`{0}` is not a key: expected a comma-separated list of characters, or of ctrl- and one of a-z @ [ \\ ] ^ _"
 )]
 pub struct KeyError(String);
 

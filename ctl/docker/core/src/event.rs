@@ -85,7 +85,7 @@ impl Event {
     /// Stands for events that were forgotten before the client came to them.
     pub fn missed(at_ms: i64) -> Event {
         let message =
-            "the cluster forgot some events before they could be sent: look at the objects themselves";
+            "some events were dropped before they could be sent: inspect the objects for their current state";
         let attributes = BTreeMap::from([("message".to_owned(), message.to_owned())]);
         let bare = Event::bare("daemon".to_owned(), "events_missed".to_owned(), "swarm", at_ms);
         Event { actor: Actor { id: String::new(), attributes }, ..bare }

@@ -7,10 +7,10 @@ use std::collections::BTreeMap;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FilterError {
     /// Not the JSON that clients send.
-    #[error("invalid filter: {0}; write {{\"KEY\":{{\"VALUE\":true}}}} or {{\"KEY\":[\"VALUE\"]}}")]
+    #[error("invalid filter: {0}; expected {{\"KEY\":{{\"VALUE\":true}}}} or {{\"KEY\":[\"VALUE\"]}}")]
     Form(String),
     /// A key this list does not know.
-    #[error("invalid filter '{key}': this list knows {}", .known.join(", "))]
+    #[error("invalid filter '{key}': valid filters are {}", .known.join(", "))]
     Key {
         /// What was given.
         key: String,
@@ -137,7 +137,7 @@ mod tests {
         let refused = |text| Filters::from_json(text, KNOWN).unwrap_err().to_string();
         assert_eq!(
             refused(r#"{"nmae":["web"]}"#),
-            "invalid filter 'nmae': this list knows name, label, label!"
+            "invalid filter 'nmae': valid filters are name, label, label!"
         );
         assert!(refused("name=web").starts_with("invalid filter: "), "{}", refused("name=web"));
     }

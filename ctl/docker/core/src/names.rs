@@ -78,7 +78,7 @@ const CREATURES: [&str; 64] = [
 
 /// Says that the operating system gives no random numbers.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot make a random name; give one with --name: {0}")]
+#[error("cannot generate a random name: {0}; set one with --name")]
 pub struct NameError(getrandom::Error);
 
 /// The name that two random bytes stand for.

@@ -26,7 +26,7 @@ impl NodeBody {
         let mut problems = Problems::default();
         let role = [Role::Worker, Role::Manager].into_iter().find(|role| words::role(*role) == self.role);
         if role.is_none() {
-            problems.add("Role", format!("there is no role `{}`: use worker or manager", self.role));
+            problems.add("Role", format!("unknown role `{}`: use worker or manager", self.role));
         }
         let availability = availability(&self.availability, &mut problems);
         let is_drained = availability == Availability::Drain;
@@ -47,7 +47,7 @@ pub fn availability(word: &str, problems: &mut Problems) -> Availability {
         Some(availability) => availability,
         None if word.is_empty() => Availability::Active,
         None => {
-            let why = format!("there is no availability `{word}`: use active, pause or drain");
+            let why = format!("unknown availability `{word}`: use active, pause or drain");
             problems.add("Availability", why);
             Availability::Active
         }

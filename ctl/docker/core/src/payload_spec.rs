@@ -36,7 +36,7 @@ impl PayloadBody {
     pub fn read(self, kind: PayloadKind) -> Result<(PayloadSpec, Option<Content>), Problems> {
         let mut problems = Problems::default();
         if !self.driver.name.is_empty() {
-            problems.add("Driver", "secrets are kept by the managers only: leave it out, and send the Data");
+            problems.add("Driver", "secret drivers are not supported: remove the field and send Data");
         }
         let data = self.data.and_then(|text| problems.take("Data", BASE64_STANDARD.decode(text)));
         let spec = PayloadSpec {

@@ -18,7 +18,7 @@ const LENIENT: GeneralPurpose = GeneralPurpose::new(
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum AuthError {
     /// The header has another form.
-    #[error("invalid X-Registry-Auth header: it must be JSON in base64")]
+    #[error("invalid X-Registry-Auth header: expected base64-encoded JSON")]
     Malformed,
 }
 

@@ -315,7 +315,7 @@ pub fn in_known_words(mut service: wire::Service) -> wire::Service {
     {
         rollout.set_state(wire::RolloutState::Paused);
         rollout.message = format!(
-            "{}: `shoal service promote {name}` brings the update to the other tasks, `shoal service rollback {name}` ends it",
+            "{}: run `shoal service promote {name}` to update the remaining tasks, or `shoal service rollback {name}` to roll back",
             rollout.message
         );
     }
@@ -420,7 +420,7 @@ mod tests {
         let held = wire::Service { spec: Some(spec), rollout: Some(rollout), ..Default::default() };
         let told = InspectedService::from(in_known_words(held)).update_status.unwrap();
         assert_eq!(told.state, "paused");
-        assert!(told.message.starts_with("1 of 3 updated: `shoal service promote web`"), "{}", told.message);
+        assert!(told.message.starts_with("1 of 3 updated: run `shoal service promote web`"), "{}", told.message);
     }
 
     #[test]

@@ -162,7 +162,7 @@ pub fn service_name(task: &Task) -> &str {
 
 /// For whom a task was stopped, if it had to make room.
 pub fn made_room(task: &Task) -> Option<String> {
-    task.preempted_by.as_ref().map(|preemptor| format!("made room for {}", preemptor.name))
+    task.preempted_by.as_ref().map(|preemptor| format!("preempted by {}", preemptor.name))
 }
 
 /// What is wanted of a task: one of a job is to complete.

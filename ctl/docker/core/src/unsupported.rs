@@ -3,8 +3,8 @@
 use proto::model::Problems;
 use serde_json::Value;
 
-const SERVICE_KINDS: &str = "services run containers only";
-const SELINUX: &str = "SELinux labels can only be switched off";
+const SERVICE_KINDS: &str = "only container tasks are supported";
+const SELINUX: &str = "SELinux labels can only be disabled";
 
 /// Where it would stand, `*` for each item of a list, and what to say of it.
 const UNSUPPORTED: &[(&str, &str)] = &[
@@ -12,24 +12,24 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("TaskTemplate/NetworkAttachmentSpec", SERVICE_KINDS),
     (
         "TaskTemplate/Networks/*/DriverOpts",
-        "a service has no options of its own for a network: leave them out",
+        "per-service network driver options are not supported: remove them",
     ),
     (
         "TaskTemplate/ContainerSpec/Privileges/CredentialSpec",
-        "credential specs are for Windows: leave it out",
+        "credential specs are Windows-only: remove the field",
     ),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/User", SELINUX),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Role", SELINUX),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Type", SELINUX),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Level", SELINUX),
-    ("TaskTemplate/ContainerSpec/Configs/*/Runtime", "configs are found as files only: give the file's name"),
-    ("TaskTemplate/ContainerSpec/Mounts/*/TmpfsOptions/Options", "a tmpfs has a size and a mode only"),
+    ("TaskTemplate/ContainerSpec/Configs/*/Runtime", "configs can only be mounted as files: specify a file name"),
+    ("TaskTemplate/ContainerSpec/Mounts/*/TmpfsOptions/Options", "only the size and mode tmpfs options are supported"),
 ];
 
 /// Words that must be these if they are given.
 const FIXED: &[(&str, &str, &str)] = &[
     ("TaskTemplate/Runtime", "container", SERVICE_KINDS),
-    ("TaskTemplate/ContainerSpec/Isolation", "default", "there is only the default isolation: leave it out"),
+    ("TaskTemplate/ContainerSpec/Isolation", "default", "only the default isolation is supported: remove the field"),
 ];
 
 /// Notes what a spec asks for in vain.
@@ -90,8 +90,8 @@ mod tests {
             problems(json!({"Configs": [{"ConfigID": "a"}, {"Runtime": {"x": 1}}], "Isolation": "hyperv"}));
         assert_eq!(
             said,
-            "TaskTemplate.ContainerSpec.Configs.Runtime: configs are found as files only: give the file's name\n\
-             TaskTemplate.ContainerSpec.Isolation: there is only the default isolation: leave it out"
+            "TaskTemplate.ContainerSpec.Configs.Runtime: configs can only be mounted as files: specify a file name\n\
+             TaskTemplate.ContainerSpec.Isolation: only the default isolation is supported: remove the field"
         );
     }
 }

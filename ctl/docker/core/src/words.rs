@@ -7,7 +7,7 @@ use proto::{
 
 /// Says that a word is none of those that are known.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{word}` is not known: use {}", known.join(", "))]
+#[error("unknown value `{word}`: use {}", known.join(", "))]
 pub struct WordError {
     word: String,
     known: Vec<&'static str>,

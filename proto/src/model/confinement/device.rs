@@ -69,12 +69,12 @@ pub struct DeviceRule {
 pub enum DeviceError {
     /// It has another form.
     #[error(
-        "`{0}` is not a device: write HOST[:CONTAINER[:rwm]], such as /dev/ttyUSB0 or /dev/sda:/dev/xvda:r"
+        "`{0}` is not a device: expected HOST[:CONTAINER[:rwm]], such as /dev/ttyUSB0 or /dev/sda:/dev/xvda:r"
     )]
     Form(String),
     /// It is no path.
     #[error(
-        "`{0}` names a device of the Container Device Interface, and those have no paths: write KIND=NAME by itself, such as nvidia.com/gpu=0"
+        "`{0}` is a CDI device and takes no paths: use only KIND=NAME, such as nvidia.com/gpu=0"
     )]
     Cdi(String),
     /// Other folders may be the image's or a mount.
@@ -82,7 +82,7 @@ pub enum DeviceError {
     Target(String),
     /// The rule has another form.
     #[error(
-        "`{0}` is not a rule: write `TYPE MAJOR:MINOR ACCESS`, such as `c 81:* rw`; TYPE is c or b, and `a *:* rwm` is everything"
+        "`{0}` is not a rule: expected `TYPE MAJOR:MINOR ACCESS`, such as `c 81:* rw`; TYPE is c or b, and `a *:* rwm` allows all devices"
     )]
     Rule(String),
 }
@@ -214,15 +214,15 @@ mod tests {
     #[test]
     fn a_device_that_can_not_be_is_refused() {
         for (text, says) in [
-            ("", "write HOST[:CONTAINER[:rwm]]"),
-            ("dev/sda", "write HOST"),
-            ("/dev/sda:/dev/sda:rx", "write HOST"),
-            ("/dev/sda:/dev/sda:rr", "write HOST"),
-            ("/dev/a:/dev/b:r:w", "write HOST"),
+            ("", "expected HOST[:CONTAINER[:rwm]]"),
+            ("dev/sda", "expected HOST"),
+            ("/dev/sda:/dev/sda:rx", "expected HOST"),
+            ("/dev/sda:/dev/sda:rr", "expected HOST"),
+            ("/dev/a:/dev/b:r:w", "expected HOST"),
             ("/dev/sda:/etc/sda", "below /dev"),
             ("/dev/sda:/dev/../etc/x", "below /dev"),
             ("/dev/sda:/dev", "below /dev"),
-            ("nvidia.com/gpu=all", "Container Device Interface"),
+            ("nvidia.com/gpu=all", "is a CDI device"),
         ] {
             let refused = text.parse::<DeviceMapping>().unwrap_err().to_string();
             assert!(refused.contains(says), "{text}: {refused}");

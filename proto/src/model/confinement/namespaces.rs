@@ -30,20 +30,20 @@ pub enum CgroupNamespace {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NamespaceError {
     /// The containers of a service are on different nodes.
-    #[error("`{0}` would be another container's, which may be on another node: {1}")]
+    #[error("`{0}` is not supported, because the other container may be on another node: {1}")]
     OfContainer(String, &'static str),
     /// Another container would have to find it.
     #[error(
-        "`shareable` would be for other containers to join, which may be on other nodes: use private, or `host` on one node"
+        "`shareable` is not supported, because other containers may be on other nodes: use private, or `host` on one node"
     )]
     Shareable,
     /// Users are those of the node.
     #[error(
-        "`{0}` is not possible: containers have the node's users, which `host` says too; use --user for another than root"
+        "`{0}` is not supported: containers use the host user namespace (`host`); use --user to run as a non-root user"
     )]
     Users(String),
     /// There is no such word.
-    #[error("`{0}` is not one of the choices: {1}")]
+    #[error("invalid mode `{0}`: {1}")]
     Unknown(String, &'static str),
 }
 
@@ -57,12 +57,12 @@ fn refused(text: &str, choices: &'static str) -> NamespaceError {
 
 /// Reads `--pid`.
 pub fn is_host_pid(text: &str) -> Result<bool, NamespaceError> {
-    is_host(text, "use host, or leave it out for processes of its own")
+    is_host(text, "use host, or omit the option for a private PID namespace")
 }
 
 /// Reads `--uts`.
 pub fn is_host_uts(text: &str) -> Result<bool, NamespaceError> {
-    is_host(text, "use host, or leave it out for a host name of its own")
+    is_host(text, "use host, or omit the option for a private UTS namespace")
 }
 
 /// Reads `--userns`.
@@ -136,9 +136,9 @@ mod tests {
     fn what_a_cluster_can_not_do_is_refused_with_the_reason() {
         let of = |error: NamespaceError| error.to_string();
         for (refused, says) in [
-            (is_host_pid("container:db").unwrap_err(), "may be on another node: use host, or leave it out"),
-            (is_host_pid("hots").unwrap_err(), "not one of the choices: use host"),
-            (is_host_users("private").unwrap_err(), "containers have the node's users"),
+            (is_host_pid("container:db").unwrap_err(), "may be on another node: use host, or omit the option"),
+            (is_host_pid("hots").unwrap_err(), "invalid mode `hots`: use host"),
+            (is_host_users("private").unwrap_err(), "containers use the host user namespace"),
             ("shareable".parse::<IpcNamespace>().unwrap_err(), "use private, or `host` on one node"),
             ("service:db".parse::<IpcNamespace>().unwrap_err(), "use private, none or host"),
             ("".parse::<CgroupNamespace>().unwrap_err(), "use host or private"),

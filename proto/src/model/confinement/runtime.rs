@@ -8,7 +8,7 @@ const NAME_MAX: usize = 64;
 
 /// Says that a text can't be a runtime's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{}` is no name of a runtime: use letters, digits and . _ -, such as runc", .0.escape_debug())]
+#[error("invalid runtime name `{}`: use letters, digits and . _ -, such as runc", .0.escape_debug())]
 pub struct RuntimeNameError(String);
 
 /// Reads the name of a runtime; `None` is the cluster's own.

@@ -167,7 +167,7 @@ impl TryFrom<String> for Architecture {
     fn try_from(name: String) -> Result<Self, String> {
         match name.strip_prefix("SCMP_ARCH_").is_some_and(|rest| ARCHITECTURES.contains(&rest)) {
             true => Ok(Self(name)),
-            false => Err(format!("there is no architecture `{name}`: use one such as SCMP_ARCH_X86_64")),
+            false => Err(format!("unknown architecture `{name}`: use one such as SCMP_ARCH_X86_64")),
         }
     }
 }
@@ -186,7 +186,7 @@ pub enum SeccompError {
     #[error("the profile has {0} bytes: must be at most {max} KiB", max = PROFILE_BYTES_MAX >> 10)]
     TooLarge(usize),
     /// Not a profile's JSON.
-    #[error("`{shown}` is not a profile in docker's JSON format: {cause}")]
+    #[error("`{shown}` is not a profile in Docker's JSON format: {cause}")]
     Form {
         /// How it begins.
         shown: String,
@@ -201,21 +201,21 @@ pub enum SeccompError {
 impl SeccompProfile {
     fn check(&self) -> Result<(), String> {
         if !self.architectures.is_empty() && !self.arch_map.is_empty() {
-            return Err("it has both architectures and archMap: leave one of them out".into());
+            return Err("architectures conflicts with archMap: remove one of them".into());
         }
         for rule in &self.syscalls {
             if rule.names.is_empty() == rule.name.is_none() {
-                return Err("each rule needs either names or a name".into());
+                return Err("each rule requires either `names` or `name`".into());
             }
             if let Some(argument) = rule.args.iter().find(|argument| argument.index > 5) {
                 return Err(format!(
-                    "a call has no argument {}: they are counted from 0 to 5",
+                    "invalid syscall argument index {}: must be 0 to 5",
                     argument.index
                 ));
             }
             for condition in [&rule.includes, &rule.excludes] {
                 if let (Some(version), None) = (&condition.min_kernel, condition.min_kernel()) {
-                    return Err(format!("minKernel `{version}` is no version: write one such as 4.8"));
+                    return Err(format!("invalid minKernel `{version}`: expected a version such as 4.8"));
                 }
             }
         }
@@ -271,19 +271,19 @@ mod tests {
     fn what_is_wrong_with_a_profile_is_said() {
         let rule = |rule: &str| format!(r#"{{"defaultAction": "SCMP_ACT_ALLOW", "syscalls": [{rule}]}}"#);
         for (text, says) in [
-            ("no JSON".to_owned(), "`no JSON` is not a profile in docker's JSON format"),
+            ("no JSON".to_owned(), "`no JSON` is not a profile in Docker's JSON format"),
             (r#"{"defaultAction": "SCMP_ACT_NOTIFY"}"#.into(), "unknown variant `SCMP_ACT_NOTIFY`"),
-            (r#"{"defaultAction": "SCMP_ACT_ALLOW", "architectures": ["x"]}"#.into(), "no architecture `x`"),
-            (rule(r#"{"action": "SCMP_ACT_ERRNO"}"#), "either names or a name"),
+            (r#"{"defaultAction": "SCMP_ACT_ALLOW", "architectures": ["x"]}"#.into(), "unknown architecture `x`"),
+            (rule(r#"{"action": "SCMP_ACT_ERRNO"}"#), "either `names` or `name`"),
             (
                 rule(r#"{"name": "a", "action": "SCMP_ACT_LOG", "includes": {"minKernel": "new"}}"#),
-                "minKernel `new` is no version",
+                "invalid minKernel `new`",
             ),
             (
                 rule(
                     r#"{"name": "a", "action": "SCMP_ACT_LOG", "args": [{"index": 6, "value": 1, "op": "SCMP_CMP_EQ"}]}"#,
                 ),
-                "no argument 6",
+                "invalid syscall argument index 6",
             ),
             (" ".repeat(PROFILE_BYTES_MAX + 1), "at most 64 KiB"),
         ] {

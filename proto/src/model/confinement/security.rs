@@ -43,11 +43,11 @@ pub enum Seccomp {
 pub enum SecurityError {
     /// There is none of this name.
     #[error(
-        "there is no option `{0}`: use no-new-privileges, seccomp=unconfined|FILE, apparmor=PROFILE, label=disable or systempaths=unconfined"
+        "unknown option `{0}`: use no-new-privileges, seccomp=unconfined|FILE, apparmor=PROFILE, label=disable or systempaths=unconfined"
     )]
     Unknown(String),
     /// It has other values.
-    #[error("`{0}` is not possible: {1}")]
+    #[error("`{0}` is not supported: {1}")]
     Value(String, &'static str),
     /// The profile is wrong.
     #[error("seccomp: {0}")]
@@ -68,17 +68,17 @@ impl Security {
             ("no-new-privileges", "" | "true") => self.no_new_privileges = true,
             ("no-new-privileges", "false") => self.no_new_privileges = false,
             ("no-new-privileges", _) => {
-                return refused("write no-new-privileges, or no-new-privileges=false");
+                return refused("use no-new-privileges or no-new-privileges=false");
             }
             ("seccomp", "builtin") => self.seccomp = Seccomp::Usual,
             ("seccomp", "unconfined") => self.seccomp = Seccomp::Unconfined,
             ("seccomp", profile) => self.seccomp = Seccomp::Profile(profile.parse()?),
             ("apparmor", profile) if is_profile(profile) => self.apparmor = Some(profile.to_owned()),
-            ("apparmor", _) => return refused("write the name of a profile that the nodes have loaded"),
+            ("apparmor", _) => return refused("use the name of a profile that is loaded on the nodes"),
             ("label", "disable") => self.has_no_label = true,
-            ("label", _) => return refused("containers get no SELinux label, which label=disable says too"),
+            ("label", _) => return refused("containers get no SELinux label, so only label=disable is accepted"),
             ("systempaths", "unconfined") => self.shows_system_paths = true,
-            ("systempaths", _) => return refused("write systempaths=unconfined, or leave it out"),
+            ("systempaths", _) => return refused("use systempaths=unconfined, or remove the option"),
             _ => return Err(SecurityError::Unknown(shown())),
         }
         Ok(())
@@ -135,11 +135,11 @@ mod tests {
     #[test]
     fn what_is_not_possible_is_refused_with_the_reason() {
         for (text, says) in [
-            ("credentialspec=x", "there is no option `credentialspec=x`"),
-            ("no-new-privileges=maybe", "write no-new-privileges, or"),
+            ("credentialspec=x", "unknown option `credentialspec=x`"),
+            ("no-new-privileges=maybe", "use no-new-privileges or"),
             ("label=type:svirt_t", "containers get no SELinux label"),
-            ("apparmor=", "write the name of a profile"),
-            ("systempaths=masked", "write systempaths=unconfined"),
+            ("apparmor=", "use the name of a profile"),
+            ("systempaths=masked", "use systempaths=unconfined"),
             ("seccomp=profile.json", "is not a profile"),
         ] {
             let refused = Security::default().set(text).unwrap_err().to_string();

@@ -43,7 +43,7 @@ impl LogAddress {
         }
         let path = || match rest.starts_with('/') {
             true => Ok(PathBuf::from(rest)),
-            false => Err(format!("`{text}` names no socket: write {scheme}:///PATH")),
+            false => Err(format!("`{text}` has no socket path: expected {scheme}:///PATH")),
         };
         Ok(match scheme {
             "udp" => Self::Udp(HostPort::read(rest, port)?),
@@ -164,7 +164,7 @@ mod tests {
             ("tcp://a:b:5", "is not HOST:PORT"),
             ("tcp://[::1", "is not HOST:PORT"),
             ("tcp://[::1]x", "is not HOST:PORT"),
-            ("unix://dev/log", "names no socket: write unix:///PATH"),
+            ("unix://dev/log", "has no socket path: expected unix:///PATH"),
         ] {
             let refused = LogAddress::read(text, &ALL, None).unwrap_err();
             assert!(refused.contains(says), "{text}: {refused}");

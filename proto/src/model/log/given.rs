@@ -61,8 +61,8 @@ impl<'a> Given<'a> {
         for name in self.options.keys().filter(|name| !known.contains(&name.as_str())) {
             let name: String = name.chars().take(40).collect();
             let there_are = match known.is_empty() {
-                true => "there is none".to_owned(),
-                false => format!("there are max-size, max-file, {}", known.join(", ")),
+                true => "the driver has no options".to_owned(),
+                false => format!("valid options are max-size, max-file, {}", known.join(", ")),
             };
             self.problems
                 .add(OPTION, format!("unknown log opt '{name}' for {driver} log driver: {there_are}"));

@@ -57,7 +57,7 @@ impl LogSettings {
         let is_sent = !matches!(driver, LogDriver::None | LogDriver::JsonFile | LogDriver::Local);
         if is_sent && given.switch("cache-disabled") {
             given.refuse(
-                "cache-disabled: lines wait in the files until they are sent: bound those by max-size and max-file",
+                "cache-disabled is not supported: logs are buffered in local files until they are sent; limit those with max-size and max-file",
             );
         }
         given.finish(Self { tag, labels, env, target })
@@ -81,7 +81,7 @@ fn picked(given: &mut Given<'_>, names: &'static str, pattern: &'static str) -> 
     let pattern = given.take(pattern, |text| {
         Regex::new(text)
             .map(|_| text.to_owned())
-            .map_err(|error| format!("`{text}` is no expression: {error}"))
+            .map_err(|error| format!("invalid regular expression `{text}`: {error}"))
     });
     Picked { names, pattern }
 }
@@ -183,11 +183,11 @@ mod tests {
             "syslog-address: should be in form proto://address, got `http://x`",
             "syslog-facility: invalid syslog facility `local8`",
             "syslog-format: invalid syslog format `rfc1`",
-            "syslog-tls-cert and syslog-tls-key belong together",
-            "unknown log opt 'gelf-address' for syslog log driver: there are max-size, max-file, tag",
-            "tag: `.Task` is not known",
+            "syslog-tls-cert and syslog-tls-key must be set together",
+            "unknown log opt 'gelf-address' for syslog log driver: valid options are max-size, max-file, tag",
+            "tag: unknown field `.Task`",
             "max-buffer-size option is only supported with 'mode=non-blocking'",
-            "labels-regex: `(` is no expression",
+            "labels-regex: invalid regular expression `(`",
         ] {
             assert!(all.contains(says), "{says}: {all}");
         }
@@ -195,14 +195,14 @@ mod tests {
         assert!(of_gelf.contains("gelf-address is a required parameter"), "{of_gelf}");
         assert!(of_gelf.contains("gelf-compression-level: unknown value `10`"), "{of_gelf}");
         for (driver, option, says) in [
-            (LogDriver::None, ("tag", "x"), "unknown log opt 'tag' for none log driver: there is none"),
+            (LogDriver::None, ("tag", "x"), "unknown log opt 'tag' for none log driver: the driver has no options"),
             (LogDriver::JsonFile, ("mode", "never"), "logging mode not supported: `never`"),
             (LogDriver::Local, ("tag", "x"), "unknown log opt 'tag' for local"),
             (LogDriver::Journald, ("syslog-format", "x"), "unknown log opt"),
-            (LogDriver::Fluentd, ("fluentd-retry-wait", "soon"), "`soon` is not a span of time"),
+            (LogDriver::Fluentd, ("fluentd-retry-wait", "soon"), "`soon` is not a duration"),
             (LogDriver::Fluentd, ("fluentd-async", "yes"), "`yes` is neither true nor false"),
             (LogDriver::Fluentd, ("fluentd-address", "udp://x"), "fluentd-address: should be in form"),
-            (LogDriver::Journald, ("cache-disabled", "1"), "lines wait in the files until they are sent"),
+            (LogDriver::Journald, ("cache-disabled", "1"), "logs are buffered in local files until they are sent"),
         ] {
             let refused = refused(driver, &[option]);
             assert!(refused.contains(says), "{refused}");

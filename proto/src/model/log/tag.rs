@@ -43,9 +43,9 @@ impl FromStr for LogTag {
 
     fn from_str(text: &str) -> Result<Self, String> {
         let read = Template::read(text, field).map_err(|fault| match fault {
-            Fault::Open { .. } => "an expression has no }} for its {{".to_owned(),
+            Fault::Open { .. } => "unclosed template expression: {{ without }}".to_owned(),
             Fault::Unknown { expression, .. } => format!(
-                "`{}` is not known: use .ID, .FullID, .Name, .ImageID, .ImageFullID, .ImageName, .DaemonName, .Command or \
+                "unknown field `{}`: use .ID, .FullID, .Name, .ImageID, .ImageFullID, .ImageName, .DaemonName, .Command or \
                  index .ContainerLabels \"NAME\"",
                 expression.chars().take(60).collect::<String>()
             ),
@@ -80,8 +80,8 @@ mod tests {
         let tag: LogTag = r#"{{.Name}}/{{ .ID }} {{index .ContainerLabels "tier"}}!"#.parse().unwrap();
         assert_eq!(tag.fill(|field| format!("<{field:?}>")), r#"<Name>/<Id> <Label("tier")>!"#);
         assert!(
-            "{{.Task.Slot}}".parse::<LogTag>().unwrap_err().contains("`.Task.Slot` is not known: use .ID")
+            "{{.Task.Slot}}".parse::<LogTag>().unwrap_err().contains("unknown field `.Task.Slot`: use .ID")
         );
-        assert!("{{.ID".parse::<LogTag>().unwrap_err().contains("no }}"));
+        assert!("{{.ID".parse::<LogTag>().unwrap_err().contains("without }}"));
     }
 }

@@ -105,7 +105,7 @@ pub(super) fn syslog(given: &mut Given<'_>) -> Option<LogTarget> {
         skip_verify: given.switch("syslog-tls-skip-verify"),
     };
     if tls.cert.is_some() != tls.key.is_some() {
-        given.refuse("syslog-tls-cert and syslog-tls-key belong together: give both, or none");
+        given.refuse("syslog-tls-cert and syslog-tls-key must be set together");
     }
     let address = match address {
         None if is_given => return None,
@@ -122,7 +122,7 @@ fn facility(text: &str) -> Result<u8, String> {
     let local = || text.strip_prefix("local")?.parse().ok().filter(|n: &u8| *n <= 7).map(|n| 16 + n);
     let number = || text.parse().ok().filter(|n: &u8| *n <= 23);
     named.or_else(local).or_else(number).ok_or_else(|| {
-        format!("invalid syslog facility `{text}`: use daemon, user, local0 to local7 or another, or a number up to 23")
+        format!("invalid syslog facility `{text}`: use a name such as daemon, user or local0 to local7, or a number up to 23")
     })
 }
 
@@ -130,7 +130,7 @@ fn facility(text: &str) -> Result<u8, String> {
 pub(super) fn gelf(given: &mut Given<'_>) -> Option<LogTarget> {
     let is_given = given.text("gelf-address").is_some();
     if !is_given {
-        given.refuse("gelf-address is a required parameter: give it as udp://HOST:PORT or tcp://HOST:PORT");
+        given.refuse("gelf-address is a required parameter: use udp://HOST:PORT or tcp://HOST:PORT");
     }
     let address = given.take("gelf-address", |text| LogAddress::read(text, &["udp", "tcp"], None));
     let kind = given.take("gelf-compression-type", |text| match text {
@@ -173,10 +173,10 @@ pub(super) fn fluentd(given: &mut Given<'_>) -> Option<LogTarget> {
     }
     given.switch("fluentd-async");
     given.switch("fluentd-async-connect");
-    given.check("fluentd-async-reconnect-interval", SPAN, "a span of time, such as 1s");
+    given.check("fluentd-async-reconnect-interval", SPAN, "a duration, such as 1s");
     given.check("fluentd-buffer-limit", SIZE, "a size, such as 1m");
-    given.check("fluentd-write-timeout", SPAN, "a span of time, such as 1s");
-    given.check("fluentd-retry-wait", SPAN, "a span of time, such as 1s");
+    given.check("fluentd-write-timeout", SPAN, "a duration, such as 1s");
+    given.check("fluentd-retry-wait", SPAN, "a duration, such as 1s");
     given.check("fluentd-max-retries", COUNT, "a number");
     let acknowledged = given.switch("fluentd-request-ack");
     let sub_second = given.switch("fluentd-sub-second-precision");

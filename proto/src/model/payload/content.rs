@@ -16,10 +16,10 @@ pub struct Content(Arc<Zeroizing<Vec<u8>>>);
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ContentError {
     /// There are none.
-    #[error("there is nothing in it: give a file that is not empty, or pipe something in")]
+    #[error("content is empty: pass a non-empty file, or pipe data to stdin")]
     Empty,
     /// There are too many.
-    #[error("it has {bytes} bytes, and a {kind} has less than {}: put what is larger into an image or a volume", .kind.content_bytes_end())]
+    #[error("content has {bytes} bytes, but a {kind} must be smaller than {}: put larger data in an image or a volume", .kind.content_bytes_end())]
     TooLarge {
         /// What it was to be.
         kind: PayloadKind,
@@ -91,7 +91,7 @@ impl<'de> Visitor<'de> for Bytes {
         let mut bytes = Vec::new();
         while let Some(byte) = list.next_element()? {
             if bytes.len() >= PayloadKind::Config.content_bytes_end() {
-                return Err(A::Error::custom("more bytes than any secret or config has"));
+                return Err(A::Error::custom("content exceeds the size limit of secrets and configs"));
             }
             bytes.push(byte);
         }
@@ -111,7 +111,7 @@ mod tests {
             assert_eq!(Content::new(kind, vec![0; end]), Err(ContentError::TooLarge { kind, bytes: end }));
         }
         let said = ContentError::TooLarge { kind: PayloadKind::Secret, bytes: 9 }.to_string();
-        assert!(said.starts_with("it has 9 bytes, and a secret has less than 512000"), "{said}");
+        assert!(said.starts_with("content has 9 bytes, but a secret must be smaller than 512000"), "{said}");
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub enum ContentField {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum ContentTemplateError {
     /// It is not UTF-8.
-    #[error("it is not text in UTF-8, in which nothing can be filled in: leave --template-driver out")]
+    #[error("a template must be valid UTF-8: remove --template-driver")]
     NotText,
     /// An expression has no end.
     #[error("line {line} has a {{{{ without }}}}")]
@@ -38,7 +38,7 @@ pub enum ContentTemplateError {
     },
     /// An expression stands for nothing.
     #[error(
-        "line {line} has an expression that is not known: use secret \"TARGET\", config \"TARGET\", env \"NAME\", .Service.ID, .Service.Name, .Service.Labels.NAME, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot"
+        "line {line} has an unknown expression: use secret \"TARGET\", config \"TARGET\", env \"NAME\", .Service.ID, .Service.Name, .Service.Labels.NAME, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot"
     )]
     Unknown {
         /// The line, from 1.

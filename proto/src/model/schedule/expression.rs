@@ -15,8 +15,8 @@ use std::{fmt, str::FromStr};
 pub struct CronExpression(String);
 
 /// What to write.
-const RIGHT: &str = "write minute, hour, day of month, month and day of week, such as `0 3 * * *` for each night at three, with seconds before \
-                     them if needed, or @hourly, @daily, @weekly, @monthly, @yearly, or `@every 1h30m`";
+const RIGHT: &str = "expected minute, hour, day of month, month and day of week, such as `0 3 * * *` for 03:00 every day, with an optional leading \
+                     seconds field, or @hourly, @daily, @weekly, @monthly, @yearly, or `@every 1h30m`";
 /// What the fields of an expression are; the first may be left out.
 const FIELDS: [&str; 6] = ["second", "minute", "hour", "day of the month", "month", "day of the week"];
 /// The least and the largest value of each.
@@ -26,7 +26,7 @@ const BOUNDS: [[u8; 2]; 6] = [[0, 59], [0, 59], [0, 23], [1, 31], [1, 12], [0, 6
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CronExpressionError {
     /// It is empty.
-    #[error("no times are given: {RIGHT}")]
+    #[error("the cron expression is empty: {RIGHT}")]
     Missing,
     /// It can't be read.
     #[error("`{text}` is not a cron expression ({why}): {RIGHT}")]
@@ -37,7 +37,7 @@ pub enum CronExpressionError {
         why: String,
     },
     /// No date is like that.
-    #[error("`{0}` never comes: there is no such date")]
+    #[error("`{0}` never matches: there is no such date")]
     Never(String),
 }
 
@@ -90,7 +90,7 @@ fn parse(text: &str) -> Result<Times, String> {
     match times.strip_prefix("@every ") {
         Some(span) => match span.parse::<SignedDuration>().map(|span| span.as_secs()) {
             Ok(seconds @ 1..) => Ok(Times::Every(seconds)),
-            Ok(_) | Err(_) => Err(format!("`{span}` is no time of a second or more")),
+            Ok(_) | Err(_) => Err(format!("`{span}` is not a duration of at least 1s")),
         },
         None => dated(times).map(|cron| Times::Dated(Box::new(cron))),
     }
@@ -128,7 +128,7 @@ fn with_ranges(text: &str) -> String {
 fn wrong_with(parser: &CronParser, text: &str) -> String {
     let fields: Vec<&str> = text.split(' ').collect();
     match fields.len() {
-        _ if text.starts_with('@') => format!("there is no `{text}`"),
+        _ if text.starts_with('@') => format!("unknown macro `{text}`"),
         count @ (5 | 6) => {
             let is_wrong = |nth: &usize| {
                 let mut others = vec!["*"; count];
@@ -136,10 +136,10 @@ fn wrong_with(parser: &CronParser, text: &str) -> String {
                 parser.parse(&with_ranges(&others.join(" "))).is_err()
             };
             let wrong = (0..count).find(is_wrong);
-            let told = |nth: usize| format!("`{}` is no {}", fields[nth], FIELDS[FIELDS.len() - count + nth]);
-            wrong.map_or_else(|| "its fields do not fit together".to_owned(), told)
+            let told = |nth: usize| format!("`{}` is not a valid {}", fields[nth], FIELDS[FIELDS.len() - count + nth]);
+            wrong.map_or_else(|| "invalid combination of fields".to_owned(), told)
         }
-        count => format!("it has {count} of 5 or 6 fields"),
+        count => format!("expected 5 or 6 fields, got {count}"),
     }
 }
 

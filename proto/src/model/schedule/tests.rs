@@ -62,20 +62,20 @@ fn what_is_no_expression_or_zone_is_refused_with_what_would_be_right() {
         assert!(error.contains("such as `0 3 * * *`"), "{wrong}: {error}");
     }
     for (text, why) in [
-        ("0 25 * * *", "`25` is no hour"),
-        ("0/15 25 * * *", "`25` is no hour"),
-        ("/15 * * * *", "`/15` is no minute"),
-        ("0 0 0 * 13 *", "`13` is no month"),
-        ("0 3 * *", "it has 4 of 5 or 6 fields"),
-        ("@nightly", "there is no `@nightly`"),
+        ("0 25 * * *", "`25` is not a valid hour"),
+        ("0/15 25 * * *", "`25` is not a valid hour"),
+        ("/15 * * * *", "`/15` is not a valid minute"),
+        ("0 0 0 * 13 *", "`13` is not a valid month"),
+        ("0 3 * *", "expected 5 or 6 fields, got 4"),
+        ("@nightly", "unknown macro `@nightly`"),
     ] {
         let error = text.parse::<CronExpression>().unwrap_err().to_string();
-        assert!(error.starts_with(&format!("`{text}` is not a cron expression ({why}): write ")), "{error}");
+        assert!(error.starts_with(&format!("`{text}` is not a cron expression ({why}): expected ")), "{error}");
     }
     let mars = "CRON_TZ=Mars 0 3 * * *".parse::<CronExpression>().unwrap_err();
     assert!(mars.to_string().contains("`Mars` is not a time zone"), "{mars}");
     let never = "0 0 30 2 *".parse::<CronExpression>().unwrap_err();
-    assert_eq!(never.to_string(), "`0 0 30 2 *` never comes: there is no such date");
+    assert_eq!(never.to_string(), "`0 0 30 2 *` never matches: there is no such date");
     assert!("Berlin".parse::<ZoneName>().unwrap_err().to_string().contains("such as Europe/Berlin"));
     assert_eq!("europe/berlin".parse::<ZoneName>().unwrap().to_string(), "Europe/Berlin");
 }

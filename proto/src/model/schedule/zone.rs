@@ -18,7 +18,7 @@ pub struct ZoneName(String);
 
 /// Says that there is no time zone of a name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a time zone: write its IANA name, such as Europe/Berlin, America/New_York or UTC")]
+#[error("`{0}` is not a time zone: use an IANA name, such as Europe/Berlin, America/New_York or UTC")]
 pub struct ZoneNameError(String);
 
 impl ZoneName {

@@ -5,8 +5,8 @@ use std::{io, path::PathBuf};
 use super::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// What to do without a database. Managers have one for the cluster, and every node has one for its tasks.
-const ANEW: &str = "move the database's directory away and start again: a manager gets its data from the others, or says what to \
-    do if there are none; a node without its ledger ends its containers, with all that is not in volumes that have names";
+const ANEW: &str = "move the database directory away and restart: a manager restores its data from the other managers, or prints recovery \
+    steps if there are none; a node without its task store removes its containers and all data outside named volumes";
 
 /// Why a disk could not be opened, read or written.
 #[derive(Debug, thiserror::Error)]
@@ -21,14 +21,14 @@ pub enum DiskError {
     },
     /// Another process, or another part of this one, has the database open.
     #[error(
-        "another daemon uses the data directory `{path}`; stop it, or give this one a directory of its own"
+        "data directory `{path}` is in use by another daemon; stop that daemon, or use a different directory"
     )]
     InUse {
         /// The data directory.
         path: PathBuf,
     },
     /// The database does not open, or lacks something that it had acknowledged.
-    #[error("the database in `{path}` is damaged and does not open; {ANEW}")]
+    #[error("the database in `{path}` is damaged and cannot be opened; {ANEW}")]
     Damaged {
         /// The data directory.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum DiskError {
     },
     /// The database was written by a newer version of this program.
     #[error(
-        "the database in `{path}` has format {found}, this version knows {known}; start the newer version again, or {ANEW}"
+        "the database in `{path}` has format {found}, but this version supports {known}; run the newer version, or {ANEW}"
     )]
     Newer {
         /// The data directory.
@@ -48,7 +48,7 @@ pub enum DiskError {
         known: u32,
     },
     /// The file system is full, or the quota used up.
-    #[error("no space left for the database in `{path}`; nothing acknowledged is lost: make room there")]
+    #[error("no space left for the database in `{path}`; no acknowledged write is lost: free up disk space")]
     Full {
         /// The data directory.
         path: PathBuf,
@@ -57,15 +57,15 @@ pub enum DiskError {
     },
     /// sled has moved data out to a file of its own, which would not survive a power cut.
     #[error(
-        "sled has put data into `{path}`, where a power cut would lose it; move the data directory away, \
-         start again, and report this"
+        "sled wrote data to `{path}`, where it would not survive a power failure; move the data directory away, \
+         restart, and report this bug"
     )]
     Spilled {
         /// sled's `blobs` directory.
         path: PathBuf,
     },
     /// A read failed.
-    #[error("cannot read the database in `{path}`; check the device and the kernel's log")]
+    #[error("cannot read the database in `{path}`; check the device and the kernel log")]
     Read {
         /// The data directory.
         path: PathBuf,
@@ -73,7 +73,7 @@ pub enum DiskError {
         source: EngineError,
     },
     /// A write failed.
-    #[error("cannot write the database in `{path}`; check the device and the kernel's log, then start again")]
+    #[error("cannot write the database in `{path}`; check the device and the kernel log, then restart")]
     Write {
         /// The data directory.
         path: PathBuf,
@@ -81,7 +81,7 @@ pub enum DiskError {
         source: EngineError,
     },
     /// An earlier write failed, or the disk's thread has ended.
-    #[error("the database was stopped by an earlier failure; see what the log says of it, then start again")]
+    #[error("the database was stopped by an earlier failure; check the log for the cause, then restart")]
     Stopped,
     /// The system gives no thread for the disk.
     #[error("cannot start a thread for the database; raise the limit on tasks (`TasksMax`, `ulimit -u`)")]
@@ -99,8 +99,8 @@ pub enum DiskError {
     },
     /// An encrypted value was not written under this data key, for this key of this table.
     #[error(
-        "the value of `{key}` in table `{table}` does not open with the data key: it was changed, moved, \
-         or written under another key; restore the key file, or {ANEW}"
+        "cannot decrypt the value of `{key}` in table `{table}` with the data key: it was modified, moved, \
+         or encrypted with another key; restore the key file, or {ANEW}"
     )]
     Tampered {
         /// The table.
@@ -109,7 +109,7 @@ pub enum DiskError {
         key: String,
     },
     /// The random numbers that encryption needs are not to be had.
-    #[error("the system gives no random bytes to encrypt a value with")]
+    #[error("cannot get random bytes to encrypt a value")]
     Random {
         /// The system's reason.
         source: getrandom::Error,
@@ -151,8 +151,8 @@ pub enum EngineError {
     Foreign(&'static str),
     /// The database lacks something. Who has no other copy may prefer what is left to nothing.
     #[error(
-        "it lacks some of what it had acknowledged, as a copy may that was made while it was in use; if no \
-         other node has its data, remove `sled/reach.generating` there, and it opens with what is left"
+        "acknowledged writes are missing, as in a copy taken while the database was in use; if no \
+         other node has the data, remove `sled/reach.generating` in that directory to open it with the remaining data"
     )]
     Forgotten,
 }

@@ -116,7 +116,7 @@ impl Files {
         if let Err(error) = sync_each_write(&log) {
             tracing::warn!(
                 path = %db.display(), %error,
-                "this file system can't be told to sync each write, so a power cut may damage the database: use ext4 or XFS"
+                "cannot enable synchronous writes on this file system, so a power failure may damage the database: use ext4 or XFS"
             );
         }
         for path in [sled.join("conf"), db, self.blobs(), sled.clone(), self.dir.clone()] {

@@ -62,7 +62,7 @@ pub(super) fn open_journal(
     let damaged = |source| DiskError::Damaged { path: files.dir().to_owned(), source };
     let (format, empty) = guarded(|| Ok((db.get(FORMAT_ROW)?, db.is_empty()))).map_err(damaged)?;
     if format.is_none() && !empty {
-        let foreign = "it has no format record, so it is not one of ours";
+        let foreign = "it has no format record, so it is not a Shoal database";
         return Err(damaged(EngineError::Foreign(foreign)));
     }
     let format = format.map(|record| <[u8; 4]>::try_from(&*record).map(u32::from_be_bytes)).transpose();

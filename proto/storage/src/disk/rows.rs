@@ -119,7 +119,7 @@ pub(super) fn next(rows: &mut sled::Iter, table: Table) -> Result<Option<KeyValu
     if value.len() == length { Ok(Some((key, value))) } else { Err(Fault::Incomplete(key)) }
 }
 
-const FOREIGN: EngineError = EngineError::Foreign("it has a row that is not one of ours");
+const FOREIGN: EngineError = EngineError::Foreign("it has a row in an unknown format");
 
 /// Lists the keys that have rows between two row keys.
 fn stems(tree: &sled::Tree, first: &[u8], end: &[u8]) -> Result<Vec<Stem>, EngineError> {

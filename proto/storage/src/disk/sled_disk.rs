@@ -160,7 +160,7 @@ impl SledDisk {
 impl Drop for SledDisk {
     fn drop(&mut self) {
         if let Err(error) = self.close() {
-            warn!(%error, "what the journal holds was not written to the database: the next start reads it");
+            warn!(%error, "cannot flush the write-ahead log to the database; the next start replays it");
         }
     }
 }

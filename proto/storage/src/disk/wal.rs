@@ -61,7 +61,7 @@ impl Wal {
         let mut bytes = Vec::with_capacity(JOURNAL_BYTES);
         (&file).take(JOURNAL_BYTES as u64 + 1).read_to_end(&mut bytes)?;
         if bytes.len() != JOURNAL_BYTES {
-            return Err(EngineError::Foreign("its journal has another length than it was given"));
+            return Err(EngineError::Foreign("its write-ahead log has an unexpected size"));
         }
         let mut journal = Self { file, epoch, number: 0, end: 0 };
         let mut puts = Vec::new();
@@ -69,13 +69,13 @@ impl Wal {
             && number == journal.number
         {
             read_puts(payload, &mut puts)
-                .ok_or(EngineError::Foreign("its journal has a record that is not one of ours"))?;
+                .ok_or(EngineError::Foreign("its write-ahead log has a record in an unknown format"))?;
             journal.end += padded(payload.len());
             journal.number += 1;
         }
         let mut behind = (journal.end..JOURNAL_BYTES).step_by(SECTOR);
         if behind.any(|at| record(&bytes, at, epoch).is_some()) {
-            return Err(EngineError::Foreign("a record of its journal is damaged, and later ones are there"));
+            return Err(EngineError::Foreign("its write-ahead log has a damaged record followed by valid ones"));
         }
         Ok((journal, puts))
     }

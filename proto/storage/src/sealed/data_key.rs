@@ -135,7 +135,7 @@ impl Drop for Draft {
         if let Err(error) = fs::remove_file(&self.0)
             && error.kind() != io::ErrorKind::NotFound
         {
-            tracing::warn!(path = %self.0.display(), %error, "cannot remove the draft of the data key");
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove the temporary data key file");
         }
     }
 }

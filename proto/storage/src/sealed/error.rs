@@ -14,14 +14,14 @@ pub enum SealError {
     Disk(#[from] DiskError),
     /// The data key is not the one that the disk was sealed with.
     #[error(
-        "the data key is not the one this database was encrypted with; restore the key file, or move the \
-         data directory away and let this node join again"
+        "the data key does not match the key this database was encrypted with; restore the key file, or move the \
+         data directory away and rejoin the cluster"
     )]
     WrongKey,
     /// The disk was sealed by a newer version of this program.
     #[error(
-        "the database is encrypted in format {found}, this version knows {known}; start the newer version \
-         again, or move the data directory away and let this node join again"
+        "the database is encrypted in format {found}, but this version supports {known}; run the newer version, \
+         or move the data directory away and rejoin the cluster"
     )]
     Newer {
         /// The format found.
@@ -31,8 +31,7 @@ pub enum SealError {
     },
     /// The record of the format is cut short.
     #[error(
-        "the database's record of its encryption format is damaged; move the data directory away and let \
-         this node join again"
+        "the database's encryption format record is damaged; move the data directory away and rejoin the cluster"
     )]
     BadFormat,
     /// The key file cannot be read.
@@ -61,7 +60,7 @@ pub enum SealError {
     },
     /// Others than its owner may read or write the key file.
     #[error(
-        "the data key `{path}` has mode {mode:04o}, so others may read it; `chmod 600` it if it is still yours alone"
+        "the data key `{path}` has mode {mode:04o}, so other users can read it; run `chmod 600` on it if it has not been exposed"
     )]
     KeyExposed {
         /// The key file.
@@ -70,7 +69,7 @@ pub enum SealError {
         mode: u32,
     },
     /// The random numbers for a key are not to be had.
-    #[error("the system gives no random bytes for a data key")]
+    #[error("cannot get random bytes for a data key")]
     Random {
         /// The system's reason.
         source: getrandom::Error,

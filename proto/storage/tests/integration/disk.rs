@@ -119,7 +119,7 @@ fn a_database_that_does_not_open_is_named_with_the_way_out() {
     assert!(matches!(error, DiskError::Damaged { .. }), "{error:?}");
     let message = error.to_string();
     assert!(message.contains(&*dir.path().to_string_lossy()), "{message}");
-    assert!(message.contains("move the database's directory away"), "{message}");
+    assert!(message.contains("move the database directory away"), "{message}");
 }
 
 #[test]

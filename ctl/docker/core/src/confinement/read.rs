@@ -59,6 +59,6 @@ impl Privileges {
 }
 
 fn profile(encoded: &str) -> Result<String, String> {
-    let bytes = BASE64_STANDARD.decode(encoded).map_err(|error| format!("it is not base64: {error}"))?;
-    String::from_utf8(bytes).map(|text| format!("seccomp={text}")).map_err(|_| "it is not text".to_owned())
+    let bytes = BASE64_STANDARD.decode(encoded).map_err(|error| format!("invalid base64: {error}"))?;
+    String::from_utf8(bytes).map(|text| format!("seccomp={text}")).map_err(|_| "invalid UTF-8".to_owned())
 }

@@ -182,23 +182,23 @@ struct DeviceRequest {
 /// What stands for the networks that each node has by itself.
 const OF_NODE: [&str; 5] = ["", "default", "bridge", "host", "none"];
 
-const PROCESSORS: &str = "processors are limited by `--cpus` only: leave it out";
-const SYSTEM_PATHS: &str = "which parts of /proc and /sys are hidden can't be chosen: leave it out, or hide nothing by an empty list";
+const PROCESSORS: &str = "not supported: limit CPU with `--cpus`";
+const SYSTEM_PATHS: &str = "custom masked and read-only paths are not supported: remove the field, or pass an empty list to unmask all paths";
 
 /// Where it would stand, and what to say of it.
 const UNSUPPORTED: &[(&str, &str)] = &[
-    ("HostConfig/VolumesFrom", "name the volumes instead"),
-    ("HostConfig/Links", "links are not supported: use services in a network"),
+    ("HostConfig/VolumesFrom", "not supported: mount the volumes by name"),
+    ("HostConfig/Links", "links are not supported: use services on a shared network"),
     ("HostConfig/CpuShares", PROCESSORS),
     ("HostConfig/CpuPeriod", PROCESSORS),
     ("HostConfig/CpuQuota", PROCESSORS),
     ("HostConfig/CpusetCpus", PROCESSORS),
     ("HostConfig/CpusetMems", PROCESSORS),
-    ("HostConfig/BlkioWeightDevice", "a container has one weight for all disks: use `--blkio-weight`"),
-    ("HostConfig/StorageOpt", "how much a container may write is not limited: leave it out"),
+    ("HostConfig/BlkioWeightDevice", "per-device weights are not supported: use `--blkio-weight`"),
+    ("HostConfig/StorageOpt", "storage driver options are not supported: remove the field"),
     (
         "HostConfig/OomKillDisable",
-        "a container that uses up its memory is ended: use `--oom-score-adj`, or leave it out",
+        "the OOM killer cannot be disabled: use `--oom-score-adj`, or remove the field",
     ),
     ("HostConfig/MaskedPaths", SYSTEM_PATHS),
     ("HostConfig/ReadonlyPaths", SYSTEM_PATHS),
@@ -227,12 +227,12 @@ pub fn read(sent: Value) -> Result<NewContainer, Problems> {
 /// What docker's containers can have and these can't yet.
 fn refuse_missing(host: &HostConfig, problems: &mut Problems) {
     if !["", "no"].contains(&host.restart_policy.name.as_str()) {
-        let why = "what is to run for ever is a service: use `docker service create`";
+        let why = "standalone containers have no restart policy: use `docker service create`";
         problems.add("HostConfig.RestartPolicy", why);
     }
     if host.network_mode.starts_with("container:") {
         let why =
-            "a container can't be in another one's network: use a network of the cluster that is attachable";
+            "cannot share the network namespace of another container: use an attachable network";
         problems.add("HostConfig.NetworkMode", why);
     }
 }
@@ -324,7 +324,7 @@ fn spec(body: Body, problems: &mut Problems) -> ServiceSpec {
         let (reserved, limit) = (host.memory_reservation, host.memory);
         problems.add(
             "HostConfig.MemoryReservation",
-            format!("{reserved} bytes can't be set aside for a container that may use {limit} at most: lower it, or raise Memory"),
+            format!("the reservation of {reserved} bytes exceeds the memory limit of {limit}: lower it, or raise Memory"),
         );
     }
     let reservations = wire::Resources { memory_bytes: host.memory_reservation, ..Default::default() };
@@ -393,7 +393,7 @@ impl DeviceRequest {
         match (count, &device_ids[..]) {
             (0, []) | (-1, _) => Ok(vec![format!("{kind}={ALL_DEVICES}")]),
             (0, names) => Ok(names.iter().map(|name| format!("{kind}={name}")).collect()),
-            _ => Err(format!("name the devices, or ask for all: --device {kind}=0, or --device {kind}=all")),
+            _ => Err(format!("a device count is not supported: use --device {kind}=0, or --device {kind}=all")),
         }
     }
 }
@@ -431,7 +431,7 @@ mod tests {
             assert_eq!(devices(request).unwrap(), expected);
         }
         let refused = devices(json!({ "Count": 2, "Capabilities": gpu })).unwrap_err();
-        assert!(refused.contains("HostConfig.DeviceRequests: name the devices, or ask for all"), "{refused}");
+        assert!(refused.contains("HostConfig.DeviceRequests: a device count is not supported"), "{refused}");
     }
 
     #[test]

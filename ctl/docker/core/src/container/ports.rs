@@ -62,7 +62,7 @@ fn port(target: &str, published: &str) -> Result<PublishedPort, String> {
         "tcp" => Protocol::Tcp,
         "udp" => Protocol::Udp,
         "sctp" => Protocol::Sctp,
-        other => return Err(format!("protocol `{other}` can't be published: use tcp, udp or sctp")),
+        other => return Err(format!("protocol `{other}` is not supported: use tcp, udp or sctp")),
     };
     let published = if published.is_empty() { 0 } else { number(published)? };
     Ok(PublishedPort {

@@ -10,7 +10,7 @@ use proto::wire::{
 /// Says that a test is in none of the known forms.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the test `{0}` is not known: use [\"CMD\", PROGRAM, ARGUMENTS..], [\"CMD-SHELL\", COMMAND] or [\"NONE\"]"
+    "unknown test type `{0}`: use [\"CMD\", EXECUTABLE, ARGUMENTS..], [\"CMD-SHELL\", COMMAND] or [\"NONE\"]"
 )]
 pub struct TestError(String);
 

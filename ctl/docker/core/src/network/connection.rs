@@ -44,7 +44,7 @@ impl EndpointConfig {
     pub(crate) fn aliases(self, problems: &mut Problems) -> Vec<String> {
         let IpamConfig { ipv4_address, ipv6_address } = &self.ipam_config;
         if !ipv4_address.is_empty() || !ipv6_address.is_empty() {
-            problems.add("EndpointConfig.IPAMConfig", "the cluster chooses the address: leave it out");
+            problems.add("EndpointConfig.IPAMConfig", "static IP addresses are not supported: remove the field");
         }
         self.aliases
     }

@@ -83,16 +83,16 @@ impl NetworkBody {
         let is_local = driver == "bridge";
         if !self.scope.is_empty() && (self.scope == "local") != is_local {
             problems
-                .add("Scope", format!("`{driver}` networks have no scope `{}`: leave it out", self.scope));
+                .add("Scope", format!("`{driver}` networks do not support scope `{}`: remove the field", self.scope));
         }
         if self.enable_ipv4 == Some(false) {
-            problems.add("EnableIPv4", "every network has IPv4: leave it on");
+            problems.add("EnableIPv4", "IPv4 cannot be disabled");
         }
         if !["", "default"].contains(&self.ipam.driver.as_str()) {
-            problems.add("IPAM.Driver", "addresses are given out by the managers only: use `default`");
+            problems.add("IPAM.Driver", "only the built-in IPAM driver is supported: use `default`");
         }
         if self.config_only || !self.config_from.network.is_empty() {
-            problems.add("ConfigOnly", "networks can't be made from others: give all settings here");
+            problems.add("ConfigOnly", "config-only networks are not supported: specify all settings on this network");
         }
         let mut spec = NetworkSpec {
             name: self.name,
@@ -115,7 +115,7 @@ impl NetworkBody {
 impl IpamConfig {
     fn read(self, problems: &mut Problems) -> IpamPool {
         if !self.auxiliary_addresses.is_empty() {
-            let why = "addresses can't be kept free one by one: give an IPRange that leaves them out";
+            let why = "auxiliary addresses are not supported: use an IPRange that excludes them";
             problems.add("IPAM.Config.AuxiliaryAddresses", why);
         }
         IpamPool { subnet: self.subnet, gateway: self.gateway, range: self.ip_range }
@@ -130,7 +130,7 @@ fn apply_option(key: String, value: String, spec: &mut NetworkSpec, problems: &m
         "encrypted" if value == "false" => {}
         "encrypted" => problems.add(
             "Options.encrypted",
-            "traffic between nodes can't be encrypted yet: leave it out if the wire can be trusted",
+            "overlay encryption is not supported: remove the option if the network between the nodes is trusted",
         ),
         _ => {
             spec.options.insert(key, value);

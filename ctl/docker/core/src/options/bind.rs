@@ -10,11 +10,11 @@ use proto::wire::{
 pub enum BindError {
     /// It has too many or empty parts.
     #[error(
-        "`{0}` is not [SOURCE:]TARGET[:OPTIONS]: write such as data:/var/lib/data or /etc/app:/etc/app:ro"
+        "`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or /etc/app:/etc/app:ro"
     )]
     Form(String),
     /// No such option.
-    #[error("there is no mount option `{0}`: use ro, rw, nocopy, or a propagation such as rshared")]
+    #[error("unknown mount option `{0}`: use ro, rw, nocopy, or a propagation mode such as rshared")]
     Option(String),
 }
 

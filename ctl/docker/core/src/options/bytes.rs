@@ -2,7 +2,7 @@
 
 /// Says why a text is not a size.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not a size: write a number with b, k, m, g or t, such as 64m or 1.5g")]
+#[error("`{0}` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g")]
 pub struct SizeError(String);
 
 /// Reads a size in bytes; units are powers of 1024, in either case, with or without `b` or `ib`.

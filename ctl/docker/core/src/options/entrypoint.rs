@@ -5,7 +5,7 @@ use std::mem;
 
 /// Nothing would be run.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("without the image's entrypoint its command is void too: write what to run behind the image")]
+#[error("clearing the entrypoint also clears the image's command: specify a command after the image")]
 pub struct NothingToRun;
 
 /// Has a container run what was written behind the image, and nothing before it.

@@ -10,7 +10,7 @@ const ELSEWHERE: [&str; 5] = ["awslogs", "etwlogs", "gcplogs", "logentries", "sp
 pub enum LogDriverError {
     /// Nodes don't speak that service's language.
     #[error(
-        "`{0}` is not there: use fluentd, gelf or syslog with a collector that sends output on to that service"
+        "`{0}` is not supported: use fluentd, gelf or syslog with a collector that forwards logs to that service"
     )]
     Elsewhere(String),
     /// No such driver.

@@ -7,7 +7,7 @@ use proto::{model::log::LogConfig, wire};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum LogOptionError {
     /// It says nothing.
-    #[error("`{0}` is not a log option: write NAME=VALUE, such as max-size=10m")]
+    #[error("`{0}` is not a log option: expected NAME=VALUE, such as max-size=10m")]
     Form(String),
     /// A size that is none.
     #[error("max-size: {0}")]

@@ -6,7 +6,7 @@ use proto::model::container::OOM_SCORES;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NumberError {
     /// Not a whole number in range.
-    #[error("`{text}` is not a count: write a whole number from 0 to {max}")]
+    #[error("`{text}` is not a count: expected an integer from 0 to {max}")]
     Count {
         /// What was given.
         text: String,
@@ -14,16 +14,16 @@ pub enum NumberError {
         max: u64,
     },
     /// Not a place in the order in which processes are ended.
-    #[error("`{text}` is not a score: write a whole number from {min} to {max}", min = OOM_SCORES.start(), max = OOM_SCORES.end())]
+    #[error("`{text}` is not a score: expected an integer from {min} to {max}", min = OOM_SCORES.start(), max = OOM_SCORES.end())]
     Score {
         /// What was given.
         text: String,
     },
     /// Not a revision.
-    #[error("`{0}` is not a revision: write a number, as `shoal service history` shows it")]
+    #[error("`{0}` is not a revision: expected a number from `shoal service history`")]
     Revision(String),
     /// Not a share.
-    #[error("`{0}` is not a ratio: write a number from 0 to 1, such as 0.2")]
+    #[error("`{0}` is not a ratio: expected a number from 0 to 1, such as 0.2")]
     Ratio(String),
 }
 

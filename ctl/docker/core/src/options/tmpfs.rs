@@ -16,7 +16,7 @@ pub enum TmpfsError {
     #[error(transparent)]
     Size(#[from] SizeError),
     /// No such option.
-    #[error("a folder in memory has no option `{0}` here: use size, mode, ro or rw")]
+    #[error("tmpfs option `{0}` is not supported: use size, mode, ro or rw")]
     Option(String),
 }
 
@@ -53,7 +53,7 @@ mod tests {
         assert_eq!((mount.tmpfs_size_bytes, mount.tmpfs_mode), (Some(64 << 20), Some(0o700)));
         assert_eq!(parse("/run").unwrap().tmpfs_size_bytes, None);
         for (text, says) in
-            [("/x:exec", "no option `exec`"), ("/x:size=half", "`half`"), ("/x:mode=8", "`8`")]
+            [("/x:exec", "option `exec` is not supported"), ("/x:size=half", "`half`"), ("/x:mode=8", "`8`")]
         {
             let refused = parse(text).unwrap_err().to_string();
             assert!(refused.contains(says), "{text}: {refused}");

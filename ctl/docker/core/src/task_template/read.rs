@@ -58,7 +58,7 @@ pub(crate) fn swappiness(said: i64, problems: &mut Problems) -> Option<u32> {
     if said == -1 {
         return None;
     }
-    let why = || format!("{said} is out of range: must be from 0 to 100, or -1 for the node's own");
+    let why = || format!("{said} is out of range: must be from 0 to 100, or -1 for the node's default");
     problems.take("MemorySwappiness", u32::try_from(said).map_err(|_| why()))
 }
 

@@ -121,12 +121,12 @@ fn clients_that_write_names_their_own_way_or_say_nothing_of_the_mode_are_underst
 fn what_can_not_be_had_is_refused_with_a_reason() {
     for (sent, reason) in [
         (json!({"Mode": {"Replicated": {}, "Global": {}}}), "service: "),
-        (json!({"EndpointSpec": {"Mode": "dns"}}), "EndpointSpec.Mode: `dns` is not known: use vip, dnsrr"),
+        (json!({"EndpointSpec": {"Mode": "dns"}}), "EndpointSpec.Mode: unknown value `dns`: use vip, dnsrr"),
         (
             json!({"TaskTemplate": {"Runtime": "plugin"}}),
-            "TaskTemplate.Runtime: services run containers only",
+            "TaskTemplate.Runtime: only container tasks are supported",
         ),
-        (json!({"TaskTemplate": {"LogDriver": {"Name": "splunk"}}}), "LogDriver.Name: `splunk` is not there"),
+        (json!({"TaskTemplate": {"LogDriver": {"Name": "splunk"}}}), "LogDriver.Name: `splunk` is not supported"),
         (json!({"TaskTemplate": {"Resources": {"Limits": {"NanoCPUs": -1}}}}), "service: invalid value"),
     ] {
         let said = read_new(sent).unwrap_err().to_string();
