@@ -68,6 +68,6 @@ pub async fn clear_machine(
 /// Tells of what is left though its container is gone.
 fn tell<E: Error + 'static>(removed: Result<(), E>) {
     if let Err(error) = removed {
-        warn!(error = %Chain(&error), "something of this node's containers is left");
+        warn!(error = %Chain(&error), "cannot remove leftover container resources");
     }
 }

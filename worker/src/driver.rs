@@ -91,7 +91,7 @@ impl Driver {
                 () = Self::wait(self.clock, self.agent.deadline()) => self.tell(Event::Tick),
                 () = sleep(ROOM_PERIOD), if self.is_behind() => Vec::new(),
                 Some(()) = self.clear.recv() => {
-                    info!("clearing the node");
+                    info!("removing all tasks from the node");
                     clearing = true;
                     self.tell(Event::Clear)
                 }
@@ -192,11 +192,11 @@ impl Driver {
                 let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
                 warn!(
                     ?tasks,
-                    "the cluster was founded anew and does not know these tasks: they run on for some minutes, then they are stopped"
+                    "tasks unknown to the restored cluster; stopping them in a few minutes"
                 );
             }
             Action::Resync => {
-                info!("asking the managers for everything again, in a new session");
+                info!("starting a new session for a full resync");
                 self.line.iter().for_each(Line::end);
             }
         }

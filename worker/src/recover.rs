@@ -88,7 +88,7 @@ pub(crate) fn recover(
         tasks = recovered.tasks.len(),
         running = running.len(),
         strays = recovered.strays.len(),
-        "ledger read"
+        "task store loaded"
     );
     Ok(recovered)
 }
@@ -106,7 +106,7 @@ pub(crate) fn with_mounts(tasks: &[Task], found: &BTreeMap<TaskId, RecoveredCont
 fn networks(ledger: &Ledger) -> Result<Option<Tables>, LedgerError> {
     match ledger.networks() {
         Err(error @ LedgerError::Damaged { .. }) => {
-            warn!(error = %Chain(&error), "what the managers told of networks can't be read; they will tell it again");
+            warn!(error = %Chain(&error), "cannot read stored network state; waiting for the managers to resend it");
             ledger.forget_networks()?;
             Ok(None)
         }
@@ -133,8 +133,8 @@ fn look(
         )) => Some(ended(&record)),
         Err(error) => {
             // One container that can't be understood must not keep the others from being looked after.
-            error!(task = %id, error = %Chain(&error), "cannot find out what became of a container");
-            let reason = format!("cannot find out what became of the container: {}", Chain(&error));
+            error!(task = %id, error = %Chain(&error), "cannot recover container state");
+            let reason = format!("cannot recover the container's state: {}", Chain(&error));
             Some(RecoveredContainer::Lost { reason })
         }
     }

@@ -48,10 +48,10 @@ const MESSAGES_MAX: usize = 256;
 #[derive(Debug, thiserror::Error)]
 pub enum WorkerError {
     /// The database of the ledger.
-    #[error("cannot open the database of this node's tasks")]
+    #[error("cannot open this node's task store")]
     Disk(#[source] DiskError),
     /// The ledger can't be decrypted.
-    #[error("cannot decrypt the database of this node's tasks")]
+    #[error("cannot decrypt this node's task store")]
     Seal(#[source] SealError),
     /// The ledger.
     #[error(transparent)]
@@ -66,7 +66,7 @@ pub enum WorkerError {
     #[error(transparent)]
     Runtime(#[from] RuntimeError),
     /// What was left of an earlier run.
-    #[error("cannot find out what became of this node's containers")]
+    #[error("cannot recover the state of this node's containers")]
     Recover(#[source] RecoverError),
     /// The network.
     #[error("cannot set up the network of this node's containers")]
@@ -176,9 +176,9 @@ impl Worker {
         match blocking(apparmor::load_at_start).await {
             Ok(false) => {}
             Ok(true) => {
-                warn!("containers run without AppArmor: install its package, which has apparmor_parser")
+                warn!("containers run without AppArmor: install the package that provides apparmor_parser")
             }
-            Err(error) => warn!(error = %Chain(&error), "containers can't be started under AppArmor"),
+            Err(error) => warn!(error = %Chain(&error), "cannot start containers with AppArmor"),
         }
         let Recovered { tasks, own, found, running, adopted, networks, strays } = recovered;
         let opened = Network::open(config.network.clone(), adopted).await.map_err(WorkerError::Network)?;
@@ -192,19 +192,19 @@ impl Worker {
         let node = Node::new(&config, facilities.images.clone(), network, runtime, ledger, networks);
         let node = Arc::new(node);
         join_all(strays.into_iter().map(|id| {
-            warn!(task = %id, "container of no known task is removed");
+            warn!(task = %id, "removing orphaned container");
             remove(&node, id)
         }))
         .await;
         let kept: BTreeSet<TaskId> = running.iter().map(|(id, _)| *id).collect();
         let this = node.clone();
         if let Err(error) = blocking(move || this.payload_files.keep(&kept)).await {
-            warn!(error = %Chain(&error), "secrets and configs of earlier tasks can't be removed");
+            warn!(error = %Chain(&error), "cannot remove secrets and configs of earlier tasks");
         }
         let mounted = with_mounts(&tasks, &found);
         let this = node.clone();
         if let Err(error) = blocking(move || this.volumes.plugins().keep(&mounted)).await {
-            warn!(error = %Chain(&error), "volumes of plugins may stay mounted for earlier tasks");
+            warn!(error = %Chain(&error), "plugin volumes of earlier tasks may stay mounted");
         }
         reopen_name_servers(&node, &tasks, &running).await;
         let of = |id: TaskId| tasks.iter().find(|task| task.id == id).cloned();
@@ -392,7 +392,7 @@ fn open_ledger(data_dir: &Path, key: &DataKey) -> Result<Ledger, WorkerError> {
         drop(earlier);
         // The next start does the same again if it stays.
         if let Err(error) = std::fs::remove_dir_all(&clear) {
-            warn!(path = %clear.display(), %error, "the ledger is encrypted now, and the one before can't be removed");
+            warn!(path = %clear.display(), %error, "task store encrypted; cannot remove the unencrypted copy");
         }
     }
     let reopen = move || -> Result<Arc<dyn Disk>, DiskError> {
@@ -401,7 +401,7 @@ fn open_ledger(data_dir: &Path, key: &DataKey) -> Result<Ledger, WorkerError> {
             Err(SealError::Disk(error)) => Err(error),
             // It was opened with this key before.
             Err(error) => {
-                warn!(error = %Chain(&error), "the ledger can't be decrypted any more");
+                warn!(error = %Chain(&error), "cannot decrypt the task store");
                 Err(DiskError::Stopped)
             }
         }

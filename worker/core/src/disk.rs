@@ -74,11 +74,11 @@ pub fn pressure(before: &str, folder: &str, disk: Disk, marks: DiskMarks) -> Opt
     let mark = u64::from(marks.refuse_above);
     let recovered = mark.saturating_sub(RECOVERY);
     let full = |space: DiskSpace, words: String| {
-        let words = format!("{words}: new tasks are taken again once {recovered} % or less is used");
+        let words = format!("{words}: new tasks are accepted again at {recovered} % or less");
         space.is_above(if words == before { recovered } else { mark }).then_some(words)
     };
     full(disk.bytes, format!("the disk of {folder} is over {mark} % full")).or_else(|| {
-        full(disk.files, format!("the disk of {folder} has over {mark} % of the files it can have"))
+        full(disk.files, format!("the disk of {folder} has used over {mark} % of its inodes"))
     })
 }
 
@@ -115,7 +115,7 @@ mod tests {
     fn a_disk_is_full_too_that_has_all_the_files_it_can_have() {
         let files = |percent: u64| Disk { bytes: used(50).bytes, files: used(percent).bytes };
         let said = pressure("", "/data", files(96), MARKS).unwrap();
-        assert!(said.starts_with("the disk of /data has over 95 % of the files it can have"), "{said}");
+        assert!(said.starts_with("the disk of /data has used over 95 % of its inodes"), "{said}");
         assert_eq!([93, 94].map(|percent| is_full(&said, files(percent), MARKS)), [false, true]);
         assert_eq!([85, 100].map(|percent| to_collect(files(percent), MARKS)), [0, 10]);
     }

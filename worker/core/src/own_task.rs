@@ -31,11 +31,11 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
     if spec.task.network != TaskNetwork::Node && !spec.ports.is_empty() {
         problems.add(
             "--publish",
-            "only containers in the network `bridge` have ports that are published: leave it out",
+            "only containers in the network `bridge` can publish ports: omit the option",
         );
     }
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
-        let why = format!("{what} are for services: run `shoal service create` or `shoal job run` instead");
+        let why = format!("{what} are only supported for services: use `shoal service create` or `shoal job run` instead");
         problems.add(option, why);
     }
     problems.finish(())
@@ -124,11 +124,11 @@ pub fn find<'a>(own: impl Iterator<Item = &'a Task> + Clone, wanted: &str) -> Re
 pub enum FindError {
     /// There is none.
     #[error(
-        "no such container: {0}; `shoal ps -a` lists those of this node, and tasks of services are for `shoal service`"
+        "no such container: {0}; `shoal ps -a` lists this node's containers; use `shoal service` for service tasks"
     )]
     Missing(String),
     /// More than one id begins like this.
-    #[error("more than one container has an id that begins with {0}: give more of it")]
+    #[error("container id prefix {0} is ambiguous: use a longer prefix")]
     Several(String),
 }
 

@@ -46,7 +46,7 @@ pub struct PayloadFile {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadError {
     /// The managers have not told it.
-    #[error("the managers have not told this node what is in {kind} `{name}`")]
+    #[error("this node has not received {kind} `{name}` from the managers")]
     Untold {
         /// What it is.
         kind: PayloadKind,
@@ -54,7 +54,7 @@ pub enum PayloadError {
         name: String,
     },
     /// It is no template after all.
-    #[error("cannot fill in {kind} `{name}`: {source}")]
+    #[error("cannot render {kind} `{name}`: {source}")]
     Template {
         /// What it is.
         kind: PayloadKind,
@@ -64,7 +64,7 @@ pub enum PayloadError {
         source: ContentTemplateError,
     },
     /// An expression asks for what the service does not have.
-    #[error("cannot fill in {kind} `{name}`: {why}")]
+    #[error("cannot render {kind} `{name}`: {why}")]
     Value {
         /// What it is.
         kind: PayloadKind,
@@ -74,7 +74,7 @@ pub enum PayloadError {
         why: String,
     },
     /// What its expressions stand for is too much.
-    #[error("cannot fill in {kind} `{name}`: it would have {most} bytes or more; let it name less")]
+    #[error("cannot render {kind} `{name}`: the result would be {most} bytes or more; reference less data in the template")]
     TooLarge {
         /// What it is.
         kind: PayloadKind,
@@ -164,7 +164,7 @@ impl Known {
                 let value = |variable: &String| {
                     variable.strip_prefix(name.as_str())?.strip_prefix('=').map(str::to_owned)
                 };
-                let missing = || format!("the service sets no variable `{name}`: set it with --env");
+                let missing = || format!("the service has no environment variable `{name}`: set it with --env");
                 container.env.iter().find_map(value).ok_or_else(missing)
             }
         }
@@ -176,10 +176,10 @@ impl Known {
         let by_name = || uses.iter().find(|used| used.name.as_str() == target);
         let used = by_target
             .or_else(by_name)
-            .ok_or_else(|| format!("the service uses no {kind} `{target}`: give it with --{kind}"))?;
+            .ok_or_else(|| format!("the service has no {kind} `{target}`: add it with --{kind}"))?;
         let delivery = self.delivery(kind, used).map_err(|error| error.to_string())?;
         let text = std::str::from_utf8(delivery.content.bytes());
-        text.map(str::to_owned).map_err(|_| format!("{kind} `{}` is not text in UTF-8", used.name))
+        text.map(str::to_owned).map_err(|_| format!("{kind} `{}` is not valid UTF-8", used.name))
     }
 }
 
@@ -266,13 +266,13 @@ mod tests {
     #[test]
     fn what_the_service_does_not_have_is_named_and_no_content_is_shown() {
         for (template, says) in [
-            ("{{secret \"other\"}} hunter3", "the service uses no secret `other`: give it with --secret"),
-            ("{{config \"other\"}} hunter3", "the service uses no config `other`"),
-            ("{{env \"MOD\"}} hunter3", "the service sets no variable `MOD`"),
+            ("{{secret \"other\"}} hunter3", "the service has no secret `other`: add it with --secret"),
+            ("{{config \"other\"}} hunter3", "the service has no config `other`"),
+            ("{{env \"MOD\"}} hunter3", "the service has no environment variable `MOD`"),
             ("{{hunter3}}", "line 1 has an expression that is not known"),
         ] {
             let said = site(template).unwrap_err();
-            assert!(said.starts_with("cannot fill in config `site`: ") && said.contains(says), "{said}");
+            assert!(said.starts_with("cannot render config `site`: ") && said.contains(says), "{said}");
             assert!(!said.contains("hunter3"), "{said}");
         }
     }

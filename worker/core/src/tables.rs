@@ -57,7 +57,7 @@ pub enum Row {
 
 /// Says that something changed in a network that was never told whole: a message was missed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("network {0} was never told whole")]
+#[error("received an update for network {0} before its full state")]
 pub struct UnknownNetwork(pub NetworkId);
 
 impl Row {

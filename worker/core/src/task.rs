@@ -68,11 +68,11 @@ fn describe_exit(exit: ExitStatus) -> String {
     let ExitStatus { code, oom_killed } = exit;
     if oom_killed {
         return format!(
-            "killed by the kernel because its memory was used up (exit code {code}); raise its memory limit"
+            "killed by the kernel: out of memory (exit code {code}); raise its memory limit"
         );
     }
     match Signal::try_from(code - 128) {
-        Ok(signal) => format!("ended by {signal} (exit code {code})"),
+        Ok(signal) => format!("killed by {signal} (exit code {code})"),
         Err(_) => format!("exited with code {code}"),
     }
 }
@@ -139,12 +139,12 @@ mod tests {
         assert_eq!(end(DesiredState::Shutdown, 143, false), (TaskState::Shutdown, None));
         for (code, oom_killed, says) in [
             (3, false, "exited with code 3"),
-            (139, false, "ended by SIGSEGV (exit code 139)"),
+            (139, false, "killed by SIGSEGV (exit code 139)"),
             (255, false, "exited with code 255"),
             (
                 137,
                 true,
-                "killed by the kernel because its memory was used up (exit code 137); raise its memory limit",
+                "killed by the kernel: out of memory (exit code 137); raise its memory limit",
             ),
         ] {
             assert_eq!(

@@ -12,7 +12,7 @@ use proto::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FillError {
     /// It is no template after all.
-    #[error("cannot fill in `{text}`")]
+    #[error("cannot expand template `{text}`")]
     Template {
         /// The text.
         text: String,
@@ -21,7 +21,7 @@ pub enum FillError {
         source: TemplateError,
     },
     /// What it became is not allowed there.
-    #[error("with this task's and node's values filled in, the service's options are wrong: {0}")]
+    #[error("invalid service options after template expansion: {0}")]
     Filled(Problems),
 }
 

@@ -110,7 +110,7 @@ pub struct Remapping {
 
 /// Not a user and a group.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` is not USER, USER:GROUP or `default`")]
+#[error("invalid value `{0}`: expected USER, USER:GROUP or `default`")]
 pub struct RemappingError(String);
 
 impl FromStr for Remapping {
@@ -142,7 +142,7 @@ pub struct Accounts {
 
 /// Nobody has given the user or group a range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{file}` gives {who} no range of ids for containers: add the line {line}")]
+#[error("`{file}` has no subordinate id range for {who}: add the line {line}")]
 pub struct NoRange {
     /// Where it would be.
     pub file: &'static str,

@@ -14,7 +14,7 @@ pub enum ResolverError {
     #[error(transparent)]
     Namespace(#[from] NamespaceError),
     /// A socket cannot be opened in the container's namespace.
-    #[error("cannot listen on {address} in the namespace {namespace}: its loopback has to be up")]
+    #[error("cannot listen on {address} in the namespace {namespace}: its loopback interface must be up")]
     Listen {
         /// The address; port 0 is any.
         address: SocketAddr,
@@ -25,7 +25,7 @@ pub enum ResolverError {
         source: io::Error,
     },
     /// A socket cannot be used by the runtime.
-    #[error("cannot wait for queries from the namespace {namespace}: raise the limit on open files")]
+    #[error("cannot poll for DNS queries in the namespace {namespace}: raise the limit on open files")]
     Register {
         /// The namespace.
         namespace: PathBuf,

@@ -18,13 +18,13 @@ use crate::request::Request;
 #[derive(Debug, Error)]
 pub(crate) enum ExchangeError {
     /// No random number for the query's id.
-    #[error("the system gives no random numbers: {0}")]
+    #[error("cannot generate random numbers: {0}")]
     Random(getrandom::Error),
     /// The query cannot be written.
-    #[error("cannot write a query for an upstream server")]
+    #[error("cannot encode a query for an upstream DNS server")]
     Write(#[source] hickory_proto::ProtoError),
     /// The server cannot be reached.
-    #[error("cannot exchange with the name server {server}")]
+    #[error("cannot query DNS server {server}")]
     Network {
         /// The server.
         server: SocketAddr,
@@ -33,7 +33,7 @@ pub(crate) enum ExchangeError {
         source: io::Error,
     },
     /// The server said nothing in time.
-    #[error("the name server {server} did not answer within {} ms", within.as_millis())]
+    #[error("DNS server {server} timed out after {} ms", within.as_millis())]
     Silent {
         /// The server.
         server: SocketAddr,
@@ -41,7 +41,7 @@ pub(crate) enum ExchangeError {
         within: Duration,
     },
     /// The server answered something else, over TCP, where nobody else can have sent it.
-    #[error("the name server {server} answered another question")]
+    #[error("DNS server {server} sent a response that does not match the query")]
     Mismatch {
         /// The server.
         server: SocketAddr,

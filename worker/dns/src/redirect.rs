@@ -41,13 +41,13 @@ pub(crate) async fn keep(mut table: KeptTable, namespace: PathBuf) {
             Ok(told) => {
                 is_said = false;
                 for found in told {
-                    warn!(%namespace, %found, "something else changed a name server's rules; they were put back");
+                    warn!(%namespace, %found, "DNS redirect rule drift repaired");
                 }
             }
             Err(_) if is_said => {}
             Err(error) => {
                 is_said = true;
-                warn!(%namespace, %error, "a name server's rules could not be looked after");
+                warn!(%namespace, %error, "cannot check or repair DNS redirect rules");
             }
         }
     }

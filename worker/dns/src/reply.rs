@@ -112,7 +112,7 @@ fn write(message: &Message, out: &mut Vec<u8>) -> Result<(), ProtoError> {
 
 fn sendable(written: Result<(), ProtoError>) -> bool {
     if let Err(error) = &written {
-        warn!(%error, "cannot write an answer to a name query");
+        warn!(%error, "cannot encode DNS response");
     }
     written.is_ok()
 }

@@ -38,7 +38,7 @@ pub(crate) async fn serve(listener: TcpListener, service: Arc<Service>) {
         let stream = match listener.accept().await {
             Ok((stream, _)) => stream,
             Err(error) => {
-                warn!(%error, "cannot accept name queries of a container");
+                warn!(%error, "cannot accept DNS connection from container");
                 sleep(PAUSE).await;
                 continue;
             }
@@ -75,7 +75,7 @@ async fn converse(stream: TcpStream, service: Arc<Service>) {
                 }
             }
             Ok(Err(error)) => {
-                debug!(%error, "connection of a container's resolver ended");
+                debug!(%error, "DNS connection from container closed");
                 break;
             }
             Err(_) => return,

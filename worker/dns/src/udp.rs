@@ -36,7 +36,7 @@ pub(crate) async fn serve(socket: UdpSocket, service: Arc<Service>) {
     };
     loop {
         if let Err(error) = server.burst(&mut inbox).await {
-            warn!(%error, "cannot receive name queries of a container");
+            warn!(%error, "cannot receive DNS query from container");
             sleep(PAUSE).await;
         }
     }
@@ -122,6 +122,6 @@ async fn relay(
 /// again.
 fn send(socket: &UdpSocket, answer: &[u8], client: SocketAddr) {
     if let Err(error) = socket.try_send_to(answer, client) {
-        debug!(%client, %error, "answer to a name query not sent");
+        debug!(%client, %error, "cannot send DNS response");
     }
 }

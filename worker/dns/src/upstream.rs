@@ -85,7 +85,7 @@ impl Upstream {
         let shared = self.shared.as_ref()?;
         let _room = shared.room.try_acquire().ok()?;
         let outgoing = Outgoing::new(request)
-            .inspect_err(|error| debug!(error = error as &dyn Error, "query not relayed"))
+            .inspect_err(|error| debug!(error = error as &dyn Error, "DNS query not forwarded"))
             .ok()?;
         let mut reply = shared.ask(&outgoing, request, transport).await?;
         reply.get_mut(..2)?.copy_from_slice(&request.metadata.id.to_be_bytes());
@@ -110,7 +110,7 @@ impl Shared {
                     self.preferred.store(place, Ordering::Relaxed);
                     return Some(reply.bytes);
                 }
-                Err(error) => debug!(error = &error as &dyn Error, "name server failed"),
+                Err(error) => debug!(error = &error as &dyn Error, "upstream DNS server failed"),
             }
         }
         last_resort

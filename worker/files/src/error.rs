@@ -6,13 +6,13 @@ use std::{io, path::PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum FilesError {
     /// Nothing is there.
-    #[error("there is no `{path}`")]
+    #[error("`{path}` not found")]
     Missing {
         /// The path.
         path: PathBuf,
     },
     /// No folder is there.
-    #[error("there is no folder `{path}`")]
+    #[error("directory `{path}` not found")]
     NoFolder {
         /// The path.
         path: PathBuf,
@@ -36,52 +36,52 @@ pub enum FilesError {
         source: io::Error,
     },
     /// Its files have no content of their own.
-    #[error("`{path}` shows the kernel's state, which can't be copied: read it by 'exec'")]
+    #[error("cannot copy `{path}`: it is on a kernel pseudo-filesystem; read it with 'exec'")]
     OfKernel {
         /// The path.
         path: PathBuf,
     },
     /// Folders in folders in folders.
-    #[error("`{path}` lies deeper than paths may be long: copy a part of it")]
+    #[error("`{path}` exceeds the maximum path length: copy a subdirectory instead")]
     Deep {
         /// The path.
         path: PathBuf,
     },
     /// A file of the node that the container has there.
-    #[error("something is mounted on `{path}`: write it where it comes from, or by 'exec'")]
+    #[error("`{path}` is a mount point: write to the mount's source, or use 'exec'")]
     Mounted {
         /// The path.
         path: PathBuf,
     },
     /// A socket, say.
-    #[error("`{path}` is neither a file, nor a folder, nor a link: only these are copied")]
+    #[error("cannot copy `{path}`: only regular files, directories and links are supported")]
     Kind {
         /// The path.
         path: PathBuf,
     },
     /// A file with holes: a few bytes of an archive would fill a disk.
-    #[error("`{path}` is a sparse file in the archive: pack it without --sparse")]
+    #[error("`{path}` is a sparse file in the archive: create the archive without --sparse")]
     Sparse {
         /// Its name there.
         path: PathBuf,
     },
     /// The archive can't be read.
-    #[error("the archive is broken")]
+    #[error("invalid archive")]
     Archive(#[source] io::Error),
     /// A name with `..`.
-    #[error("`{name}` in the archive leads out of the folder that it is for")]
+    #[error("archive entry `{name}` is outside the destination directory")]
     LeadsOut {
         /// The name.
         name: PathBuf,
     },
     /// A file where a folder is.
-    #[error("`{path}` is a folder: it can't be replaced by a file")]
+    #[error("cannot overwrite directory `{path}` with a file")]
     OverFolder {
         /// The path.
         path: PathBuf,
     },
     /// A folder where a file is.
-    #[error("`{path}` is not a folder: it can't be replaced by one")]
+    #[error("cannot overwrite non-directory `{path}` with a directory")]
     OverFile {
         /// The path.
         path: PathBuf,

@@ -157,7 +157,7 @@ impl<R: Read> Read for Whole<R> {
         let length = into.len().min(usize::try_from(self.left).unwrap_or(usize::MAX));
         let read = self.content.read(&mut into[..length])?;
         if read == 0 && length > 0 {
-            return Err(io::Error::other("it became shorter while it was read: try again"));
+            return Err(io::Error::other("the file shrank while being read: try again"));
         }
         self.left -= read as u64;
         Ok(read)

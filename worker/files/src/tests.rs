@@ -133,14 +133,14 @@ fn what_is_in_the_way_and_what_is_no_file_is_told() {
     fs::create_dir(inside.join("folder")).unwrap();
     fs::write(inside.join("file"), "").unwrap();
     let refused = |kind, name| unpacked(&root, "/", &one(kind, name, "")).unwrap_err().to_string();
-    assert!(refused(EntryType::Regular, "folder").ends_with("can't be replaced by a file"));
-    assert!(refused(EntryType::Directory, "file").ends_with("can't be replaced by one"));
-    assert!(refused(EntryType::Block, "disk").contains("only these are copied"));
+    assert!(refused(EntryType::Regular, "folder").ends_with("` with a file"));
+    assert!(refused(EntryType::Directory, "file").ends_with("` with a directory"));
+    assert!(refused(EntryType::Block, "disk").contains("only regular files, directories and links"));
     let refused = unpacked(&root, "nowhere", &[]).unwrap_err().to_string();
-    assert_eq!(refused, "there is no folder `nowhere`");
+    assert_eq!(refused, "directory `nowhere` not found");
     let kernels = Root::open("/".as_ref()).unwrap();
     let refused = packed(&kernels, "/proc/self/environ", "x").unwrap_err().to_string();
-    assert!(refused.contains("read it by 'exec'"), "{refused}");
+    assert!(refused.contains("read it with 'exec'"), "{refused}");
 }
 
 #[test]

@@ -119,7 +119,7 @@ impl Walk {
         let path = folder.unwrap_or_default().join(OsStr::from_bytes(name.to_bytes()));
         let error = io::Error::from(errno);
         let reason = match errno {
-            Errno::BUSY | Errno::XDEV => "something is mounted there, unmount it first".to_owned(),
+            Errno::BUSY | Errno::XDEV => "it is a mount point, unmount it first".to_owned(),
             _ => error.to_string(),
         };
         io::Error::new(error.kind(), format!("`{}`: {reason}", path.display()))
@@ -131,7 +131,7 @@ impl Above {
         let mut folder = Dir::new(openat(below, c"..", FOLDER, Mode::empty())?)?;
         let stat = folder.stat()?;
         if (stat.st_dev, stat.st_ino) != (self.device, self.inode) {
-            return Err(io::Error::other("a folder was moved elsewhere meanwhile, try again"));
+            return Err(io::Error::other("a directory was moved during the operation, try again"));
         }
         folder.seek(self.next)?;
         Ok(folder)

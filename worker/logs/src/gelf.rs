@@ -25,7 +25,7 @@ pub(crate) struct Gelf {
 
 /// Says that a message has too many parts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-#[error("a message of {0} bytes is too long for datagrams: use gelf-address=tcp://HOST:PORT")]
+#[error("a message of {0} bytes is too long for UDP: use gelf-address=tcp://HOST:PORT")]
 pub struct TooLong(usize);
 
 impl Gelf {

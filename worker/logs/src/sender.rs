@@ -57,7 +57,7 @@ pub enum SenderError {
         source: io::Error,
     },
     /// Its options.
-    #[error("the options of its log are wrong")]
+    #[error("invalid log options")]
     Options(#[from] Problems),
     /// Its files.
     #[error(transparent)]
@@ -121,7 +121,7 @@ impl Sender {
     /// Sends until the container has ended and everything has gone.
     pub async fn run(self) {
         if let Err(error) = self.send().await {
-            warn!(task = %self.task, error = full_chain(&error), "the container's output is not sent on any more; its files have it");
+            warn!(task = %self.task, error = full_chain(&error), "log forwarding stopped; output is still written to the log files");
         }
     }
 
@@ -138,7 +138,7 @@ impl Sender {
             reader = read;
             if reader.missed_files() > missed {
                 let files = reader.missed_files() - missed;
-                warn!(task = %self.task, files, "log files were removed before they were sent: their lines are lost to the receiver");
+                warn!(task = %self.task, files, "log files removed before forwarding; their lines are lost to the receiver");
                 self.lost_files.fetch_add(files, Ordering::Relaxed);
                 missed = reader.missed_files();
             }
@@ -169,7 +169,7 @@ impl Sender {
                 Then::Fail(error) => {
                     let pause = unread.failed();
                     if unread.is_new() {
-                        warn!(task = %self.task, error = full_chain(&error), "the container's log can't be read, so its output is not sent: trying again");
+                        warn!(task = %self.task, error = full_chain(&error), "cannot read container log for forwarding; retrying");
                     }
                     if self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
                         return Ok(());
@@ -187,7 +187,7 @@ impl Sender {
         if let Err(error) = &written
             && !has_failed
         {
-            warn!(task = %self.task, error = full_chain(error), "it can't be noted how much of the container's output was sent");
+            warn!(task = %self.task, error = full_chain(error), "cannot save log forwarding position");
         }
         written.is_err()
     }
@@ -199,18 +199,18 @@ impl Sender {
             entries.drain(..sent.count);
             let address = sink.address();
             if sent.count > 0 && outage.is_over() {
-                info!(task = %self.task, %address, "the receiver of the container's output takes it again");
+                info!(task = %self.task, %address, "log forwarding resumed");
             }
             match sent.failure {
                 None => {}
                 Some(error @ SendError::TooLong(_)) => {
                     entries.remove(0);
-                    warn!(task = %self.task, %address, error = full_chain(&error), "a line is dropped that its receiver can't be sent");
+                    warn!(task = %self.task, %address, error = full_chain(&error), "dropped log line that is too long for the receiver");
                 }
                 Some(error) => {
                     let pause = outage.failed();
                     if outage.is_new() {
-                        warn!(task = %self.task, %address, error = full_chain(&error), "the container's output can't be sent; it waits in its files");
+                        warn!(task = %self.task, %address, error = full_chain(&error), "cannot forward container output; buffering in the log files");
                     }
                     if self.stop.run_until_cancelled(sleep(pause)).await.is_none() {
                         return;

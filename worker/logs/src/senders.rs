@@ -62,7 +62,7 @@ impl Senders {
         let Some(Running { sender, look }) = self.running().remove(&task) else { return };
         look.notify_one();
         if timeout(LAST_LINES, sender).await.is_err() {
-            warn!(%task, "the container is removed with output that could not be sent");
+            warn!(%task, "container removed with unforwarded output");
         }
     }
 

@@ -39,16 +39,16 @@ enum Form {
 #[derive(Debug, thiserror::Error)]
 pub enum SendError {
     /// There is no way to the receiver.
-    #[error("it can't be reached")]
+    #[error("cannot connect to the log receiver")]
     Connect(#[source] ConnectError),
     /// It takes nothing.
-    #[error("it takes nothing")]
+    #[error("cannot send to the log receiver")]
     Send(#[source] io::Error),
     /// It never will take this one.
     #[error(transparent)]
     TooLong(#[from] TooLong),
     /// It has lost what it was sent.
-    #[error("it has not confirmed what it was sent")]
+    #[error("the log receiver did not acknowledge the messages")]
     Unconfirmed,
 }
 

@@ -126,7 +126,7 @@ impl Socket {
                     return Ok(made);
                 }
                 if answer.len() > ANSWER_BYTES_MAX {
-                    return Err(io::Error::new(io::ErrorKind::InvalidData, "its answer is not understood"));
+                    return Err(io::Error::new(io::ErrorKind::InvalidData, "invalid response"));
                 }
                 if stream.read_buf(&mut answer).await? == 0 {
                     return Err(io::ErrorKind::UnexpectedEof.into());
@@ -150,7 +150,7 @@ async fn tcp(to: &HostPort) -> io::Result<TcpStream> {
 async fn udp(to: &HostPort) -> io::Result<UdpSocket> {
     let mut found = lookup_host((to.host.as_str(), to.port)).await?;
     let to =
-        found.next().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "its name has no address"))?;
+        found.next().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the hostname resolves to no address"))?;
     let any: SocketAddr = if to.is_ipv4() { ([0_u8; 4], 0).into() } else { ([0_u16; 8], 0).into() };
     let socket = UdpSocket::bind(any).await?;
     socket.connect(to).await?;

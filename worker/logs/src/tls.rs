@@ -20,7 +20,7 @@ use tokio_rustls::TlsConnector;
 #[derive(Debug, thiserror::Error)]
 pub enum TlsError {
     /// A file can't be read.
-    #[error("cannot read `{path}`: give a file in PEM form that is on the container's node")]
+    #[error("cannot read `{path}`: specify a PEM file on the container's node")]
     File {
         /// Which.
         path: String,
@@ -29,10 +29,10 @@ pub enum TlsError {
         source: pem::Error,
     },
     /// What is in them does not go together.
-    #[error("the certificates can't be used")]
+    #[error("invalid certificates")]
     Config(#[from] rustls::Error),
     /// The server has no name that a certificate could have.
-    #[error("`{name}` is not a name that a certificate can have")]
+    #[error("invalid TLS server name `{name}`")]
     Name {
         /// What was given.
         name: String,

@@ -53,7 +53,7 @@ pub(crate) async fn challenge(namespace: &Namespace, clients: Vec<Tracked>) -> R
                         // A raw socket takes the port for a protocol.
                         let to = SockaddrStorage::from(SocketAddr::new(held.client.ip(), 0));
                         if let Err(error) = sendto(socket.as_raw_fd(), &packet, &to, MsgFlags::empty()) {
-                            debug!(client = %held.client, %error, "client of a lost backend cannot be challenged");
+                            debug!(client = %held.client, %error, "cannot challenge client of a removed backend");
                         }
                     }
                 }

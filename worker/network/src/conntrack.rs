@@ -35,7 +35,7 @@ pub enum ConntrackError {
     #[error(transparent)]
     Namespace(#[from] NamespaceError),
     /// There is no socket to the kernel's connection tracking.
-    #[error("cannot open a socket to connection tracking in the namespace {namespace}")]
+    #[error("cannot open a conntrack socket in the namespace {namespace}")]
     Socket {
         /// The namespace.
         namespace: PathBuf,
@@ -45,7 +45,7 @@ pub enum ConntrackError {
     },
     /// The kernel refused a request.
     #[error(
-        "cannot {verb} connections in the namespace {namespace}: it takes CONFIG_NF_CT_NETLINK or the module nf_conntrack_netlink"
+        "cannot {verb} connections in the namespace {namespace}: requires CONFIG_NF_CT_NETLINK or the module nf_conntrack_netlink"
     )]
     Refused {
         /// `list` or `forget`.
@@ -57,7 +57,7 @@ pub enum ConntrackError {
         source: io::Error,
     },
     /// The kernel's answer makes no sense.
-    #[error("connection tracking in the namespace {namespace} answered what cannot be read")]
+    #[error("invalid conntrack response in the namespace {namespace}")]
     Answer {
         /// The namespace.
         namespace: PathBuf,
@@ -152,7 +152,7 @@ impl<'a> Tracking<'a> {
         };
         // By its answers: a client that uses its port again may have begun another one, which somebody else answers.
         let answers = ConntrackAttribute::CtaTupleReply(connection.reply);
-        match self.ask("forget", family, (ConntrackMessage::Delete(vec![answers]), &[]), NLM_F_ACK) {
+        match self.ask("delete", family, (ConntrackMessage::Delete(vec![answers]), &[]), NLM_F_ACK) {
             // It ended by itself meanwhile.
             Err(ConntrackError::Refused { source, .. }) if is(&source, Errno::ENOENT) => Ok(()),
             answer => answer.map(drop),

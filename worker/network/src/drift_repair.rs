@@ -90,7 +90,7 @@ impl Network {
             if let Some(error) =
                 faults.note(network, tried.map_err(|error| full_chain(&error)), Instant::now())
             {
-                warn!(%network, error, "containers of a network could not be looked after");
+                warn!(%network, error, "cannot check or repair the containers of a network");
             }
         }
     }
@@ -135,7 +135,7 @@ impl Network {
             };
             let tried = repaired.map_err(|error| full_chain(&error));
             if let Some(error) = faults.note(place, tried, Instant::now()) {
-                warn!(?place, error, "network could not be looked after");
+                warn!(?place, error, "cannot check or repair network");
             }
         }
         Looked::All
@@ -156,7 +156,7 @@ impl Network {
         let of_overlays = of_overlays.map(|(file, done)| (file, done.map_err(|error| full_chain(&error))));
         for (file, done) in own.chain(of_overlays) {
             if let Some(error) = faults.note(file.clone(), done, Instant::now()) {
-                warn!(file = %file.display(), error, "namespace could not be put back");
+                warn!(file = %file.display(), error, "cannot restore namespace");
             }
         }
     }

@@ -41,7 +41,7 @@ pub enum NetworkError {
     #[error(transparent)]
     Macvlan(#[from] MacvlanError),
     /// Rules could not be loaded since the kernel lacks something they need.
-    #[error("this kernel cannot do what the rules need: {missing} is missing; {remedy}")]
+    #[error("this kernel does not support the required nftables rules: {missing} is missing; {remedy}")]
     KernelLacks {
         /// What is missing.
         missing: String,
@@ -53,7 +53,8 @@ pub enum NetworkError {
     },
     /// A link of our name belongs to someone else.
     #[error(
-        "the link {link} in the namespace {namespace} is not this node's (its alias is {alias:?}): remove the other node, or the link"
+        "the link {link} in the namespace {namespace} does not belong to this node (its alias is \
+         {alias:?}): remove the other node, or the link"
     )]
     NameTaken {
         /// The link.
@@ -64,14 +65,14 @@ pub enum NetworkError {
         alias: String,
     },
     /// What something else changed is still so after it was put back.
-    #[error("what something else changed could not be put back: {differences}")]
+    #[error("cannot repair network drift: {differences}")]
     Stays {
         /// What is not as it should be, in words.
         differences: String,
     },
     /// All link addresses are in use.
     #[error(
-        "no link addresses are free for {link} in the namespace {namespace}: remove routes inside 169.254.0.0/16"
+        "no link-local addresses are free for {link} in the namespace {namespace}: remove routes inside 169.254.0.0/16"
     )]
     NoLinkAddresses {
         /// The uplink.
@@ -80,7 +81,7 @@ pub enum NetworkError {
         namespace: PathBuf,
     },
     /// The folder of namespaces cannot be used.
-    #[error("cannot {verb} the folder of namespaces {path}")]
+    #[error("cannot {verb} the namespace directory {path}")]
     Folder {
         /// `list` or `remove`.
         verb: &'static str,

@@ -33,13 +33,13 @@ pub(crate) async fn guard(
 pub(crate) async fn switch_on(host: &Namespace, ipv6: bool) -> Result<(), NetworkError> {
     if sysctl::read(host, IPV4).await? == "0" {
         sysctl::apply(host, vec![Setting::new(IPV4, "1")]).await?;
-        info!("ipv4 forwarding switched on");
+        info!("ipv4 forwarding enabled");
     }
     if ipv6 && sysctl::read(host, IPV6).await? == "0" {
         // A router ignores advertisements unless told otherwise, and the host would lose its addresses.
         sysctl::keep_router_advertisements(host).await?;
         sysctl::apply(host, vec![Setting::new(IPV6, "1")]).await?;
-        info!("ipv6 forwarding switched on");
+        info!("ipv6 forwarding enabled");
     }
     Ok(())
 }
@@ -50,7 +50,7 @@ pub(crate) async fn differences(host: &Namespace, ipv6: bool) -> Result<Vec<Stri
     for key in [IPV4].into_iter().chain(ipv6.then_some(IPV6)) {
         // Whatever else it is, it is on.
         if sysctl::read(host, key).await? == "0" {
-            told.push(format!("the setting net/{key} of the host is 0 instead of 1"));
+            told.push(format!("the host sysctl net/{key} is 0 instead of 1"));
         }
     }
     Ok(told)
@@ -61,7 +61,7 @@ pub(crate) async fn switch_off(host: &Namespace, released: Guard, others: Guard)
     for (key, ours, needed) in [(IPV4, released.ipv4, others.ipv4), (IPV6, released.ipv6, others.ipv6)] {
         if ours && !needed {
             sysctl::apply(host, vec![Setting::new(key, "0")]).await?;
-            warn!(setting = key, "forwarding switched off again");
+            warn!(setting = key, "forwarding disabled again");
         }
     }
     Ok(())

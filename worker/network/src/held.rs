@@ -43,9 +43,9 @@ impl HeldNamespaces {
         match namespace.ensure_in_place() {
             Ok(false) => {}
             Ok(true) => {
-                warn!(task, "container's namespace was not bound to its file any more; it was put back")
+                warn!(task, "container namespace bind mount restored")
             }
-            Err(error) => warn!(task, %error, "container's namespace cannot be bound to its file now"),
+            Err(error) => warn!(task, %error, "cannot restore container namespace bind mount"),
         }
         true
     }

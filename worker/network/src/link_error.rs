@@ -24,7 +24,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// The kernel does not know this kind of link.
-    #[error("this kernel has no {kind} links: enable {option} or load the module {kind}")]
+    #[error("this kernel does not support {kind} links: enable {option} or load the module {kind}")]
     KernelLacks {
         /// The kind.
         kind: &'static str,
@@ -65,7 +65,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// A link that was just made is not there.
-    #[error("the link {link} is not in the namespace {namespace}: something else removed it")]
+    #[error("the link {link} is not in the namespace {namespace}: another process removed it")]
     Missing {
         /// The link.
         link: String,
@@ -84,7 +84,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// An address cannot be put on a link.
-    #[error("cannot put the address {address}/{prefix} on the link {link} in the namespace {namespace}")]
+    #[error("cannot add the address {address}/{prefix} to the link {link} in the namespace {namespace}")]
     Address {
         /// The address.
         address: IpAddr,
@@ -99,7 +99,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// An address cannot be taken from a link.
-    #[error("cannot take the address {address} from the link {link} in the namespace {namespace}")]
+    #[error("cannot remove the address {address} from the link {link} in the namespace {namespace}")]
     AddressStays {
         /// The address.
         address: IpAddr,
@@ -112,7 +112,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// A neighbour or what a tunnel sends where cannot be set or removed.
-    #[error("cannot {verb} the neighbour {neighbour} on the link {link} in the namespace {namespace}")]
+    #[error("cannot {verb} the neighbor {neighbour} on the link {link} in the namespace {namespace}")]
     Neighbour {
         /// `set` or `remove`.
         verb: &'static str,
@@ -128,7 +128,8 @@ pub enum LinkError {
     },
     /// Marked packets cannot be given a routing table of their own.
     #[error(
-        "cannot have packets with the mark {mark:#x} routed by table {table} in the namespace {namespace}: it takes CONFIG_IP_MULTIPLE_TABLES and CONFIG_IPV6_MULTIPLE_TABLES"
+        "cannot route packets with mark {mark:#x} through table {table} in the namespace {namespace}: \
+         requires CONFIG_IP_MULTIPLE_TABLES and CONFIG_IPV6_MULTIPLE_TABLES"
     )]
     Rule {
         /// The mark.

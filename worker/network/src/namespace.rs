@@ -39,7 +39,7 @@ pub enum NamespaceError {
     },
     /// The kernel gives no new namespace.
     #[error(
-        "cannot make a network namespace for {path}: it takes CAP_SYS_ADMIN and a kernel with CONFIG_NET_NS"
+        "cannot create a network namespace for {path}: requires CAP_SYS_ADMIN and a kernel with CONFIG_NET_NS"
     )]
     Unshare {
         /// Where it would have been bound.
@@ -67,7 +67,7 @@ pub enum NamespaceError {
         source: io::Error,
     },
     /// The namespace cannot be entered.
-    #[error("cannot enter the namespace {path}: it takes CAP_SYS_ADMIN")]
+    #[error("cannot enter the namespace {path}: requires CAP_SYS_ADMIN")]
     Enter {
         /// The file.
         path: PathBuf,
@@ -76,7 +76,7 @@ pub enum NamespaceError {
         source: Errno,
     },
     /// The file cannot be examined.
-    #[error("cannot tell whether a namespace is bound to {path}")]
+    #[error("cannot check whether a namespace is bound to {path}")]
     Examine {
         /// The file.
         path: PathBuf,
@@ -94,7 +94,7 @@ pub enum NamespaceError {
         source: io::Error,
     },
     /// No thread could be started.
-    #[error("cannot start a thread for work in the namespace {path}: raise the limit on tasks")]
+    #[error("cannot start a thread in the namespace {path}: raise the process limit")]
     Thread {
         /// The file.
         path: PathBuf,
@@ -103,7 +103,7 @@ pub enum NamespaceError {
         source: io::Error,
     },
     /// The thread ended before its work did.
-    #[error("the thread at work in the namespace {path} panicked")]
+    #[error("the thread in the namespace {path} panicked")]
     ThreadLost {
         /// The file.
         path: PathBuf,

@@ -123,7 +123,7 @@ impl Watch {
             }
             Err(error) if !self.is_said => {
                 self.is_said = true;
-                warn!(?place, error = %error, "changes of a network are noticed late");
+                warn!(?place, error = %error, "cannot watch network changes; drift detection is delayed");
             }
             Err(_) => {}
         }
@@ -163,7 +163,7 @@ async fn listen(socket: TokioSocket, tells: Tells, place: ChangeScope, alarms: N
             // More was told than there is room for.
             Err(error) if is(&error, Errno::ENOBUFS) => alarms.raise(place),
             Err(error) => {
-                warn!(?place, %error, "changes of a network are noticed late");
+                warn!(?place, %error, "cannot watch network changes; drift detection is delayed");
                 return;
             }
         }

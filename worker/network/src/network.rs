@@ -200,7 +200,7 @@ impl Network {
             // The two tables are no single transaction: what the first took must not stay when the second refuses.
             let back = PortChange { remove: change.add, add: change.remove };
             if let Err(error) = self.load(&mut tables, &back).await {
-                warn!(task, %error, "published ports could not be put back");
+                warn!(task, %error, "cannot restore published ports");
             }
             return Err(error);
         }
@@ -209,7 +209,7 @@ impl Network {
         if concerned.into_iter().any(|forward| forward.key.protocol == Protocol::Udp)
             && let Err(error) = self.flush_stale_udp_conntrack(tables.rules.uplink).await
         {
-            warn!(task, %error, "those who send datagrams all the time may miss the change of ports");
+            warn!(task, %error, "cannot flush UDP conntrack entries; active flows may use the old port mapping");
         }
         info!(task, added = change.add.len(), removed = change.remove.len(), "published ports changed");
         Ok(())
@@ -295,7 +295,7 @@ impl Network {
 
     async fn undo(&self, task: &str) {
         if let Err(error) = self.detach(task).await {
-            warn!(task, %error, "a failed attachment could not be taken back");
+            warn!(task, %error, "cannot roll back failed attachment");
         }
     }
 

@@ -39,7 +39,7 @@ pub enum NftError {
         source: io::Error,
     },
     /// What the kernel has cannot be read back.
-    #[error("cannot read which rules the kernel has in the namespace {namespace}")]
+    #[error("cannot read the nftables rules in the namespace {namespace}")]
     Look {
         /// The namespace.
         namespace: PathBuf,
@@ -59,7 +59,7 @@ pub enum NftError {
         source: io::Error,
     },
     /// The program or the kernel refused the rules.
-    #[error("nft refused the rules for table {table} in the namespace {namespace}: {complaint}")]
+    #[error("nft rejected the rules for table {table} in the namespace {namespace}: {complaint}")]
     Refused {
         /// The table.
         table: String,

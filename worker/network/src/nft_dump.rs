@@ -109,7 +109,7 @@ impl Dump {
                 Ok(_) | Err(_) => {}
             }
         }
-        Err(io::Error::new(io::ErrorKind::ResourceBusy, "the tables change all the time"))
+        Err(io::Error::new(io::ErrorKind::ResourceBusy, "the tables keep changing"))
     }
 
     fn parts(&self, name: &str) -> io::Result<BTreeMap<Part, Content>> {

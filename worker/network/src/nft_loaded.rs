@@ -126,7 +126,7 @@ impl Loaded {
         let name = self.name.clone();
         let Some(tables) = &mut self.tables else {
             return Ok(vec![format!(
-                "the nft tables {name} could not be read, as others change theirs all the time"
+                "cannot read the nft tables {name}: other processes keep changing the ruleset"
             )]);
         };
         let known = tables.generation;
@@ -207,7 +207,7 @@ fn compare(table: &str, known: &BTreeMap<Part, Content>, found: &BTreeMap<Part, 
         }
     }
     let foreign = found.keys().filter(|part| !known.contains_key(*part));
-    told.extend(foreign.map(|part| format!("{} should not be there", part.name(table))));
+    told.extend(foreign.map(|part| format!("{} is unexpected", part.name(table))));
     told
 }
 
@@ -219,7 +219,7 @@ fn change(part: &Part, table: &str, known: &Content, found: &Content) -> String 
     };
     match known.entries.checked_sub(found.entries) {
         Some(missing @ 1..) => format!("{name} lacks {missing} of {} {what}", known.entries),
-        _ => format!("{name} has other {what} than it was given"),
+        _ => format!("{name} has modified {what}"),
     }
 }
 

@@ -69,17 +69,17 @@ async fn what_others_take_change_or_add_is_named() {
         ("flush chain inet t input\n", "the chain input of the nft table inet t lacks 3 of 3 rules"),
         (
             "add rule inet t input accept\n",
-            "the chain input of the nft table inet t has other rules than it was given",
+            "the chain input of the nft table inet t has modified rules",
         ),
         (
             "delete element inet t ports { 80 }\nadd element inet t ports { 81 }\n",
-            "the set ports of the nft table inet t has other elements than it was given",
+            "the set ports of the nft table inet t has modified elements",
         ),
-        ("add table inet t { flags dormant; }\n", "the nft table inet t has other flags than it was given"),
-        ("add chain inet t more\n", "the chain more of the nft table inet t should not be there"),
+        ("add table inet t { flags dormant; }\n", "the nft table inet t has modified flags"),
+        ("add chain inet t more\n", "the chain more of the nft table inet t is unexpected"),
         (
             "add chain inet t input { policy drop; }\n",
-            "the chain input of the nft table inet t has other rules than it was given",
+            "the chain input of the nft table inet t has modified rules",
         ),
     ] {
         let mut bench = Bench::new().await;

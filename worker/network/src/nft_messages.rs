@@ -133,5 +133,5 @@ fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
 }
 
 pub(crate) fn malformed(what: &'static str) -> io::Error {
-    io::Error::new(io::ErrorKind::InvalidData, format!("the kernel sent a {what} that cannot be read"))
+    io::Error::new(io::ErrorKind::InvalidData, format!("invalid {what} from the kernel"))
 }

@@ -158,7 +158,7 @@ fn is_bound_again(held: &Adopted) -> bool {
     let Some(pid) = held.pid else { return false };
     let bound = Namespace::bind_of_process(pid, &held.attachment.netns);
     if bound.is_ok() {
-        warn!(task = %held.attachment.task, "container's namespace was bound to its file again");
+        warn!(task = %held.attachment.task, "container namespace bind mount restored");
     }
     bound.is_ok()
 }
@@ -216,7 +216,7 @@ async fn remove_orphans(
         let orphan =
             TaskShort::is_container_link(&link.name) && held.iter().all(|task| task.link() != link.name);
         if orphan {
-            warn!(link = %link.name, "link of no known task removed");
+            warn!(link = %link.name, "orphaned link removed");
             sandbox_links.delete(&link.name).await?;
         }
     }
@@ -224,7 +224,7 @@ async fn remove_orphans(
         // Sandboxes of networks are known by their networks' ids, and looked after by `Overlays`.
         let sandbox = name == SANDBOX_FILE || network_of_file(&name).is_some();
         if !sandbox && held.iter().all(|task| task.as_str() != name) {
-            warn!(namespace = %name, "namespace of no known task removed");
+            warn!(namespace = %name, "orphaned namespace removed");
             Namespace::remove(&config.netns_dir().join(&name))?;
         }
     }

@@ -18,7 +18,7 @@ use crate::sysctl::kernel_has_ipv6;
 use crate::uplink::{self, UplinkPlace};
 
 /// What the node's own network is called in the log.
-const OWN_NETWORK: &str = "of the node itself";
+const OWN_NETWORK: &str = "local bridge";
 
 /// What is other than it should be.
 #[derive(Debug, Default)]
@@ -115,7 +115,7 @@ impl Network {
                 warn!(
                     task = attachment.task,
                     error = full_chain(&error),
-                    "container's link could not be made again"
+                    "cannot recreate container link"
                 );
             }
         }

@@ -41,11 +41,11 @@ impl Links {
         let Policy { missing, foreign } = self.policy(ipv6, marked).await?;
         let family = if ipv6 { "IPv6" } else { "IPv4" };
         let missing = missing.iter().map(|rule| match rule.mark {
-            Some(_) => format!("the rule that routes {family} answers to clients is missing"),
+            Some(_) => format!("the {family} policy rule for replies is missing"),
             None => format!("the {family} rule for the routing table {} is missing", rule.table),
         });
         let foreign = foreign.iter().map(|message| {
-            format!("the {family} rule of priority {} should not be there", priority_of(message))
+            format!("unexpected {family} rule with priority {}", priority_of(message))
         });
         Ok(missing.chain(foreign).collect())
     }

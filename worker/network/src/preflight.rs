@@ -70,7 +70,7 @@ struct Probe {
 const OVERLAY_PROBES: [Probe; 2] = [
     Probe {
         name: "nf_tables balancing",
-        remedy: "enable CONFIG_NFT_NUMGEN, or load the module nft_numgen; without it services have no virtual addresses",
+        remedy: "enable CONFIG_NFT_NUMGEN, or load the module nft_numgen; without it services have no VIPs",
         hook: "type nat hook prerouting priority -100",
         rule: "dnat ip to ip daddr . numgen inc mod 16 map { 192.0.2.1 . 0 : 192.0.2.2 }",
     },
@@ -116,7 +116,7 @@ const PROBES: [Probe; 6] = [
     },
     Probe {
         name: "nf_tables ranges",
-        remedy: "run Linux 5.6 or later: ports of some addresses are sets of ranges",
+        remedy: "run Linux 5.6 or later: publishing ports on specific addresses requires nftables range sets",
         hook: "type filter hook prerouting priority 0",
         rule: "ip daddr . ct protocol . th dport { 192.0.2.0/24 . tcp . 80 } accept",
     },
@@ -125,8 +125,7 @@ const PROBES: [Probe; 6] = [
 /// What has a service's first task start when somebody connects.
 const HOLD_PROBE: Probe = Probe {
     name: "nf_tables log",
-    remedy: "enable CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG, or load the modules nft_log and nfnetlink_log; without them \
-             nobody on this node can wake a service that has no task while it is idle",
+    remedy: "enable CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG, or load the modules nft_log and nfnetlink_log; without them clients on this node cannot wake a service that is scaled to zero",
     hook: "type filter hook prerouting priority -95",
     rule: "limit rate 1/second burst 1 packets log group 29544 snaplen 48 queue-threshold 1",
 };
@@ -134,7 +133,7 @@ const HOLD_PROBE: Probe = Probe {
 /// Tries everything the network needs, in the same order every time; without namespaces nothing else can be tried.
 pub async fn preflight(nft_program: &Path) -> Vec<Check> {
     let nft = Nft::new(nft_program);
-    let namespaces = "run as root on a kernel with CONFIG_NET_NS; nothing else could be tried";
+    let namespaces = "run as root on a kernel with CONFIG_NET_NS; the remaining checks were skipped";
     let namespace = match Namespace::temporary().await {
         Ok(namespace) => namespace,
         Err(error) => return vec![Check::new("network namespaces", namespaces, Err(error))],
@@ -222,8 +221,7 @@ async fn vlan(namespace: &Namespace) -> Check {
         let link = LinkVlan::new("probe4", below.index, 4).build();
         add(namespace, "probe4", link, "8021q", "CONFIG_VLAN_8021Q").await
     };
-    let remedy = "enable CONFIG_VLAN_8021Q, or load the module 8021q; without it no macvlan network can be on a VLAN \
-                  that the node does not have yet";
+    let remedy = "enable CONFIG_VLAN_8021Q, or load the module 8021q; without it macvlan networks can only use existing VLAN interfaces";
     Check::new("vlan", remedy, tried.await)
 }
 

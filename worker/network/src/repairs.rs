@@ -58,10 +58,10 @@ impl Journal {
         self.repairs.count += 1;
         self.repairs.last = Some(SystemTime::now());
         for found in differences.iter().take(SAID_MAX) {
-            warn!(%network, %found, "something else changed a network; it was put back");
+            warn!(%network, %found, "network drift repaired");
         }
         if let Some(more @ 1..) = differences.len().checked_sub(SAID_MAX) {
-            warn!(%network, more, "something else changed a network; it was put back");
+            warn!(%network, more, "network drift repaired");
         }
     }
 

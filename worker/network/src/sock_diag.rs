@@ -31,7 +31,7 @@ pub enum SocketsError {
     Namespace(#[from] NamespaceError),
     /// The kernel does not list them.
     #[error(
-        "cannot list the TCP sockets of the namespace {namespace}: it takes CONFIG_INET_DIAG or the module tcp_diag"
+        "cannot list the TCP sockets of the namespace {namespace}: requires CONFIG_INET_DIAG or the module tcp_diag"
     )]
     List {
         /// The namespace.
@@ -78,7 +78,7 @@ fn request(family: u8) -> Vec<u8> {
 
 /// Takes in what one datagram of the kernel tells; says whether there are more.
 fn take(mut datagram: &[u8], found: &mut Vec<Connection>) -> io::Result<bool> {
-    let cut_off = || io::Error::new(io::ErrorKind::InvalidData, "a message is cut off");
+    let cut_off = || io::Error::new(io::ErrorKind::InvalidData, "truncated message");
     while let Some(&head) = datagram.first_chunk::<HEADER>() {
         let [l0, l1, l2, l3, k0, k1, ..] = head;
         let length = u32::from_ne_bytes([l0, l1, l2, l3]) as usize;

@@ -29,7 +29,7 @@ pub enum SysctlError {
     },
     /// The setting cannot be written.
     #[error(
-        "cannot write {value} to {path} in the namespace {namespace}: set it by hand if /proc/sys is read-only here"
+        "cannot write {value} to {path} in the namespace {namespace}: set it manually if /proc/sys is read-only"
     )]
     Write {
         /// The setting's file.
@@ -93,7 +93,7 @@ pub(crate) async fn differences(
         for Setting { key, value } in &settings {
             match get(&Path::new(ROOT).join(key), &name) {
                 Ok(found) if found == *value => {}
-                Ok(found) => told.push(format!("the setting net/{key} is {found} instead of {value}")),
+                Ok(found) => told.push(format!("the sysctl net/{key} is {found} instead of {value}")),
                 Err(SysctlError::Read { source, .. }) if source.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => return Err(error),
             }

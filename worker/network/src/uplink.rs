@@ -60,7 +60,7 @@ impl UplinkPlace<'_> {
                 self.settle(link, addresses).await?;
                 return Ok(Uplink { addresses, mtu });
             }
-            info!(link = %name, "uplink is not whole, made anew");
+            info!(link = %name, "uplink incomplete; recreating");
         }
         self.host_links.delete(name).await?;
         self.sandbox_links.delete(SANDBOX_UPLINK).await?;
@@ -91,7 +91,7 @@ impl UplinkPlace<'_> {
         self.raise(&link).await?;
         let addresses = self.claim(&link).await?;
         self.settle(&link, addresses).await?;
-        info!(link = %name, host = %addresses.host_ipv4(), sandbox = %addresses.sandbox_ipv4(), mtu, "uplink made");
+        info!(link = %name, host = %addresses.host_ipv4(), sandbox = %addresses.sandbox_ipv4(), mtu, "uplink created");
         Ok(Uplink { addresses, mtu })
     }
 

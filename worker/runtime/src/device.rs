@@ -18,8 +18,8 @@ pub struct DeviceError {
 
 fn hint(errno: Errno) -> &'static str {
     match errno {
-        Errno::ENODEV => "; this node's kernel has no such file system",
-        Errno::EINVAL => "; see what the file system says of its options (dmesg)",
+        Errno::ENODEV => "; this node's kernel does not support the file system type",
+        Errno::EINVAL => "; check dmesg for errors about the mount options",
         _ => "",
     }
 }

@@ -36,13 +36,13 @@ const START: Duration = Duration::from_secs(30);
 #[derive(Debug, thiserror::Error)]
 pub enum ExecError {
     /// The container does not run.
-    #[error("the container does not run any more")]
+    #[error("the container is no longer running")]
     Ended,
     /// It does not answer.
-    #[error("the container can't be entered")]
+    #[error("cannot enter the container")]
     Container(#[source] RunningError),
     /// The process in between can't be run.
-    #[error("can't run `{program} {SUBCOMMAND}` to enter the container")]
+    #[error("cannot run `{program} {SUBCOMMAND}` to enter the container")]
     Spawn {
         /// The program.
         program: PathBuf,
@@ -51,7 +51,7 @@ pub enum ExecError {
         source: io::Error,
     },
     /// It gave no answer.
-    #[error("the process that entered the container gave no answer: {last_words}")]
+    #[error("the exec helper did not respond: {last_words}")]
     Silent {
         /// What it wrote.
         last_words: String,
@@ -68,7 +68,7 @@ pub enum ExecError {
         code: i32,
     },
     /// It ran, and how it ended nobody knows.
-    #[error("it is not known how the program ended")]
+    #[error("cannot read the exit status of the exec process")]
     Lost(#[source] io::Error),
 }
 
@@ -140,7 +140,7 @@ impl End {
                 return Ok(code);
             }
         }
-        Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the program's parent on the node was killed"))
+        Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the parent of the exec process was killed"))
     }
 }
 
@@ -183,7 +183,7 @@ pub(crate) fn start(
         let (stdin, stdout, stderr, terminal) = match (pipes, given.pop()) {
             (Some(Pipes { ours: [stdin, stdout, stderr], .. }), _) => (stdin, stdout, Some(stderr), None),
             (None, Some(terminal)) => (terminal.try_clone()?, terminal.try_clone()?, None, Some(terminal)),
-            (None, None) => return Err(io::Error::other("the terminal was not handed over")),
+            (None, None) => return Err(io::Error::other("the terminal was not received")),
         };
         for end in [&stdin, &stdout].into_iter().chain(&stderr) {
             fcntl(end, FcntlArg::F_SETFL(OFlag::O_NONBLOCK))?;

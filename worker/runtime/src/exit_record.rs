@@ -49,7 +49,7 @@ pub enum Outcome {
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// It can't be written.
-    #[error("can't write exit record `{path}`")]
+    #[error("cannot write exit record `{path}`")]
     Write {
         /// The file.
         path: PathBuf,
@@ -58,7 +58,7 @@ pub enum RecordError {
         source: io::Error,
     },
     /// It can't be read.
-    #[error("can't read exit record `{path}`")]
+    #[error("cannot read exit record `{path}`")]
     Read {
         /// The file.
         path: PathBuf,
@@ -67,7 +67,7 @@ pub enum RecordError {
         source: io::Error,
     },
     /// It is not a record.
-    #[error("exit record `{path}` is damaged; remove the task's container to go on")]
+    #[error("exit record `{path}` is corrupt; remove the task's container to continue")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -94,9 +94,9 @@ impl ExitRecord {
             Outcome::Exited { .. } => None,
             Outcome::NotStarted { reason } => Some(reason.clone()),
             Outcome::SupervisorDied { last_words } if last_words.is_empty() => {
-                Some("its supervisor died".into())
+                Some("its shim died".into())
             }
-            Outcome::SupervisorDied { last_words } => Some(format!("its supervisor died: {last_words}")),
+            Outcome::SupervisorDied { last_words } => Some(format!("its shim died: {last_words}")),
         }
     }
 

@@ -129,7 +129,7 @@ impl Running {
             stderr.read_to_string(&mut said)?;
         }
         let ended = server.process.wait()?;
-        Err(io::Error::other(format!("{}; it ended with {ended}", said.trim())))
+        Err(io::Error::other(format!("{}; it exited with {ended}", said.trim())))
     }
 
     fn ask(&self, request: &[u8], streams: &[BorrowedFd<'_>]) -> io::Result<()> {

@@ -20,16 +20,16 @@ const FILE_MAX: u64 = 4 << 20;
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// The layers can't be looked at.
-    #[error("can't look into the image for its users")]
+    #[error("cannot look up users in the image")]
     PrivateMounts(#[source] PrivateMountsError),
     /// The layers can't be looked at.
-    #[error("can't look into the image for its users")]
+    #[error("cannot look up users in the image")]
     Overlay(#[source] OverlayError),
     /// The root can't be opened.
-    #[error("can't open the image's root")]
+    #[error("cannot open the image's root")]
     Root(#[source] nix::Error),
     /// A file can't be read.
-    #[error("can't read `{path}` of the image")]
+    #[error("cannot read `{path}` in the image")]
     File {
         /// Its path in the image.
         path: &'static str,

@@ -23,7 +23,7 @@ pub enum LeftFilesError {
     #[error(transparent)]
     Overlay(#[from] OverlayError),
     /// Its root can't be opened.
-    #[error("can't open the container's root")]
+    #[error("cannot open the container's root")]
     Root(#[source] nix::Error),
     /// What it was started with is not known any more, or can't be mounted again.
     #[error("{0}")]

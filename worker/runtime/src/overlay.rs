@@ -18,7 +18,7 @@ pub enum OverlayError {
     #[error("the image has no layers")]
     NoLayers,
     /// A layer is not there.
-    #[error("layer `{path}` can't be opened; the image must be pulled again")]
+    #[error("cannot open layer `{path}`; pull the image again")]
     Layer {
         /// Its folder.
         path: PathBuf,
@@ -27,7 +27,7 @@ pub enum OverlayError {
         source: nix::Error,
     },
     /// A folder for changes is not there.
-    #[error("folder `{path}` for the container's changes can't be opened")]
+    #[error("cannot open directory `{path}` for the container's writable layer")]
     Upper {
         /// The folder.
         path: PathBuf,
@@ -37,7 +37,7 @@ pub enum OverlayError {
     },
     /// The mount.
     #[error(
-        "can't mount {layers} layers as `{target}`; the kernel needs overlayfs, and a file system it can use"
+        "cannot mount {layers} layers at `{target}`; requires overlayfs and a supported backing file system"
     )]
     Mount {
         /// How many.

@@ -113,8 +113,8 @@ fn seccomp() -> Check {
         Ok(actions) if actions.split_whitespace().any(|action| action == "errno") => {
             Ok("filters are available".into())
         }
-        Ok(_) => Err("filters can't refuse calls".into()),
-        Err(_) => Err("the kernel has no filters".into()),
+        Ok(_) => Err("filters do not support the errno action".into()),
+        Err(_) => Err("the kernel does not support seccomp filters".into()),
     };
     check("seccomp", "use a kernel with CONFIG_SECCOMP_FILTER", found)
 }
@@ -131,7 +131,7 @@ fn namespaces() -> Check {
         });
         match made {
             Ok(Ok(())) => Ok(format!("{} are available", needed.join(", "))),
-            Ok(Err(errno)) => Err(format!("nothing can be mounted in a namespace: {}", errno.desc())),
+            Ok(Err(errno)) => Err(format!("cannot mount in a namespace: {}", errno.desc())),
             Err(error) => Err(error.to_string()),
         }
     };

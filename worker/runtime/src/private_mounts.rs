@@ -10,10 +10,10 @@ use std::{panic, thread};
 #[derive(Debug, thiserror::Error)]
 pub enum PrivateMountsError {
     /// The namespace.
-    #[error("can't make a mount namespace; the daemon must run as root")]
+    #[error("cannot create a mount namespace; the daemon must run as root")]
     Unshare(#[source] nix::Error),
     /// Its separation from the host's.
-    #[error("can't keep a new mount namespace's mounts from reaching the host")]
+    #[error("cannot stop mount propagation from a new mount namespace to the host")]
     Propagation(#[source] nix::Error),
 }
 

@@ -54,8 +54,8 @@ impl ShimConfig {
     /// Reads that of a container.
     pub fn read(container: &ContainerDir) -> Result<Self, String> {
         let text =
-            fs::read(container.shim_config()).map_err(|error| format!("can't read shim.json: {error}"))?;
-        serde_json::from_slice(&text).map_err(|error| format!("shim.json is damaged: {error}"))
+            fs::read(container.shim_config()).map_err(|error| format!("cannot read shim.json: {error}"))?;
+        serde_json::from_slice(&text).map_err(|error| format!("shim.json is corrupt: {error}"))
     }
 
     /// Who a user of the container is on the node.
@@ -63,7 +63,7 @@ impl ShimConfig {
         let Some(users) = &self.users else { return Ok(user) };
         let found = users.map.users.outside(user);
         found.ok_or_else(|| {
-            format!("containers have no user {user} here: give them more in /etc/subuid, see --userns-remap")
+            format!("user {user} is outside the remapped id range: extend the range in /etc/subuid, see --userns-remap")
         })
     }
 
@@ -71,7 +71,7 @@ impl ShimConfig {
     pub fn filter(&self, container: &ContainerDir) -> Result<Option<Vec<u8>>, String> {
         let read = || fs::read(container.call_filter());
         let filter = self.is_filtered.then(read).transpose();
-        filter.map_err(|error| format!("can't read the filter of the container's system calls: {error}"))
+        filter.map_err(|error| format!("cannot read the container's seccomp filter: {error}"))
     }
 }
 
@@ -93,8 +93,8 @@ pub(crate) fn cgroup_of(container: &ContainerDir) -> Option<PathBuf> {
 /// Reads the description of a container.
 pub(crate) fn described(container: &ContainerDir) -> Result<Spec, String> {
     // From a file of its own accord it would be read byte by byte.
-    let text = fs::read(container.config()).map_err(|error| format!("can't read config.json: {error}"))?;
-    serde_json::from_slice(&text).map_err(|error| format!("config.json is damaged: {error}"))
+    let text = fs::read(container.config()).map_err(|error| format!("cannot read config.json: {error}"))?;
+    serde_json::from_slice(&text).map_err(|error| format!("config.json is corrupt: {error}"))
 }
 
 /// A program that runs containers, with the command line that such programs share.

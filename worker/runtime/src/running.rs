@@ -33,7 +33,7 @@ const AGAIN: Duration = Duration::from_millis(200);
 #[derive(Debug, thiserror::Error)]
 pub enum RunningError {
     /// The shim is not there; most likely the container has ended.
-    #[error("can't reach the supervisor of container `{path}`; it has ended, or is about to")]
+    #[error("cannot reach the shim of container `{path}`; it has exited or is exiting")]
     Connect {
         /// The container's folder.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub enum RunningError {
         source: io::Error,
     },
     /// The shim did not answer.
-    #[error("the supervisor of container `{path}` does not answer")]
+    #[error("the shim of container `{path}` is not responding")]
     Answer {
         /// The container's folder.
         path: PathBuf,
@@ -51,7 +51,7 @@ pub enum RunningError {
         source: io::Error,
     },
     /// The shim could not do it.
-    #[error("the supervisor of container `{path}` refuses: {reason}")]
+    #[error("the shim of container `{path}` rejected the request: {reason}")]
     Refused {
         /// The container's folder.
         path: PathBuf,
@@ -167,7 +167,7 @@ impl Running {
             }
             (Event::Ended(_), _) => Err(RunningError::Connect {
                 path: self.dir.path().into(),
-                source: io::Error::new(io::ErrorKind::NotConnected, "the container has ended"),
+                source: io::Error::new(io::ErrorKind::NotConnected, "the container has exited"),
             }),
             (Event::Started { .. } | Event::Signalled | Event::Holding { .. } | Event::Attached, given) => {
                 Ok(given)

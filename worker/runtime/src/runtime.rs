@@ -98,7 +98,7 @@ pub enum ContainerPresence {
 #[derive(Debug, thiserror::Error)]
 pub enum RuntimeError {
     /// The folder for containers.
-    #[error("can't use folder `{path}` for containers")]
+    #[error("cannot use directory `{path}` for containers")]
     Folder {
         /// The folder.
         path: PathBuf,
@@ -107,7 +107,7 @@ pub enum RuntimeError {
         source: io::Error,
     },
     /// A container's folder can't be removed.
-    #[error("can't remove the folder of container `{path}`")]
+    #[error("cannot remove the directory of container `{path}`")]
     Remove {
         /// The folder.
         path: PathBuf,
@@ -239,7 +239,7 @@ impl Runtime {
             }
             Err(error) => {
                 if let Err(left) = self.remove(start.task) {
-                    warn!(task = %start.task, error = %left, "a container that did not start can't be removed");
+                    warn!(task = %start.task, error = %left, "cannot remove container that failed to start");
                 }
                 Err(error)
             }

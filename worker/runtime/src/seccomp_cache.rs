@@ -81,11 +81,11 @@ fn is_plain(profile: &LinuxSeccomp) -> bool {
 /// Says why a profile can't be compiled.
 #[derive(Debug, thiserror::Error)]
 enum CompileError {
-    #[error("libseccomp refuses the profile")]
+    #[error("libseccomp rejected the profile")]
     Seccomp(#[from] SeccompError),
-    #[error("the compiled filter can't be read")]
+    #[error("cannot read the compiled filter")]
     Read(#[from] io::Error),
-    #[error("an error number is too large")]
+    #[error("an errno value is too large")]
     Number(#[from] std::num::TryFromIntError),
 }
 

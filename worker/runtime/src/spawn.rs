@@ -31,7 +31,7 @@ const ANSWER_MAX: u64 = 64 << 10;
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// There is one already. A task is started once.
-    #[error("container `{path}` exists already; a task is started only once")]
+    #[error("container `{path}` already exists; a task is started only once")]
     Exists {
         /// Its folder.
         path: PathBuf,
@@ -46,17 +46,17 @@ pub enum StartError {
     },
     /// The node does not have the program that is to run it.
     #[error(
-        "runtime `{name}` is not on this node: start its daemon with --add-runtime {name}=PATH, or choose another"
+        "runtime `{name}` not found on this node: start its daemon with --add-runtime {name}=PATH, or choose another runtime"
     )]
     Runtime {
         /// What the service calls it.
         name: String,
     },
     /// Its users are others on the node, and its network is not theirs.
-    #[error("a container whose users are others on the node can't have the node's network")]
+    #[error("a container with a remapped user namespace cannot use the host network")]
     NetworkOfNode,
     /// Its folder can't be made.
-    #[error("can't make the folder of container `{path}`")]
+    #[error("cannot create the directory of container `{path}`")]
     Folder {
         /// The folder.
         path: PathBuf,
@@ -65,7 +65,7 @@ pub enum StartError {
         source: io::Error,
     },
     /// The shim can't be run.
-    #[error("can't run `{program} {SUBCOMMAND}` to supervise the container")]
+    #[error("cannot run `{program} {SUBCOMMAND}` to supervise the container")]
     Spawn {
         /// The program.
         program: PathBuf,
@@ -74,13 +74,13 @@ pub enum StartError {
         source: io::Error,
     },
     /// The shim ended without an answer.
-    #[error("the container's supervisor ended at once: {last_words}")]
+    #[error("the container's shim exited immediately: {last_words}")]
     Silent {
         /// What it wrote last.
         last_words: String,
     },
     /// The shim takes too long.
-    #[error("the container did not start within {} s; the node's disk or kernel hangs", PATIENCE.as_secs())]
+    #[error("the container did not start within {} s; the node's disk or kernel is unresponsive", PATIENCE.as_secs())]
     Slow,
     /// The container can't be started, for a reason the user can do something about.
     #[error("{reason}")]
@@ -191,7 +191,7 @@ fn read_answer(mut stdout: PipeReader) -> io::Result<Option<Vec<u8>>> {
             length if (answer.len() + length) as u64 <= ANSWER_MAX => {
                 answer.extend_from_slice(&chunk[..length])
             }
-            _ => return Err(io::Error::new(io::ErrorKind::InvalidData, "the shim's answer is too long")),
+            _ => return Err(io::Error::new(io::ErrorKind::InvalidData, "the shim's response is too long")),
         }
     }
 }

@@ -40,7 +40,7 @@ pub(crate) struct UserNamespace {
 impl UserNamespace {
     /// Whom their root is on the node.
     pub fn root(&self) -> Result<(Uid, Gid), String> {
-        let (user, group) = self.map.root().ok_or("the container has no root")?;
+        let (user, group) = self.map.root().ok_or("the container has no root user")?;
         Ok((Uid::from_raw(user), Gid::from_raw(group)))
     }
 }
@@ -49,7 +49,7 @@ impl UserNamespace {
 #[derive(Debug, thiserror::Error)]
 pub enum UserNamespaceError {
     /// The process that is to be in it can't be run.
-    #[error("can't run `{program} {SUBCOMMAND}` to make a user namespace")]
+    #[error("cannot run `{program} {SUBCOMMAND}` to create a user namespace")]
     Spawn {
         /// The program.
         program: PathBuf,
@@ -59,12 +59,12 @@ pub enum UserNamespaceError {
     },
     /// The kernel makes none.
     #[error(
-        "can't make a user namespace: the kernel allows too few (/proc/sys/user/max_user_namespaces), or none"
+        "cannot create a user namespace: the kernel limit is reached or zero (/proc/sys/user/max_user_namespaces)"
     )]
     Unshare,
     /// The kernel does not take its users.
     #[error(
-        "the kernel refuses users of containers in `{path}`: look at the ranges in /etc/subuid and /etc/subgid"
+        "the kernel rejected the id mapping in `{path}`: check the ranges in /etc/subuid and /etc/subgid"
     )]
     Map {
         /// The file.

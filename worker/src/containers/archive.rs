@@ -135,7 +135,7 @@ fn in_files_left<T: Send>(
 ) -> Result<T, ContainerRefusal> {
     let look = |path: &Path, users| work(&with_users(Root::open(path)?, users));
     let found = node.runtime.files_left(task, look).map_err(|error| failed(&error))?;
-    let missing = || refusal(format!("container {task} is not running, and has left no files"));
+    let missing = || refusal(format!("container {task} is not running, and its file system was not kept"));
     found.ok_or_else(missing)?.map_err(|error| failed(&error))
 }
 

@@ -66,14 +66,14 @@ impl Containers {
             self.talk(id, None, false, false).await?.ok_or_else(|| ended(id))?;
         remote
             .resize(size(wanted))
-            .map_err(|error| refusal(format!("its terminal can't be resized: {error}")))
+            .map_err(|error| refusal(format!("cannot resize the terminal: {error}")))
     }
 
     async fn known(&self, id: TaskId) -> Result<(Task, Option<OwnTask>), ContainerRefusal> {
         let ledger = self.0.node.ledger.clone();
         let look = move || Ok::<_, LedgerError>((ledger.task(id)?, ledger.own()?.remove(&id)));
         let (task, own) = blocking(look).await.map_err(|error| refusal(Chain(&error).to_string()))?;
-        let gone = || refusal(format!("container {id} is not on this node any more"));
+        let gone = || refusal(format!("container {id} is no longer on this node"));
         Ok((task.ok_or_else(gone)?, own))
     }
 
@@ -117,7 +117,7 @@ impl Joined<'_> {
         inputs: impl Stream<Item = ContainerInput> + Send + Unpin,
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
-        let pipes = output_pipes().map_err(|error| refusal(format!("no pipes can be made: {error}")))?;
+        let pipes = output_pipes().map_err(|error| refusal(format!("cannot create pipes: {error}")))?;
         let (Heard { stdout, stderr }, pipes) = pipes;
         let board = &self.containers.0.board;
         let state = board.state(self.id).ok_or_else(|| ended(self.id))?;
@@ -185,7 +185,7 @@ impl Joined<'_> {
     async fn end(&self) -> Result<Kind, ContainerRefusal> {
         if !self.is_own && self.containers.talk(self.id, None, false, false).await?.is_some() {
             return Err(refusal(format!(
-                "container {} runs on, and writes faster than it is read here: attach again, or see its logs",
+                "container {} is still running, but writes faster than this client reads: attach again, or see its logs",
                 self.id
             )));
         }

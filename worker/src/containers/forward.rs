@@ -41,11 +41,11 @@ impl Containers {
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
         let port = u16::try_from(port).ok().filter(|&port| port > 0);
-        let port = port.ok_or_else(|| refusal("a port is a number from 1 to 65535".to_owned()))?;
+        let port = port.ok_or_else(|| refusal("invalid port: expected 1 to 65535".to_owned()))?;
         let connected = timeout(CONNECT_MAX, self.connect(task, port)).await;
-        let connection = connected.unwrap_or_else(|_| Err(format!("no answer within {CONNECT_MAX:?}")));
+        let connection = connected.unwrap_or_else(|_| Err(format!("timed out after {CONNECT_MAX:?}")));
         let connection = connection.map_err(|reason| {
-            refusal(format!("port {port} of container {task} can't be reached: {reason}"))
+            refusal(format!("cannot connect to port {port} of container {task}: {reason}"))
         })?;
         say(outputs, Kind::Started(ProgramStarted { task_id: task.to_string(), pid: 0 })).await;
         let (said, hears) = connection.into_split();
@@ -63,7 +63,7 @@ impl Containers {
         let known =
             blocking(move || node.ledger.task(task)).await.map_err(|error| Chain(&error).to_string())?;
         let Some(known) = known.filter(|_| runs) else {
-            return Err("it does not run here any more".to_owned());
+            return Err("it is no longer running on this node".to_owned());
         };
         let network = &self.0.node.network;
         let attachment = network.attachment(&task.to_string());
@@ -73,7 +73,7 @@ impl Containers {
             }
             None if known.spec.task.network == TaskNetwork::Host => network.host().clone(),
             // It is ending. What listens on the node's own loopback is not its.
-            None => return Err("it has no network any more".to_owned()),
+            None => return Err("it no longer has a network".to_owned()),
         };
         // Programs that listen everywhere are found on the loopback, and so are those that listen only there.
         let loopback: [IpAddr; 2] = [Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()];

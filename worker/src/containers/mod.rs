@@ -114,11 +114,11 @@ impl Containers {
                     while let Ok(Some(input)) = said.message().await {
                         let _ = inputs.send(input).await;
                     }
-                    debug!(demand = %demand_id, "container served");
+                    debug!(demand = %demand_id, "container request served");
                     return;
                 }
                 Err(status) => {
-                    warn!(demand = %demand_id, error = %Chain(&status), "a container could not be served")
+                    warn!(demand = %demand_id, error = %Chain(&status), "cannot serve container request")
                 }
             }
         }
@@ -153,7 +153,8 @@ impl Containers {
         let refusal = match place {
             Ok(_place) => self.answer(request, inputs, &outputs).await.err(),
             Err(_) => Some(refusal(format!(
-                "the node serves {CONVERSATIONS_MAX} such calls already: end some, or try again later"
+                "the node has reached its limit of {CONVERSATIONS_MAX} concurrent container streams: close \
+                 some, or try again later"
             ))),
         };
         if let Some(refusal) = refusal {
@@ -191,7 +192,7 @@ impl Containers {
             Some(Action::CopyIn(wanted)) => self.copy_in(task, wanted, inputs, outputs).await?,
             Some(Action::Forward(wanted)) => self.forward(task, wanted, inputs, outputs).await?,
             // A newer program may ask for more than this one knows.
-            None => return Err(refusal("the node's daemon is too old for this: update it".to_owned())),
+            None => return Err(refusal("the node's daemon is too old for this request: upgrade it".to_owned())),
         }
         Ok(())
     }

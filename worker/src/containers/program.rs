@@ -34,7 +34,7 @@ impl Containers {
         wanted: wire::ExecRequest,
     ) -> Result<Program, ContainerRefusal> {
         let Some(state) = self.0.board.state(task) else {
-            return Err(refusal(format!("container {task} is not on this node any more")));
+            return Err(refusal(format!("container {task} is no longer on this node")));
         };
         let spec = ExecSpec {
             args: wanted.args,
@@ -88,8 +88,8 @@ pub(super) async fn converse(
     let last = match code {
         Ok(code) => Kind::Ended(ProgramEnded { code }),
         Err(error) => {
-            warn!(%task, pid, %error, "nobody knows how a program in a container ended");
-            Kind::Refused(refusal(format!("it is not known how the program ended: {error}")))
+            warn!(%task, pid, %error, "cannot read the exit status of an exec process");
+            Kind::Refused(refusal(format!("cannot read the exit status of the exec process: {error}")))
         }
     };
     say(outputs, last).await;
@@ -114,12 +114,12 @@ pub(super) async fn feed(
             Some(container_input::Kind::StdinEnd(_)) => stdin = None,
             Some(container_input::Kind::Resize(wanted)) => {
                 if let Err(error) = remote.resize(size(wanted)) {
-                    warn!(%error, "a terminal in a container can't be resized");
+                    warn!(%error, "cannot resize exec terminal");
                 }
             }
             Some(container_input::Kind::Signal(name)) => match name.parse() {
                 Ok(signal) => remote.signal(signal).await,
-                Err(error) => warn!(%error, "a program in a container is sent no signal"),
+                Err(error) => warn!(%error, "cannot signal exec process"),
             },
             Some(container_input::Kind::Request(_)) | None => {}
         }

@@ -22,7 +22,8 @@ pub(crate) enum AppArmorError {
     #[error("cannot run `{0}` to load the AppArmor profile {DEFAULT_PROFILE}")]
     Parser(&'static str, #[source] io::Error),
     #[error(
-        "`{parser}` does not load the AppArmor profile {DEFAULT_PROFILE}: {said}; containers with --security-opt apparmor=unconfined need none"
+        "`{parser}` cannot load the AppArmor profile {DEFAULT_PROFILE}: {said}; containers with \
+         --security-opt apparmor=unconfined do not need it"
     )]
     Refused { parser: &'static str, said: String },
 }

@@ -33,23 +33,23 @@ pub(super) struct Connection {
 pub(crate) enum ConnectError {
     #[error("cannot connect the container to the node's network")]
     Node(#[from] NetworkError),
-    #[error("cannot connect the container to a network of the cluster")]
+    #[error("cannot connect the container to an overlay network")]
     Overlay(#[from] OverlayError),
-    #[error("cannot connect the container to a network on a link of the node")]
+    #[error("cannot connect the container to a macvlan network")]
     Macvlan(#[from] MacvlanError),
-    #[error("cannot give the container a name server")]
+    #[error("cannot start the container's DNS server")]
     NameServer(#[from] ResolverError),
     #[error(transparent)]
     Files(#[from] TaskFilesError),
     #[error(
-        "the managers gave the task no address in its network {0}; `shoal service update --force` has it made anew"
+        "the task has no address in network {0}; recreate it with `shoal service update --force`"
     )]
     NoAddress(NetworkId),
-    #[error("a container can't be in {0} networks, only in {NETWORKS_MAX}: attach the service to fewer")]
+    #[error("{0} networks exceed the limit of {NETWORKS_MAX} per container: attach the service to fewer")]
     TooMany(usize),
     #[error(
-        "the container is to reach its node, which it can't without a network that leads out: take `host-gateway` out of \
-         --host, or attach the service to a network that is neither internal nor a node's own link"
+        "`host-gateway` requires a network with external access: remove it from --host, or attach the \
+         service to a network that is neither internal nor macvlan"
     )]
     NoWayToHost,
 }

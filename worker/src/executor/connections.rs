@@ -30,7 +30,7 @@ const QUIET: Duration = Duration::from_millis(100);
 /// port if it publishes none. One without a network of its own is not waited for.
 pub(super) async fn until_listening(node: &Node, task: &Task) {
     if let Err(error) = listening(node, task).await {
-        warn!(task = %task.id, error = %Chain(&error), "not known whether the container listens");
+        warn!(task = %task.id, error = %Chain(&error), "cannot check whether the container is listening");
     }
 }
 
@@ -41,7 +41,7 @@ pub(super) async fn until_drained(node: &Node, task: &Task) {
         return;
     }
     if let Err(error) = drained(node, task).await {
-        warn!(task = %task.id, error = %Chain(&error), "not known whether the container has connections");
+        warn!(task = %task.id, error = %Chain(&error), "cannot check the container's connections");
     }
 }
 
@@ -88,7 +88,7 @@ async fn in_use(container: &Namespace) -> Result<usize, PortError> {
     match tcp_sockets(container).await {
         Ok(sockets) => Ok(connections::in_use(&sockets)),
         Err(error) => {
-            debug!(error = %Chain(&error), "every open connection counts as in use");
+            debug!(error = %Chain(&error), "cannot inspect sockets; counting all open connections as active");
             Ok(open_connections(&container.run(tcp_tables).await??))
         }
     }

@@ -125,7 +125,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let lacking =
             self.node.payloads.known().borrow().lacks(self.task).map(|(kind, used)| (kind, &used.name));
         if let Some((kind, name)) = lacking {
-            (self.progress)(format!("waiting for the managers to tell {kind} {name}"));
+            (self.progress)(format!("waiting for {kind} {name} from the managers"));
         }
         let files = self.node.payloads.files(self.task, &self.node.description);
         let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;

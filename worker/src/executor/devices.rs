@@ -135,7 +135,7 @@ impl DescribedDevices {
         let held = match self.held(None) {
             Ok(held) => held,
             // It is looked again.
-            Err(error) => return warn!(error = %Chain(&error), "not known which devices tasks have"),
+            Err(error) => return warn!(error = %Chain(&error), "cannot determine which devices are assigned to tasks"),
         };
         let devices = self.known();
         if is_new {
@@ -146,7 +146,7 @@ impl DescribedDevices {
         self.offered.send_if_modified(|known| {
             let is_news = *known != offered;
             if is_news {
-                info!(devices = ?offered, "what the node has for tasks has changed");
+                info!(devices = ?offered, "available devices changed");
                 *known = offered;
             }
             is_news
@@ -166,7 +166,7 @@ fn beside(by_people: &GenericResources, mut all: GenericResources) -> GenericRes
     let said = NodeDescription { generic: all, ..NodeDescription::default() };
     // The managers would refuse the whole node.
     if let Err(error) = check_description(&said) {
-        warn!(%error, "devices that are described on this node are not offered to tasks");
+        warn!(%error, "some CDI devices on this node are not available to tasks");
         return by_people.clone();
     }
     said.generic
@@ -180,7 +180,7 @@ fn read(folders: &[PathBuf]) -> Devices {
             Ok(text) => devices.add(folder, &shown, &text),
             // It was removed this moment.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {}
-            Err(error) => devices.remark(&shown, &format!("can't be read: {error}")),
+            Err(error) => devices.remark(&shown, &format!("cannot be read: {error}")),
         }
     }
     devices

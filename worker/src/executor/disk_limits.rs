@@ -23,14 +23,14 @@ const SHARING_SCHEDULER: &str = "bfq";
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DiskLimitError {
     #[error(
-        "{option}: there is no disk `{path}` on this node: constrain the service to nodes that have it, or leave it out"
+        "{option}: block device `{path}` not found on this node: constrain the service to nodes that have it, or omit the option"
     )]
     NoDisk { option: &'static str, path: String },
-    #[error("{option}: `{path}` is not a disk on this node, but a file, a folder or another device")]
+    #[error("{option}: `{path}` is not a block device on this node")]
     NotADisk { option: &'static str, path: String },
-    #[error("{option}: `{path}` is a part of a disk, and only whole disks can be limited: use `{disk}`")]
+    #[error("{option}: `{path}` is a partition, and only whole disks can be limited: use `{disk}`")]
     Partition { option: &'static str, path: String, disk: String },
-    #[error("{option}: cannot look at `{path}` on this node")]
+    #[error("{option}: cannot stat `{path}` on this node")]
     Look {
         option: &'static str,
         path: String,
@@ -83,7 +83,7 @@ pub(super) fn weight(limits: &IoLimits) -> Option<u16> {
     let weight = limits.weight?;
     let is_shared = SHARES.iter().any(|file| Path::new(file).exists()) || has_sharing_scheduler();
     if !is_shared {
-        warn!(weight, "--blkio-weight does nothing on this node: its kernel does not share disks out");
+        warn!(weight, "--blkio-weight ignored: this node's kernel does not support I/O weights");
     }
     is_shared.then_some(weight)
 }
@@ -103,9 +103,9 @@ mod tests {
     #[test]
     fn what_is_no_disk_is_refused_with_the_reason() {
         for (path, says) in [
-            ("/dev/no-such-disk", "--device-read-bps: there is no disk `/dev/no-such-disk` on this node"),
-            ("/dev/null", "`/dev/null` is not a disk on this node"),
-            ("/", "`/` is not a disk on this node"),
+            ("/dev/no-such-disk", "--device-read-bps: block device `/dev/no-such-disk` not found on this node"),
+            ("/dev/null", "`/dev/null` is not a block device on this node"),
+            ("/", "`/` is not a block device on this node"),
         ] {
             let rate = DeviceRate { kind: RateKind::ReadBytes, device: path.into(), per_second: 1 };
             let refused = rates(&IoLimits { weight: None, rates: vec![rate] }).unwrap_err().to_string();

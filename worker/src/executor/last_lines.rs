@@ -21,7 +21,7 @@ pub(super) async fn last_lines(node: &Arc<Node>, task: TaskId) -> Vec<String> {
             lines.filter(|line| !line.is_empty()).collect()
         }
         Err(error) => {
-            debug!(%task, error = %Chain(&error), "the end of a container's log can't be read");
+            debug!(%task, error = %Chain(&error), "cannot read container log tail");
             Vec::new()
         }
     }

@@ -15,7 +15,7 @@ use worker_logs::{Facts, LoggedContainer, SenderError, Senders};
 /// Why a container can't have the log that was asked for.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum LogPlanError {
-    #[error("with this node's own log driver the options of its log are wrong: {0}")]
+    #[error("invalid log options for this node's default log driver: {0}")]
     Options(Problems),
     #[error(transparent)]
     Sender(#[from] SenderError),

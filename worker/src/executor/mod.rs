@@ -110,7 +110,7 @@ impl Executor {
         self.orders.clear();
         let finished = async { while self.lives.join_next().await.is_some() {} };
         if timeout(WIND_DOWN, finished).await.is_err() {
-            warn!("steps are still under way after {WIND_DOWN:?}; they will be begun anew");
+            warn!("task operations still running after {WIND_DOWN:?}; retrying them at next start");
         }
     }
 

@@ -118,13 +118,13 @@ impl Node {
         let remove = move || (node.payload_files.remove(task), node.volumes.plugins().give_back(task));
         let (payloads, volumes) = blocking(remove).await;
         if let Err(error) = payloads {
-            warn!(%task, error = %Chain(&error), "container's secrets and configs could not be removed");
+            warn!(%task, error = %Chain(&error), "cannot remove container's secrets and configs");
         }
         if let Err(error) = volumes {
-            warn!(%task, error = %Chain(&error), "a volume plugin is told later that the container is over");
+            warn!(%task, error = %Chain(&error), "cannot unmount container's plugin volumes; retrying later");
         }
         if let Err(error) = self.network.withdraw(&task.to_string()).await {
-            warn!(%task, error = %Chain(&error), "container's ports and networks could not be given back");
+            warn!(%task, error = %Chain(&error), "cannot release container's ports and networks");
         }
     }
 
@@ -139,7 +139,7 @@ impl Node {
     pub(crate) async fn unplug(&self, task: TaskId) -> bool {
         let detached = self.network.detach(&task.to_string()).await;
         if let Err(error) = &detached {
-            warn!(%task, error = %Chain(error), "container's network could not be given back");
+            warn!(%task, error = %Chain(error), "cannot release container's network");
         }
         detached.is_ok()
     }
@@ -148,7 +148,7 @@ impl Node {
     pub(crate) async fn strike_out(self: &Arc<Self>, task: TaskId) {
         let node = self.clone();
         if let Err(error) = blocking(move || node.ledger.release(task)).await {
-            warn!(%task, error = %Chain(&error), "what the container held could not be struck out");
+            warn!(%task, error = %Chain(&error), "cannot release container's resources in the task store");
         }
     }
 }

@@ -33,19 +33,20 @@ const OWN: [&str; 5] = ["/dev/pts", "/dev/shm", "/dev/fd", "/dev/mqueue", "/dev/
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum OfNodeError {
     #[error(
-        "there is no device `{path}` on this node: constrain the service to nodes that have it, or leave it out"
+        "device `{path}` not found on this node: constrain the service to nodes that have it, or omit the device"
     )]
     NoDevice { path: String },
-    #[error("`{path}` is neither a device nor a folder of devices on this node")]
+    #[error("`{path}` is neither a device nor a directory of devices on this node")]
     NotADevice { path: String },
-    #[error("cannot look at device `{path}` on this node")]
+    #[error("cannot stat device `{path}` on this node")]
     Device {
         path: String,
         #[source]
         source: io::Error,
     },
     #[error(
-        "this node's kernel runs no AppArmor, so there is no profile `{profile}`: constrain the service to nodes that do, or leave --security-opt apparmor out"
+        "cannot apply AppArmor profile `{profile}`: AppArmor is not enabled on this node; constrain the \
+         service to nodes that have it, or omit --security-opt apparmor"
     )]
     NoAppArmor { profile: String },
     #[error(transparent)]
@@ -204,8 +205,8 @@ mod tests {
     #[test]
     fn what_is_no_device_is_refused_with_the_reason() {
         for (device, says) in [
-            ("/dev/no-such-device", "there is no device `/dev/no-such-device` on this node"),
-            ("/etc/passwd:/dev/x", "neither a device nor a folder of devices"),
+            ("/dev/no-such-device", "device `/dev/no-such-device` not found on this node"),
+            ("/etc/passwd:/dev/x", "neither a device nor a directory of devices"),
         ] {
             let refused = look_up_devices(&[device]).unwrap_err();
             assert!(refused.contains(says), "{refused}");

@@ -52,15 +52,15 @@ pub(super) struct Prepared {
 /// Why a task can't be made ready.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum PrepareError {
-    #[error("this node takes no new tasks: {0}")]
+    #[error("this node is not accepting new tasks: {0}")]
     Pressure(String),
-    #[error("cannot look for image `{image}` on this node")]
+    #[error("cannot look up image `{image}` on this node")]
     Resolve {
         image: String,
         #[source]
         source: StoreError,
     },
-    #[error("image `{image}` is not on this node, and its name cannot be pulled")]
+    #[error("image `{image}` is not on this node, and is not a valid reference to pull")]
     Reference {
         image: String,
         #[source]
@@ -78,7 +78,7 @@ pub(super) enum PrepareError {
         #[source]
         source: StoreError,
     },
-    #[error("cannot find out which user runs in image `{image}`")]
+    #[error("cannot resolve the user for image `{image}`")]
     Identity {
         image: String,
         #[source]
@@ -98,7 +98,7 @@ pub(super) enum PrepareError {
     Spec(#[from] SpecError),
     #[error(transparent)]
     Template(#[from] FillError),
-    #[error("cannot probe image `{image}`: say how with the service, or --no-healthcheck")]
+    #[error("cannot use the health check of image `{image}`: define one for the service, or use --no-healthcheck")]
     Health {
         image: String,
         #[source]
@@ -113,13 +113,13 @@ pub(super) enum PrepareError {
     #[error(transparent)]
     Device(#[from] GiveError),
     #[error(
-        "{0} is for users of the node, and those of containers are others here (--userns-remap): add --userns host"
+        "{0} conflicts with user namespace remapping on this node (--userns-remap): add --userns host"
     )]
     NeedsUsersOfNode(&'static str),
     #[error(transparent)]
     Users(#[from] UserNamespaceError),
     /// The task is not wanted any more.
-    #[error("the preparation was cut short")]
+    #[error("task preparation was canceled")]
     Cancelled,
 }
 

@@ -28,7 +28,7 @@ use zeroize::Zeroizing;
 
 /// Something can't be done with the files of secrets and configs.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot {verb} `{path}`, which secrets and configs are kept in")]
+#[error("cannot {verb} the secrets and configs path `{path}`")]
 pub(crate) struct SecretFilesError {
     verb: &'static str,
     path: PathBuf,
@@ -64,7 +64,7 @@ impl SecretFiles {
             let path = path.to_owned();
             move |source| SecretFilesError { verb, path, source }
         };
-        DirBuilder::new().mode(0o700).create(&folder).map_err(failed("make", &folder))?;
+        DirBuilder::new().mode(0o700).create(&folder).map_err(failed("create", &folder))?;
         let make = |(number, file): (usize, &PayloadFile)| {
             let path = folder.join(number.to_string());
             make(&path, file).map_err(failed("write", &path))?;
@@ -116,8 +116,8 @@ impl SecretFiles {
             move |source| SecretFilesError { verb, path, source }
         };
         let made = DirBuilder::new().recursive(true).mode(0o700).create(&self.root);
-        made.map_err(failed("make"))?;
-        let kind = statfs(&self.root).map_err(|errno| failed("look at")(errno.into()))?;
+        made.map_err(failed("create"))?;
+        let kind = statfs(&self.root).map_err(|errno| failed("stat")(errno.into()))?;
         if kind.filesystem_type() == TMPFS_MAGIC {
             return Ok(());
         }
@@ -128,7 +128,7 @@ impl SecretFiles {
             Err(Errno::EINVAL) => mount("mode=0700"),
             mounted => mounted,
         };
-        mounted.map_err(|errno| failed("mount memory at")(errno.into()))
+        mounted.map_err(|errno| failed("mount tmpfs at")(errno.into()))
     }
 
     fn unmount_if_empty(&self) -> Result<(), SecretFilesError> {

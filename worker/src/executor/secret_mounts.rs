@@ -59,16 +59,16 @@ pub(super) async fn refresh(node: &Arc<Node>, task: &Task, running: &Running) {
         Ok(signals) => signals,
         Err(error) => {
             let error = Chain(&error);
-            return warn!(task = %task.id, %error, "new content of a secret or config can't be given to the container");
+            return warn!(task = %task.id, %error, "cannot update secret or config in container");
         }
     };
     for signal in told {
         let running = running.clone();
         // It may just have ended.
         match blocking(move || running.signal(signal)).await {
-            Ok(()) => info!(task = %task.id, %signal, "container was told of a new content"),
+            Ok(()) => info!(task = %task.id, %signal, "container signaled after secret or config update"),
             Err(error) => {
-                warn!(task = %task.id, error = %Chain(&error), "container can't be told of a new content");
+                warn!(task = %task.id, error = %Chain(&error), "cannot signal container after secret or config update");
             }
         }
     }
@@ -84,7 +84,7 @@ async fn renewed(node: &Arc<Node>, task: &Task) -> Result<Vec<Signal>, SecretMou
     let signals = blocking(move || -> Result<Vec<Signal>, SecretFilesError> {
         let changed = this.payload_files.refresh(id, &files)?;
         if !changed.is_empty() {
-            info!(task = %id, files = changed.len(), "new content of secrets or configs is written");
+            info!(task = %id, files = changed.len(), "secrets or configs updated");
         }
         let mut signals = Vec::new();
         for signal in changed.into_iter().filter_map(|file| file.signal) {

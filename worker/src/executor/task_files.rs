@@ -78,7 +78,7 @@ impl TaskFiles {
         let Content { hostname, network, names, addresses, extra_hosts } = content;
         let folder = self.folder(task);
         let made = fs::DirBuilder::new().recursive(true).mode(0o711).create(&folder);
-        made.map_err(|source| TaskFilesError { verb: "make", path: folder.clone(), source })?;
+        made.map_err(|source| TaskFilesError { verb: "create", path: folder.clone(), source })?;
         let (hosts, resolv_conf) = match network {
             TaskNetwork::Host => {
                 (read(HOSTS)?, etc_files::resolv_conf_of_host(&read(RESOLV_CONF)?, &names.dns))
@@ -88,7 +88,7 @@ impl TaskFiles {
             }
         };
         if *network == TaskNetwork::Node && !etc_files::names_a_server(&resolv_conf) {
-            warn!(%task, "no name server of this node can be reached from a container; name one in {RESOLV_CONF}");
+            warn!(%task, "none of this node's DNS servers is reachable from a container; add one to {RESOLV_CONF}");
         }
         let end = if hosts.is_empty() || hosts.ends_with('\n') { "" } else { "\n" };
         let hosts = hosts + end + extra_hosts;

@@ -175,10 +175,10 @@ impl TaskRunner {
                 self.place = ContainerPhase::Prepared(Box::new(prepared));
                 self.tell(Outcome::Prepared).await;
             }
-            Err(error) if !unwanted => self.fail("task cannot be prepared", &error).await,
+            Err(error) if !unwanted => self.fail("cannot prepare task", &error).await,
             Ok(_) | Err(PrepareError::Cancelled) => self.stopped().await,
             Err(error) => {
-                debug!(task = %self.id, error = %Chain(&error), "preparation ended");
+                debug!(task = %self.id, error = %Chain(&error), "preparation stopped");
                 self.stopped().await;
             }
         }
@@ -201,15 +201,15 @@ impl TaskRunner {
         }
         // A daemon that is killed would forget that this container was to be started, and start it again.
         if let Err(error) = self.node.ledger.check_durable() {
-            return self.fail("task cannot be started", &error).await;
+            return self.fail("cannot start task", &error).await;
         }
         if let Err(error) = host_ports::check_free(self.node.network.host(), &ports).await {
-            return self.fail("task cannot be started", &error).await;
+            return self.fail("cannot start task", &error).await;
         }
         if !ports.is_empty()
             && let Err(error) = self.node.network.publish(&self.id.to_string(), &ports).await
         {
-            return self.fail("task's ports cannot be published", &error).await;
+            return self.fail("cannot publish task's ports", &error).await;
         }
         let node = self.node.clone();
         match blocking(move || node.runtime.start_with(&start, streams)).await {
@@ -226,7 +226,7 @@ impl TaskRunner {
                     Some(code) => Outcome::NotStarted { error: text, code },
                     None => Outcome::Failed { error: text },
                 };
-                self.fail_as("container cannot be started", &error, outcome).await;
+                self.fail_as("cannot start container", &error, outcome).await;
             }
         }
     }
@@ -272,7 +272,7 @@ impl TaskRunner {
         let outcome = match connected {
             Ok(()) => Outcome::Connected { version: task.connections_version() },
             Err(error) => {
-                warn!(task = %self.id, error, "container cannot be connected as wanted");
+                warn!(task = %self.id, error, "cannot update container's network connections");
                 Outcome::NotConnected { error }
             }
         };
@@ -287,7 +287,7 @@ impl TaskRunner {
         let running = running.clone();
         // It may just have ended; if not, the agent's next order is a kill.
         if let Err(error) = blocking(move || how(&running)).await {
-            warn!(task = %self.id, error = %Chain(&error), "container could not be told to end");
+            warn!(task = %self.id, error = %Chain(&error), "cannot signal container to stop");
         }
     }
 
@@ -307,7 +307,7 @@ impl TaskRunner {
                 record
                     .problems
                     .iter()
-                    .for_each(|problem| warn!(task = %self.id, problem, "container left something behind"));
+                    .for_each(|problem| warn!(task = %self.id, problem, "container cleanup incomplete"));
                 if record.oom_kills > 0 {
                     // Also those that nobody has counted while it ran.
                     self.tell(Outcome::OutOfMemory { kills: record.oom_kills }).await;
@@ -315,13 +315,13 @@ impl TaskRunner {
                 outcome_of(&record)
             }
             Err(error) => {
-                error!(task = %self.id, error = %Chain(&error), "cannot find out how the container ended");
+                error!(task = %self.id, error = %Chain(&error), "cannot read the container's exit status");
                 Outcome::Failed {
-                    error: format!("cannot find out how the container ended: {}", Chain(&error)),
+                    error: format!("cannot read the container's exit status: {}", Chain(&error)),
                 }
             }
         };
-        info!(task = %self.id, ?outcome, "container ended");
+        info!(task = %self.id, ?outcome, "container exited");
         if !matches!(outcome, Outcome::Exited(ExitStatus { code: 0, .. })) {
             self.tell(Outcome::Wrote(last_lines(&self.node, self.id).await)).await;
         }
@@ -403,5 +403,5 @@ async fn remove_folder(node: &Arc<Node>, id: TaskId) {
 }
 
 fn not_removed(id: TaskId, error: &(dyn Error + 'static)) {
-    warn!(task = %id, error = %Chain(error), "cannot remove all of the task");
+    warn!(task = %id, error = %Chain(error), "task cleanup incomplete");
 }

@@ -13,7 +13,7 @@ use worker_core::user_map::{Accounts, NoRange, Remapping, UserMap};
 #[derive(Debug, thiserror::Error)]
 pub enum RemapError {
     /// A file about users can't be read or written.
-    #[error("cannot {verb} `{path}`, which says whom users of containers are (--userns-remap)")]
+    #[error("cannot {verb} `{path}`, which --userns-remap requires")]
     File {
         /// What was tried.
         verb: &'static str,
@@ -59,7 +59,7 @@ fn note(etc: &Path, lacking: &NoRange) -> Result<(), RemapError> {
         writeln!(file, "{}{}", if is_whole { "" } else { "\n" }, lacking.line)
     };
     append().map_err(|source| RemapError::File { verb: "write", path: path.clone(), source })?;
-    info!(file = %path.display(), line = lacking.line, "users of containers have a range of ids now");
+    info!(file = %path.display(), line = lacking.line, "subordinate id range allocated for containers");
     Ok(())
 }
 

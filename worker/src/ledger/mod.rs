@@ -73,19 +73,19 @@ pub enum Noted {
 #[derive(Debug, thiserror::Error)]
 pub enum LedgerError {
     /// It can't be read.
-    #[error("cannot read the ledger of this node's tasks")]
+    #[error("cannot read this node's task store")]
     Read(#[source] DiskError),
     /// It can't be written.
-    #[error("cannot write the ledger of this node's tasks")]
+    #[error("cannot write this node's task store")]
     Write(#[source] DiskError),
     /// It waits for room.
     #[error(
-        "the disk of this node's data folder is full: containers run on, and none is started until there is room again"
+        "the disk of this node's data directory is full: running containers continue, but none can start until space is freed"
     )]
     Behind,
     /// A newer program wrote it.
     #[error(
-        "the ledger of this node's tasks has format {found}, this version knows {LEDGER_FORMAT}; start the newer version again"
+        "this node's task store has format {found}, but this version supports {LEDGER_FORMAT}; run the newer version again"
     )]
     Newer {
         /// The format found.
@@ -93,8 +93,9 @@ pub enum LedgerError {
     },
     /// A row is not what this program writes.
     #[error(
-        "row `{key}` of the ledger's table `{table}` is damaged; move `ledger.sealed` out of this node's data folder: the node \
-         begins a new one then, and ends its containers, with all that is not in volumes that have names"
+        "row `{key}` of task store table `{table}` is corrupt; move `ledger.sealed` out of this node's \
+         data directory: the node then creates a new store and removes its containers, with all data \
+         outside named volumes"
     )]
     Damaged {
         /// The table.

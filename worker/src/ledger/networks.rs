@@ -89,7 +89,7 @@ fn table_of<'a>(
 }
 
 #[derive(Debug, thiserror::Error)]
-#[error("network {0} is not in the ledger")]
+#[error("network {0} not found in the task store")]
 struct Unknown(NetworkId);
 
 #[cfg(test)]

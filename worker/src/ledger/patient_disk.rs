@@ -93,7 +93,7 @@ impl PatientDisk {
                 Ok(()) => {
                     state.owed.clear();
                     if self.is_behind.swap(false, Ordering::Relaxed) {
-                        info!("there is room again, and everything is written down");
+                        info!("disk space available again; pending task state persisted");
                     }
                     return Ok(());
                 }
@@ -109,7 +109,7 @@ impl PatientDisk {
         }
         state.owe(ops);
         if !self.is_behind.swap(true, Ordering::Relaxed) {
-            warn!("the disk is full: what becomes of tasks is written down once there is room");
+            warn!("disk full; task state will be persisted when space is available");
         }
         Ok(())
     }
@@ -128,7 +128,7 @@ impl PatientDisk {
             Ok(()) => Ok(()),
             Err(error @ DiskError::Full { .. }) => Err(error),
             Err(error) => {
-                warn!(error = %Chain(&error), "the ledger of this node's tasks is opened anew");
+                warn!(error = %Chain(&error), "task store write failed; reopening");
                 write()
             }
         }

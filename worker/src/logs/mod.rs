@@ -73,7 +73,7 @@ async fn answer(channel: Channel, board: Board, demand: LogDemand) {
                 debug!(demand = %id, "logs sent");
                 return;
             }
-            Err(status) => warn!(demand = %id, error = %Chain(&status), "logs could not be sent"),
+            Err(status) => warn!(demand = %id, error = %Chain(&status), "cannot send logs"),
         }
         if has_lines.load(Ordering::Relaxed) {
             return;

@@ -22,7 +22,7 @@ const CHUNK_BYTES: usize = 64 << 10;
 /// Why a log can't be read.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum TailError {
-    #[error("task {task} is not on this node any more")]
+    #[error("task {task} is no longer on this node")]
     NoTask { task: TaskId },
     #[error("time {millis} ms since 1970 is out of range")]
     Time {
@@ -36,7 +36,7 @@ pub(super) enum TailError {
         #[source]
         source: LogError,
     },
-    #[error("the reader of the log of task {task} was ended")]
+    #[error("the log reader of task {task} was stopped")]
     Ended {
         task: TaskId,
         #[source]

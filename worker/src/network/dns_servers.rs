@@ -114,7 +114,7 @@ impl DnsServers {
         let task = client.task;
         self.lock().waiting.insert(task, client.clone());
         if let Err(error) = self.reopen_once(&client, known).await {
-            warn!(%task, error = %Chain(&error), "container's name server could not be started; it is tried again");
+            warn!(%task, error = %Chain(&error), "cannot start container's DNS server; retrying");
             self.failed.notify_one();
         }
     }
@@ -129,7 +129,7 @@ impl DnsServers {
             // It has ended already.
             Ok(()) | Err(RunningError::Connect { .. }) => {}
             Err(error) => {
-                warn!(%task, error = %Chain(&error), "what the container asks while no daemon runs will be lost");
+                warn!(%task, error = %Chain(&error), "cannot pass DNS sockets to the shim; queries will be lost while the daemon is down");
             }
         }
     }
@@ -194,7 +194,7 @@ impl DnsServers {
         let waiting: Vec<Client> = self.lock().waiting.values().cloned().collect();
         for client in waiting {
             if self.reopen_once(&client, known).await.is_ok() {
-                info!(task = %client.task, "container's name server was started");
+                info!(task = %client.task, "container's DNS server started");
             }
         }
     }
@@ -236,7 +236,7 @@ impl DnsServers {
         };
         let held = match client.running.clone() {
             Some(running) => blocking(move || running.held()).await.unwrap_or_else(|error| {
-                debug!(task = %client.task, error = %Chain(&error), "container's supervisor holds no sockets");
+                debug!(task = %client.task, error = %Chain(&error), "cannot get sockets from container's shim");
                 Vec::new()
             }),
             None => Vec::new(),

@@ -44,7 +44,7 @@ impl HostDns {
             Err(error) => {
                 if !std::mem::replace(&mut self.has_failed, true) {
                     let path = self.path.display();
-                    warn!(%path, error = %Chain(&error), "name servers of the host can't be read; those known before are asked");
+                    warn!(%path, error = %Chain(&error), "cannot read host DNS servers; using the previous ones");
                 }
                 None
             }
@@ -67,7 +67,7 @@ impl HostDns {
         };
         let servers = servers(&text);
         if self.read.replace(stamp).is_some() {
-            info!(?servers, "name servers of the host have changed");
+            info!(?servers, "host DNS servers changed");
         }
         Ok(Some(servers))
     }

@@ -20,18 +20,18 @@ const FIRST_CHOSEN_PORT: u16 = 32_768;
 pub(crate) enum PortError {
     /// A program of the node listens there, and would be cut off.
     #[error(
-        "port {port} is in use on this node: {user} listens at {address}; publish another port, or end that program"
+        "port {port} is in use on this node: {user} is listening on {address}; publish another port, or stop that process"
     )]
     InUse { port: PortKey, address: SocketAddr, user: String },
     /// The node's sockets can't be listed.
-    #[error("cannot list the sockets that listen on this node in `{path}`")]
+    #[error("cannot list this node's listening sockets in `{path}`")]
     List {
         path: &'static str,
         #[source]
         source: io::Error,
     },
     /// The node's network can't be looked into.
-    #[error("cannot look into the node's network")]
+    #[error("cannot inspect the host network")]
     Namespace(#[from] NamespaceError),
 }
 
@@ -67,7 +67,7 @@ impl Listeners {
     pub(crate) fn check_free(&self, opening: Opening) -> Result<(), PortError> {
         let Some(listener) = self.on(opening) else { return Ok(()) };
         let port = opening.key;
-        let user = program(listener.inode).unwrap_or_else(|| "another program".into());
+        let user = program(listener.inode).unwrap_or_else(|| "another process".into());
         Err(PortError::InUse { port, address: listener.address, user })
     }
 

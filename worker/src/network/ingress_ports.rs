@@ -48,7 +48,7 @@ impl IngressPorts {
         answered.extend(asked.difference(&left));
         self.keep(Some(AnsweredPorts { network: table.info.id, ports: answered })).await;
         for port in self.left.difference(&left).filter(|port| wanted.contains(port)) {
-            info!(port = %port.key, "node answers for a published port that was in use");
+            info!(port = %port.key, "ingress port is free again; publishing it");
         }
         self.left = left;
         (!self.left.is_empty()).then(|| {
@@ -74,7 +74,7 @@ impl IngressPorts {
             match blocking(move || ledger.answered_ports()).await {
                 Ok(answered) => (self.answered, self.is_read) = (answered, true),
                 Err(error) => {
-                    warn!(error = %Chain(&error), "not known which published ports the node answered for before");
+                    warn!(error = %Chain(&error), "cannot read previous ingress ports");
                 }
             }
         }
@@ -91,7 +91,7 @@ impl IngressPorts {
         self.answered.clone_from(&answered);
         let ledger = self.ledger.clone();
         if let Err(error) = blocking(move || ledger.keep_answered_ports(answered.as_ref())).await {
-            warn!(error = %Chain(&error), "which published ports the node answers for could not be written down");
+            warn!(error = %Chain(&error), "cannot persist ingress ports");
         }
     }
 
@@ -99,7 +99,7 @@ impl IngressPorts {
         let listeners = match Listeners::of(host).await {
             Ok(listeners) => listeners,
             Err(error) => {
-                warn!(error = %Chain(&error), "not known which ports are in use on this node");
+                warn!(error = %Chain(&error), "cannot determine which ports are in use on this node");
                 return BTreeSet::new();
             }
         };
@@ -107,7 +107,7 @@ impl IngressPorts {
         for port in ports {
             if let Err(error) = listeners.check_free(*port) {
                 if !self.left.contains(port) {
-                    warn!(port = %port.key, error = %Chain(&error), "node does not answer for a published port");
+                    warn!(port = %port.key, error = %Chain(&error), "ingress port not published on this node");
                 }
                 in_use.insert(*port);
             }

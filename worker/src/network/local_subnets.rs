@@ -21,14 +21,14 @@ pub fn own_network(node_id: impl Into<String>, run_dir: impl Into<PathBuf>) -> N
     let path = config.run_dir.join(FILE);
     let chosen = kept(&path).unwrap_or_else(|| {
         let chosen = OwnSubnets::choose(&around);
-        info!(ipv4 = %chosen.ipv4, ipv6 = %chosen.ipv6, "subnets of the node's own containers chosen");
+        info!(ipv4 = %chosen.ipv4, ipv6 = %chosen.ipv6, "local container subnets selected");
         if let Err(error) = keep(&path, &chosen) {
-            warn!(path = %path.display(), %error, "subnets of the node's own containers can't be remembered, and change when the host's routes do");
+            warn!(path = %path.display(), %error, "cannot persist local container subnets; they may change with the host's routes");
         }
         chosen
     });
     for hidden in chosen.hidden(&around) {
-        warn!(subnet = %hidden, "containers can't reach a subnet the host has a route to, since they have its addresses");
+        warn!(subnet = %hidden, "local container subnet overlaps a host route; containers cannot reach that destination");
     }
     (config.ipv4, config.ipv6) = (chosen.ipv4, chosen.ipv6);
     config

@@ -64,11 +64,11 @@ impl Default for Networks {
 /// Says why a task's network can't be used.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum NetworkFault {
-    #[error("network `{name}` can't be set up on this node: {reason}")]
+    #[error("cannot set up network `{name}` on this node: {reason}")]
     SetUp { name: String, reason: String },
     #[error(
-        "the managers have not told this node of the task's network {0}; if it still exists, \
-        `shoal service update --force` has the task made anew"
+        "this node has not received the task's network {0} from the managers; if it still exists, recreate \
+         the task with `shoal service update --force`"
     )]
     Untold(NetworkId),
 }
@@ -145,7 +145,7 @@ impl Networks {
         }
         let (ledger, saved) = (ledger.clone(), rows.clone());
         if let Err(error) = blocking(move || ledger.keep_networks(saved, known.tables())).await {
-            warn!(error = %Chain(&error), "what the managers told of networks could not be written down");
+            warn!(error = %Chain(&error), "cannot persist network state");
             self.unsaved().extend(rows);
         }
     }
@@ -212,7 +212,7 @@ impl Networks {
                 Ok(()) => debug!(network = %id, "network removed"),
                 Err(error) => {
                     failed = true;
-                    warn!(network = %id, error = %Chain(&error), "network could not be removed");
+                    warn!(network = %id, error = %Chain(&error), "cannot remove network");
                 }
             }
         }

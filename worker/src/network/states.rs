@@ -78,7 +78,7 @@ impl NetworkStates {
                 let reason = Chain(&error).to_string();
                 // It is tried every second, and people want to read of it once.
                 if !matches!(self.0.borrow().get(&id), Some(State::Failed(_, known)) if *known == reason) {
-                    warn!(network = %table.info.name, error = reason, "network could not be carried out");
+                    warn!(network = %table.info.name, error = reason, "cannot apply network state");
                 }
                 State::Failed(table.clone(), reason)
             }

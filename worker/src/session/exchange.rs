@@ -208,7 +208,7 @@ impl Exchange {
     /// Sends what need not arrive. If the way is blocked for long, the channel notices.
     fn send(&self, kind: agent_message::Kind) {
         if self.outbound.try_send(message(kind)).is_err() {
-            debug!("message could not be sent");
+            debug!("cannot send message");
         }
     }
 

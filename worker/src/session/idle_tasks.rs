@@ -30,7 +30,7 @@ impl IdleTasks {
         let found = match containers.inbound(&wanted).await {
             Ok(found) => found,
             Err(error) => {
-                debug!(error = %Chain(&error), "not known who is connected to tasks");
+                debug!(error = %Chain(&error), "cannot check task connections");
                 return BTreeMap::new();
             }
         };

@@ -92,7 +92,7 @@ impl Line {
     /// Sends a report. If it can't be sent now, its acknowledgement stays away and it is sent again.
     pub(crate) fn report(&self, report: &Report) {
         if self.outbound.try_send(convert::report(report)).is_err() {
-            debug!(sequence = report.sequence, "report could not be sent, will be repeated");
+            debug!(sequence = report.sequence, "cannot send status report; retrying");
         }
     }
 
@@ -118,17 +118,17 @@ enum SessionError {
     Connect(#[source] ConnectError),
     #[error("the manager did not {what} within {ANSWER_TIMEOUT:?}")]
     Timeout { what: &'static str },
-    #[error("the manager refused the session")]
+    #[error("the manager rejected the session")]
     Refused(#[source] Status),
-    #[error("this manager is not followed any more")]
+    #[error("this node no longer follows this manager")]
     Overtaken(#[source] ConnectError),
-    #[error("the manager did not begin with an answer to the registration; it may be of another version")]
+    #[error("the manager's first message was not a registration response; it may run a different version")]
     NotRegistered,
-    #[error("the session broke")]
+    #[error("the session was interrupted")]
     Broken(#[source] Status),
-    #[error("the manager sent something that this version does not understand; nothing was changed")]
+    #[error("the manager sent a message that this version does not support; nothing was changed")]
     Malformed(#[source] proto::convert::WireError),
-    #[error("a message of the manager was missed, beginning a new session")]
+    #[error("missed a message from the manager; starting a new session")]
     Missed(#[source] UnknownNetwork),
 }
 
@@ -231,7 +231,7 @@ impl Sessions {
         };
         exchange.hold_until = Instant::now() + hold;
         *up_since = Some(Instant::now());
-        info!(heartbeat = ?exchange.heartbeat_period, "session with the managers begun");
+        info!(heartbeat = ?exchange.heartbeat_period, "session with the managers established");
         if self.incoming.send(Incoming::Up(line)).await.is_err() {
             return Ok(End::Stopped);
         }
@@ -264,9 +264,9 @@ impl Sessions {
         let _ = outbound.try_send(message(agent_message::Kind::Register(register)));
         let call = client.session(ReceiverStream::new(to_send));
         let mut inbound =
-            answered("take the session", call).await?.map_err(SessionError::Refused)?.into_inner();
+            answered("accept the session", call).await?.map_err(SessionError::Refused)?.into_inner();
         let (heartbeat_period, generation) =
-            answered("take the registration", registered(&mut inbound)).await??;
+            answered("accept the registration", registered(&mut inbound)).await??;
         let hold = self.connector.on_generation(generation).map_err(SessionError::Overtaken)?;
         self.uplink.set(Some(channel.clone()));
         let line = Line { outbound: outbound.clone(), end: CancellationToken::new() };

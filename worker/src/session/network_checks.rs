@@ -43,7 +43,7 @@ impl NetworkChecks {
         let others = overlays.list().into_iter().chain(macvlans.list());
         networks.extend(others.filter(|id| is_asked(*id) && !is_told(*id)).map(|id| NetworkFinding {
             network_id: id.to_string(),
-            differences: vec!["the node still has it, though it takes no part in it any more".to_owned()],
+            differences: vec!["it still exists on the node, which is no longer a member".to_owned()],
             ..NetworkFinding::default()
         }));
         NetworkFindings { question_id: question.question_id, networks }
@@ -69,7 +69,7 @@ impl NetworkChecks {
             NetworkKind::Macvlan(_) => network.macvlans().inspect(&table.info).await.map_err(unseen),
             NetworkKind::Overlay | NetworkKind::Bridge => match network.overlays().inspect(id).await {
                 Some(inspected) => inspected.map_err(unseen),
-                None => Err("it is not there".to_owned()),
+                None => Err("it does not exist".to_owned()),
             },
         };
         let name = table.info.name.to_string();
@@ -77,16 +77,16 @@ impl NetworkChecks {
         match progress {
             Progress::Done => finding(found, inspected),
             Progress::Pending => {
-                let said = "it is not carried out yet".to_owned();
+                let said = "it is not applied yet".to_owned();
                 NetworkFinding { differences: vec![said], ..found }
             }
             Progress::ButPorts => {
                 let mut found = finding(found, inspected);
-                found.differences.push("programs of the node have ports that are published in it".to_owned());
+                found.differences.push("some of its published ports are in use by host processes".to_owned());
                 found
             }
             Progress::Failed(reason) => {
-                let said = format!("it can't be set up: {reason}");
+                let said = format!("cannot set it up: {reason}");
                 NetworkFinding { differences: vec![said], ..found }
             }
         }
@@ -103,7 +103,7 @@ fn finding(found: NetworkFinding, inspected: Result<Inspection, String>) -> Netw
 }
 
 fn unseen(error: impl Error + 'static) -> String {
-    format!("it can't be looked at: {}", Chain(&error))
+    format!("cannot inspect it: {}", Chain(&error))
 }
 
 fn millis(at: SystemTime) -> Option<i64> {

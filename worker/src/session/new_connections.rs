@@ -38,7 +38,7 @@ pub(super) async fn tell(
         let wanted: BTreeSet<ServiceId> = service_ids.iter().filter_map(|id| id.parse().ok()).collect();
         let (totals, failure) = networks.count_connections(&wanted).await;
         if let Some(error) = failure.as_ref().filter(|_| !has_failed) {
-            warn!(error = %Chain(error), "connections to services are not counted");
+            warn!(error = %Chain(error), "cannot count connections to services");
         }
         has_failed = failure.is_some();
         let services = rates(&mut growths, &totals, begun.elapsed());
@@ -46,7 +46,7 @@ pub(super) async fn tell(
         if !report.services.is_empty()
             && outbound.try_send(message(agent_message::Kind::Usage(report))).is_err()
         {
-            debug!("how many connections begin could not be sent, the next word says more");
+            debug!("cannot send connection counts; deferring to the next report");
         }
         let pause = match wanted.is_empty() {
             true => Duration::MAX,

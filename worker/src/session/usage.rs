@@ -74,7 +74,7 @@ async fn tell(
         }));
         let report = UsageReport { tasks, ..UsageReport::default() };
         if outbound.try_send(message(agent_message::Kind::Usage(report))).is_err() {
-            debug!("what tasks use could not be sent, the next word says more");
+            debug!("cannot send task usage; deferring to the next report");
         }
         tokio::select! {
             // Both only lead to the next look.

@@ -51,7 +51,7 @@ pub enum StandaloneError {
     Find(#[from] FindError),
     /// Another one is called so.
     #[error(
-        "container {id} is called {name} already: remove it with `shoal rm {name}`, or choose another name"
+        "container {id} already has the name {name}: remove it with `shoal rm {name}`, or choose another name"
     )]
     NameTaken {
         /// The name.
@@ -89,7 +89,7 @@ pub enum StandaloneError {
     #[error(transparent)]
     Ledger(#[from] LedgerError),
     /// Nobody is there to do it.
-    #[error("this node's agent has ended or is leaving its cluster: try again in a moment")]
+    #[error("this node's agent has stopped or is leaving its cluster: try again shortly")]
     Ended,
 }
 
@@ -289,7 +289,7 @@ impl StandaloneContainers {
             let over: Vec<TaskId> = self.passing().extract_if(.., is_over).collect();
             for id in over {
                 if self.wish(LocalCommand::Remove(id)).await.is_err() {
-                    warn!(task = %id, "container that has ended will be removed when the daemon starts again");
+                    warn!(task = %id, "cannot remove exited container; retrying at next daemon start");
                 }
             }
             // Fails only when the sender is gone, which `self` holds.

@@ -34,46 +34,46 @@ pub struct Join {
 pub enum PlaceError {
     /// Only managers give addresses out.
     #[error(
-        "this node reaches no manager of its cluster, and only managers give out addresses in its networks: try again later, or \
-         use --network bridge (containers that run are not concerned)"
+        "this node cannot reach a manager to allocate an address in a cluster network: try again later, or \
+         use --network bridge (running containers are not affected)"
     )]
     CutOff,
     /// They don't answer, or can't now.
-    #[error("the managers gave the container no address in its networks: {0}")]
+    #[error("the managers did not allocate addresses for the container: {0}")]
     Unanswered(String),
     /// They say why not.
     #[error("{0}")]
     Refused(String),
     /// What they say can't be read.
-    #[error("the managers gave the container an address that this version does not understand")]
+    #[error("the managers allocated an address that this version does not support")]
     Malformed(#[source] IdError),
     /// They gave an address, and nothing more was heard.
     #[error(
-        "the managers have not told this node of the container's networks within {TOLD_TIME_MAX:?}: try again"
+        "timed out after {TOLD_TIME_MAX:?} waiting for the container's networks from the managers: try again"
     )]
     Untold,
     /// Published ports of a node come in by the node's own network.
     #[error(
-        "--publish: all networks of the container are internal, and no port of the node leads there: leave the port out, or \
-         connect it to another network too"
+        "--publish: cannot publish ports when all of the container's networks are internal: omit the port, \
+         or also connect it to a non-internal network"
     )]
     NoWayForPorts,
     /// It can't come into a network any more.
-    #[error("container {0} has ended: run a new one with --network")]
+    #[error("container {0} has exited: run a new one with --network")]
     Ended(String),
     /// It leaves its networks by itself when it ends.
     #[error(
-        "container {0} does not run, and only one that does can be disconnected: remove it, or start it first"
+        "cannot disconnect container {0}: it is not running; remove it, or start it first"
     )]
     NotRunning(String),
     /// It has no network of its own that another could be added to.
     #[error(
-        "container {0} uses the network of this node, or none: only containers with a network of their own can be connected to \
-         another one"
+        "container {0} uses the host network or no network: only containers with their own network \
+         namespace can be connected to another network"
     )]
     NoOwnNetwork(String),
     /// It is there.
-    #[error("container {name} is in network `{network}` already")]
+    #[error("container {name} is already connected to network `{network}`")]
     Connected {
         /// The container.
         name: String,
@@ -81,7 +81,7 @@ pub enum PlaceError {
         network: String,
     },
     /// It is on its way out.
-    #[error("container {name} is just being disconnected from network `{network}`: try again in a moment")]
+    #[error("container {name} is being disconnected from network `{network}`: try again shortly")]
     Leaving {
         /// The container.
         name: String,
@@ -89,7 +89,7 @@ pub enum PlaceError {
         network: String,
     },
     /// It is not there.
-    #[error("container {name} is not in network `{network}`")]
+    #[error("container {name} is not connected to network `{network}`")]
     NotConnected {
         /// The container.
         name: String,
@@ -98,7 +98,7 @@ pub enum PlaceError {
     },
     /// It is not done, and may be later.
     #[error(
-        "the container does not have its networks as wanted yet; the node goes on trying, and its log says what is wrong"
+        "the container's network change is not applied yet; the node keeps retrying, see its log for the cause"
     )]
     Slow,
 }
@@ -203,7 +203,7 @@ impl StandaloneContainers {
         }
         .await;
         given_back
-            .inspect_err(|error| debug!(%error, "addresses of containers are not given back yet"))
+            .inspect_err(|error| debug!(%error, "container addresses not released yet"))
             .is_ok()
     }
 }

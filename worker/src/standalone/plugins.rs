@@ -62,7 +62,7 @@ impl RunningPlugins {
         };
         if let Err(error) = serves {
             if let Err(error) = self.end(&plugin).await {
-                warn!(plugin = plugin.name, error = %Chain(&error), "what is left of a plugin is removed later");
+                warn!(plugin = plugin.name, error = %Chain(&error), "cannot clean up plugin; retrying later");
             }
             return Err(error);
         }
@@ -132,7 +132,7 @@ impl RunningPlugins {
         let plugins = match blocking(move || installed.list()).await {
             Ok(plugins) => plugins,
             Err(error) => {
-                warn!(error = %Chain(&error), "not known which plugins are to run");
+                warn!(error = %Chain(&error), "cannot list enabled plugins");
                 return Some(RETRY);
             }
         };
@@ -147,7 +147,7 @@ impl RunningPlugins {
                     Some(RETRY)
                 }
                 Err(error) => {
-                    warn!(plugin = plugin.name, error = %Chain(&error), "plugin can't be started or ended; that is tried again");
+                    warn!(plugin = plugin.name, error = %Chain(&error), "cannot start or stop plugin; retrying");
                     Some(RETRY)
                 }
             };
@@ -170,7 +170,7 @@ impl RunningPlugins {
                 Step::Remove => {
                     if let Some(task) = container.filter(|_| plugin.enabled) {
                         let reason = reason(&task.status);
-                        warn!(plugin = plugin.name, reason, "plugin has ended and is started anew");
+                        warn!(plugin = plugin.name, reason, "plugin exited; restarting");
                     }
                     self.end(plugin).await?;
                 }

@@ -20,7 +20,7 @@ use worker_core::{
 #[derive(Debug, thiserror::Error)]
 pub enum PublishingError {
     /// Every node has the port for a service.
-    #[error("port {port} leads to service {service} on every node: publish another port")]
+    #[error("port {port} is an ingress port of service {service}: publish another port")]
     OfService {
         /// The port.
         port: PortKey,
@@ -28,10 +28,10 @@ pub enum PublishingError {
         service: String,
     },
     /// None is left to choose.
-    #[error("none of the ports from {} to {} is free on this node: remove containers, or name a port", own_task::CHOSEN_PORTS.start(), own_task::CHOSEN_PORTS.end())]
+    #[error("no free port from {} to {} on this node: remove containers, or specify a port", own_task::CHOSEN_PORTS.start(), own_task::CHOSEN_PORTS.end())]
     NoneFree,
     /// It can't be found out which are free.
-    #[error("cannot find out which ports of this node are free: {0}")]
+    #[error("cannot determine which ports are free on this node: {0}")]
     Unknown(String),
     /// The ledger.
     #[error(transparent)]

@@ -56,20 +56,20 @@ impl StandaloneContainers {
                 let (container_id, name) = (task.id.to_string(), task.spec.name.to_string());
                 let request = AttachContainerRequest { container_id, name, networks: held(task) };
                 if let Err(error) = uplink.attach(request).await {
-                    debug!(container = %task.spec.name, %error, "its addresses are not confirmed yet");
+                    debug!(container = %task.spec.name, %error, "container addresses not confirmed yet");
                 }
             }
             Ok::<(), LedgerError>(())
         };
         if !timeout(CLAIM_TIME_MAX, claimed).await.is_ok_and(|claimed| claimed.is_ok()) {
-            debug!("addresses of containers are asked for once the session has begun");
+            debug!("container address claims deferred until the session is established");
         }
     }
 
     /// Gives back what the node's containers had before it leaves the cluster.
     pub(crate) async fn give_places_back(&self) {
         if timeout(LEAVE_TIME_MAX, self.settle()).await.is_err() {
-            debug!("addresses of containers are free once the node is removed");
+            debug!("container addresses will be released when the node is removed");
         }
     }
 
@@ -80,7 +80,7 @@ impl StandaloneContainers {
         let (Unsettled { over, unknown }, own) = match self.unsettled().await {
             Ok(unsettled) => unsettled,
             Err(error) => {
-                warn!(%error, "not known which addresses of containers are to be given back");
+                warn!(%error, "cannot determine which container addresses to release");
                 return false;
             }
         };
@@ -122,11 +122,11 @@ impl StandaloneContainers {
                 addresses: task.addresses,
             },
             Err(PlaceError::Refused(reason)) => {
-                warn!(container = %task.spec.name, reason, "container is stopped, as its address is not its own any more");
+                warn!(container = %task.spec.name, reason, "stopping container: its address is no longer allocated to it");
                 LocalCommand::Stop { task: task.id, grace: None }
             }
             Err(error) => {
-                debug!(container = %task.spec.name, %error, "not known whether its address is still its own");
+                debug!(container = %task.spec.name, %error, "cannot verify container's address allocation");
                 return false;
             }
         };

@@ -22,10 +22,10 @@ pub(crate) struct Uplink(Arc<watch::Sender<Option<Channel>>>);
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum AskError {
     /// Nobody can be asked.
-    #[error("this node reaches no manager of its cluster")]
+    #[error("this node cannot reach a manager")]
     CutOff,
     /// Nobody answered, or not now. They may have done it.
-    #[error("the managers can't do it now: {0}")]
+    #[error("the managers are unavailable: {0}")]
     Unanswered(String),
     /// They say why not.
     #[error("{0}")]
@@ -70,7 +70,7 @@ impl Uplink {
 }
 
 async fn answered<T>(answer: impl Future<Output = Result<Response<T>, Status>>) -> Result<T, AskError> {
-    let late = |_| AskError::Unanswered(format!("no answer within {ANSWER_TIME_MAX:?}"));
+    let late = |_| AskError::Unanswered(format!("timed out after {ANSWER_TIME_MAX:?}"));
     match timeout(ANSWER_TIME_MAX, answer).await.map_err(late)? {
         Ok(answer) => Ok(answer.into_inner()),
         Err(status) => Err(match status.code() {
@@ -78,7 +78,7 @@ async fn answered<T>(answer: impl Future<Output = Result<Response<T>, Status>>) 
                 AskError::Refused(status.message().to_owned())
             }
             Code::Unimplemented => AskError::Refused(
-                "the managers run an older program that can't do it: upgrade them first".to_owned(),
+                "the managers run an older version that does not support this request: upgrade them first".to_owned(),
             ),
             _ => AskError::Unanswered(status.message().to_owned()),
         }),

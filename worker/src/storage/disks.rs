@@ -78,8 +78,8 @@ impl Disks {
             return;
         }
         match pressure.as_str() {
-            "" => info!("there is room again: new tasks are taken"),
-            _ => warn!(reason = pressure, "no new tasks are taken; those that run go on"),
+            "" => info!("resource pressure cleared; accepting new tasks"),
+            _ => warn!(reason = pressure, "not accepting new tasks; running tasks continue"),
         }
         self.condition.send_modify(|condition| condition.pressure = pressure);
     }
@@ -106,18 +106,18 @@ impl Disks {
         }
         match self.images.make_room(wanted, SystemTime::now()).await {
             Ok(pruned) if pruned.images.is_empty() => {
-                debug!(wanted, freed = pruned.freed, "the disk fills up, and no image may go");
+                debug!(wanted, freed = pruned.freed, "disk space low; no removable images");
                 true
             }
             Ok(pruned) => {
                 let images = names(&pruned);
-                info!(images, freed = pruned.freed, wanted, "the disk fills up: unused images are removed");
+                info!(images, freed = pruned.freed, wanted, "disk space low; removed unused images");
                 let reclaimed = Reclaimed { at: now(), bytes: pruned.freed, images };
                 self.condition.send_modify(|condition| condition.reclaimed = Some(reclaimed));
                 true
             }
             Err(error) => {
-                warn!(error = %Chain(&error), "the disk fills up, and images can't be removed");
+                warn!(error = %Chain(&error), "disk space low; cannot remove images");
                 false
             }
         }
@@ -137,7 +137,7 @@ fn look_at(folder: &Path) -> Option<Disk> {
             })
         }
         Err(error) => {
-            debug!(folder = %folder.display(), %error, "free space is not known");
+            debug!(folder = %folder.display(), %error, "cannot determine free space");
             None
         }
     }

@@ -26,7 +26,7 @@ async fn a_killed_daemon_finds_its_container_again_and_reports_its_end_once() {
     kill(Pid::from_raw(pid as i32), Signal::SIGKILL).unwrap();
     let end = node.end_of(&task).await;
     assert_eq!((end.state, end.exit), (TaskState::Failed, Some(ExitStatus { code: 137, oom_killed: false })));
-    assert_eq!(end.error.as_deref(), Some("ended by SIGKILL (exit code 137)"));
+    assert_eq!(end.error.as_deref(), Some("killed by SIGKILL (exit code 137)"));
     let heartbeats = node.manager.heartbeats();
     until("more of the session", || node.manager.heartbeats() > heartbeats + 5).await;
     let ends = node.manager.statuses(task.id).into_iter().filter(|status| status.state.is_terminal());

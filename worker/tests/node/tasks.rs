@@ -41,7 +41,7 @@ async fn a_node_whose_disk_is_full_refuses_new_tasks_and_lets_those_that_run_go_
     let end = node.end_of(&new).await;
     assert_eq!(end.state, TaskState::Rejected);
     let said = end.error.unwrap();
-    assert!(said.contains("takes no new tasks") && said.contains("is over 0 % full"), "{said}");
+    assert!(said.contains("is not accepting new tasks") && said.contains("is over 0 % full"), "{said}");
     assert!(node.manager.disk_pressure().contains("is over 0 % full"), "the managers know it from the start");
     assert_eq!(node.pid_of(&running).await, pid);
 }
@@ -136,7 +136,7 @@ async fn the_output_of_a_task_that_is_not_here_is_answered_with_a_warning() {
     let _daemon = node.up().await;
     node.manager.demand_logs("nothing", task.id, true).await;
     until("a warning", || !node.manager.log_warnings().is_empty()).await;
-    assert!(node.manager.log_warnings()[0].contains("not on this node"), "{:?}", node.manager.log_warnings());
+    assert!(node.manager.log_warnings()[0].contains("no longer on this node"), "{:?}", node.manager.log_warnings());
 }
 
 #[tokio::test(flavor = "multi_thread")]

@@ -16,7 +16,7 @@ pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Opti
     let others = tasks.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
     others.filter(|other| other.may_run() && !other.is_own()).find_map(|other| {
         let (protocol, port) = of(other).find(|port| of(held).any(|own| own == *port))?;
-        Some(format!("waits for {} to end, which has port {port}/{protocol}", other.shown()))
+        Some(format!("waiting for {} to stop and release port {port}/{protocol}", other.shown()))
     })
 }
 

@@ -21,7 +21,7 @@ pub(super) fn awaited(tasks: &BTreeMap<TaskId, TaskMachine>, id: TaskId) -> Opti
     let others = tasks.iter().filter(|(other, _)| **other != id).map(|(_, other)| other);
     others.filter(|other| other.may_run() && is_on_its_way_out(other, held)).find_map(|other| {
         let volume = contested(held.task(), other.task())?;
-        Some(format!("waits for {} to end, which writes volume {volume}", other.shown()))
+        Some(format!("waiting for {} to stop writing to volume {volume}", other.shown()))
     })
 }
 

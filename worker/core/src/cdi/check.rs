@@ -11,7 +11,7 @@ pub(super) fn variables<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String
     let variables = Vec::<String>::deserialize(from)?;
     let is_one = |text: &&String| text.find('=').is_some_and(|at| at > 0);
     match variables.iter().find(|text| !is_one(text)) {
-        Some(other) => Err(D::Error::custom(format!("`{other}` is not a variable: write NAME=VALUE"))),
+        Some(other) => Err(D::Error::custom(format!("invalid environment variable `{other}`: expected NAME=VALUE"))),
         None => Ok(variables),
     }
 }
@@ -38,7 +38,7 @@ pub(super) fn in_dev<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Er
     let path = inside(from)?;
     match path.strip_prefix("/dev/").is_some_and(|rest| !rest.is_empty()) {
         true => Ok(path),
-        false => Err(D::Error::custom(format!("`{path}` must be below /dev"))),
+        false => Err(D::Error::custom(format!("`{path}` must be under /dev"))),
     }
 }
 
@@ -47,7 +47,7 @@ pub(super) fn access<'de, D: Deserializer<'de>>(from: D) -> Result<DeviceAccess,
     match letters.as_str() {
         "" => Ok(DeviceAccess::ALL),
         _ => letters.parse().map_err(|()| {
-            D::Error::custom(format!("`{letters}` are no permissions: use letters of rwm, each once"))
+            D::Error::custom(format!("invalid permissions `{letters}`: expected letters of rwm, each at most once"))
         }),
     }
 }
@@ -57,7 +57,7 @@ pub(super) fn bind<'de, D: Deserializer<'de>>(from: D) -> Result<(), D::Error> {
     match kind.as_str() {
         "" | "none" | "bind" => Ok(()),
         _ => Err(D::Error::custom(format!(
-            "`{kind}` can't be mounted: only files and folders of the node can"
+            "mount type `{kind}` is not supported: only bind mounts of host files and directories are"
         ))),
     }
 }
@@ -73,9 +73,9 @@ pub(super) fn version<'de, D: Deserializer<'de>>(from: D) -> Result<(), D::Error
     match numbers.as_deref() {
         Ok([0 | 1, _, _]) => Ok(()),
         Ok([_, _, _]) => {
-            Err(D::Error::custom(format!("`{version}` is newer than what this node knows, 1.1.0")))
+            Err(D::Error::custom(format!("version `{version}` is not supported: this node supports up to 1.1.0")))
         }
-        _ => Err(D::Error::custom(format!("`{version}` is no version, such as 0.6.0"))),
+        _ => Err(D::Error::custom(format!("invalid version `{version}`: expected a version such as 0.6.0"))),
     }
 }
 
@@ -86,7 +86,7 @@ pub(super) fn kind<'de, D: Deserializer<'de>>(from: D) -> Result<String, D::Erro
     match is_kind && kind.len() <= GENERIC_NAME_MAX {
         true => Ok(kind),
         false => Err(D::Error::custom(format!(
-            "`{kind}` can't be a kind of device: it is written VENDOR/CLASS, such as nvidia.com/gpu"
+            "invalid device kind `{kind}`: expected VENDOR/CLASS, such as nvidia.com/gpu"
         ))),
     }
 }
@@ -96,7 +96,7 @@ pub(super) fn device_name<'de, D: Deserializer<'de>>(from: D) -> Result<String, 
     match is_name(&name, ":") && name.len() <= GENERIC_NAME_MAX {
         true => Ok(name),
         false => Err(D::Error::custom(format!(
-            "`{name}` can't be a device's name: use letters, digits and, between them, `-`, `_`, `.` and `:`"
+            "invalid device name `{name}`: expected letters and digits, separated by `-`, `_`, `.` or `:`"
         ))),
     }
 }

@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CdiError {
     /// It is no YAML.
-    #[error("not valid YAML at line {line}: {message}")]
+    #[error("invalid YAML at line {line}: {message}")]
     Yaml {
         /// Where.
         line: usize,
@@ -17,7 +17,7 @@ pub enum CdiError {
         message: String,
     },
     /// It begins like JSON and is none.
-    #[error("not valid JSON: {0}")]
+    #[error("invalid JSON: {0}")]
     Json(String),
     /// A field is missing, not known, or says what can't be.
     #[error("{path}: {message}")]
@@ -65,14 +65,14 @@ impl Description {
         };
         let read: Self = serde_path_to_error::deserialize(value).map_err(|error| {
             let path = error.path().to_string();
-            let path = if path == "." { "at the top".to_owned() } else { path };
+            let path = if path == "." { "top level".to_owned() } else { path };
             CdiError::Field { path, message: error.inner().to_string() }
         })?;
         let wrong = |message| Err(CdiError::Field { path: "devices".to_owned(), message });
         let mut names = BTreeSet::new();
         match read.devices.iter().find(|device| !names.insert(&device.name)) {
-            Some(twice) => wrong(format!("`{}` is given twice", twice.name)),
-            None if names.is_empty() => wrong("there are none".to_owned()),
+            Some(twice) => wrong(format!("duplicate device `{}`", twice.name)),
+            None if names.is_empty() => wrong("at least one device is required".to_owned()),
             None => Ok(read),
         }
     }
@@ -97,13 +97,13 @@ mod tests {
         };
         let edits = "devices[0].containerEdits";
         for (text, field, says) in [
-            ("{".to_owned(), "", "not valid JSON"),
-            ("a: [".to_owned(), "", "not valid YAML"),
-            ("kind: a.example/x\ndevices: []".to_owned(), "at the top", "missing field `cdiVersion`"),
-            ("cdiVersion: 2.0.0".to_owned(), "cdiVersion", "newer than"),
-            ("cdiVersion: 0.6.0\nkind: gpu".to_owned(), "kind", "`gpu` can't be a kind of device"),
-            ("cdiVersion: 0.6.0\nkind: a.example/x\ndevices: []".to_owned(), "devices", "there are none"),
-            (device("deviceNodes: [{path: /etc/x}]"), "deviceNodes[0].path", "must be below /dev"),
+            ("{".to_owned(), "", "invalid JSON"),
+            ("a: [".to_owned(), "", "invalid YAML"),
+            ("kind: a.example/x\ndevices: []".to_owned(), "top level", "missing field `cdiVersion`"),
+            ("cdiVersion: 2.0.0".to_owned(), "cdiVersion", "supports up to"),
+            ("cdiVersion: 0.6.0\nkind: gpu".to_owned(), "kind", "invalid device kind `gpu`"),
+            ("cdiVersion: 0.6.0\nkind: a.example/x\ndevices: []".to_owned(), "devices", "at least one device"),
+            (device("deviceNodes: [{path: /etc/x}]"), "deviceNodes[0].path", "must be under /dev"),
             (device("deviceNodes: [{path: /dev/../x}]"), "deviceNodes[0].path", "without `..`"),
             (device("deviceNodes: [{path: /dev/x, permissions: rx}]"), "deviceNodes[0].permissions", "`rx`"),
             (device("deviceNodes: [{path: /dev/x, type: p}]"), "deviceNodes[0].type", "unknown variant `p`"),
@@ -111,7 +111,7 @@ mod tests {
             (device("mounts: [{hostPath: a, containerPath: /b}]"), "mounts[0].hostPath", "absolute path"),
             (device("mounts: [{hostPath: /a, containerPath: /b, type: tmpfs}]"), "mounts[0].type", "`tmpfs`"),
             (device("hooks: [{hookName: later, path: /a}]"), "hooks[0].hookName", "unknown variant `later`"),
-            (device("env: [A]"), "env", "write NAME=VALUE"),
+            (device("env: [A]"), "env", "expected NAME=VALUE"),
             (device("netDevices: [{name: eth0}]"), "", "unknown field `netDevices`"),
         ] {
             let refused = Description::read(&text).unwrap_err().to_string();

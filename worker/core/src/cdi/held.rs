@@ -22,7 +22,7 @@ pub struct HeldDevice {
 /// Says that a device is another task's, which got it by the name that it had before.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "device {kind}={name} is in use by another task, which got it as {kind}={before}: the node offers it again when that has ended"
+    "device {kind}={name} is in use by another task as {kind}={before}: it becomes available when that task stops"
 )]
 pub struct RenamedDevice {
     kind: String,
@@ -140,7 +140,7 @@ mod tests {
         let after = cards(&[("b", "one"), ("c", "two")]);
         let refused = after.check_free(&named("b"), &held).unwrap_err().to_string();
         assert!(
-            refused.contains("a.example/card=b is in use by another task, which got it as a.example/card=a")
+            refused.contains("a.example/card=b is in use by another task as a.example/card=a")
         );
         assert_eq!(after.check_free(&named("c"), &held), Ok(()));
         assert_eq!(after.check_free(&named("b"), &[]), Ok(()));

@@ -25,8 +25,8 @@ use std::{
 /// Says that nothing is known of a device that a container is to have.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no file on this node describes device {kind}={name}: have its vendor's program write one, as `nvidia-ctk cdi generate` \
-     does{}", because(.remarks)
+    "no CDI spec on this node describes device {kind}={name}: generate one with the vendor's tool, such as \
+     `nvidia-ctk cdi generate`{}", because(.remarks)
 )]
 pub struct UnknownDevice {
     kind: String,
@@ -72,10 +72,10 @@ impl Devices {
     pub fn add(&mut self, folder: usize, path: &str, text: &str) {
         let text = match Description::read(text) {
             Ok(text) => text,
-            Err(error) => return self.remark(path, &format!("is left out: {error}")),
+            Err(error) => return self.remark(path, &format!("is ignored: {error}")),
         };
         if text.wants_cache() {
-            self.remark(path, "asks for intelRdt, which is not honoured: the devices are given without it");
+            self.remark(path, "requests intelRdt, which is not supported: devices are assigned without it");
         }
         let file = Arc::new(File { path: path.to_owned(), folder, text });
         let kind = self.known.entry(file.text.kind.clone()).or_default();
@@ -98,7 +98,7 @@ impl Devices {
             let text = |(name, by): (&String, &Vec<Described>)| {
                 let paths: Vec<&str> = by.iter().map(|one| one.file.path.as_str()).collect();
                 format!(
-                    "{kind}={name} is left out: {} describe it, so it is not clear how",
+                    "{kind}={name} is ignored: conflicting definitions in {}",
                     paths.join(" and ")
                 )
             };
@@ -288,7 +288,7 @@ containerEdits:
         assert_eq!(devices.offered(), gpus(&["1", "GPU-4cf8db2d"]));
         let refused = devices.edits(&gpus(&["0"]), &GenericResources::new()).unwrap_err().to_string();
         assert!(
-            refused.contains("(nvidia.com/gpu=0 is left out: /0/gpu and /0/again describe it"),
+            refused.contains("(nvidia.com/gpu=0 is ignored: conflicting definitions in /0/gpu and /0/again"),
             "{refused}"
         );
     }
@@ -299,8 +299,8 @@ containerEdits:
             GPUS.replace("containerEdits:\n  env:", "containerEdits:\n  intelRdt: {closID: a}\n  env:");
         let devices = devices(&["kind: gpu", &cache]);
         let [broken, cache] = &devices.remarks()[..] else { panic!("{:?}", devices.remarks()) };
-        assert!(broken.starts_with("/0/gpu is left out: kind: `gpu` can't be a kind"), "{broken}");
-        assert!(cache.starts_with("/1/gpu asks for intelRdt, which is not honoured"), "{cache}");
+        assert!(broken.starts_with("/0/gpu is ignored: kind: invalid device kind `gpu`"), "{broken}");
+        assert!(cache.starts_with("/1/gpu requests intelRdt, which is not supported"), "{cache}");
         assert_eq!(devices.offered(), gpus(&["0", "1"]));
     }
 }

@@ -38,13 +38,13 @@ impl<'a> Reader<'a> {
                 self.line = error.marker().line().max(1);
                 Err(self.wrong(error.info()))
             }
-            None => Err(self.wrong("it ends too early")),
+            None => Err(self.wrong("unexpected end of file")),
         }
     }
 
     fn value(&mut self, event: Event<'a>, depth: usize) -> Result<Value, CdiError> {
         if depth > DEPTH_MAX {
-            return Err(self.wrong(format!("values lie more than {DEPTH_MAX} deep in each other")));
+            return Err(self.wrong(format!("nesting exceeds the limit of {DEPTH_MAX} levels")));
         }
         match event {
             Event::Scalar(text, ScalarStyle::Plain, _, None) => Ok(plain(&text)),
@@ -64,17 +64,17 @@ impl<'a> Reader<'a> {
                     let key = match self.next()? {
                         Event::MappingEnd => return Ok(Value::Object(map)),
                         Event::Scalar(text, ..) => text.into_owned(),
-                        _ => return Err(self.wrong("a key is a text")),
+                        _ => return Err(self.wrong("a key must be a string")),
                     };
                     if map.contains_key(&key) {
-                        return Err(self.wrong(format!("key `{key}` is given twice")));
+                        return Err(self.wrong(format!("duplicate key `{key}`")));
                     }
                     let event = self.next()?;
                     let value = self.value(event, depth + 1)?;
                     map.insert(key, value);
                 }
             }
-            Event::Alias(_) => Err(self.wrong("aliases are not read here: write out what they stand for")),
+            Event::Alias(_) => Err(self.wrong("aliases are not supported: expand them")),
             _ => Err(self.wrong("a value is missing")),
         }
     }
@@ -113,9 +113,9 @@ mod tests {
         let deep = "[".repeat(100) + &"]".repeat(100);
         for (text, says) in [
             ("a: 1\nb: [", "line"),
-            ("a: &x 1\nb: *x", "at line 2: aliases are not read"),
-            ("a: 1\na: 2", "at line 2: key `a` is given twice"),
-            (deep.as_str(), "more than 32 deep"),
+            ("a: &x 1\nb: *x", "at line 2: aliases are not supported"),
+            ("a: 1\na: 2", "at line 2: duplicate key `a`"),
+            (deep.as_str(), "limit of 32 levels"),
         ] {
             let refused = read(text).unwrap_err().to_string();
             assert!(refused.contains(says), "{refused}");

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 /// An image's health check can't be understood.
 #[derive(Debug, thiserror::Error)]
-#[error("the image's health check can't be read")]
+#[error("invalid health check in the image")]
 pub struct ImageHealthError(#[from] serde_json::Error);
 
 /// Docker's form: times in nanoseconds, zero where nothing was said.

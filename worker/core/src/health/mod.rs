@@ -161,7 +161,7 @@ impl Health {
         let waits = self.open().into_iter().find_map(|role| {
             let (track, check) = (self.tracks.get(&role)?, self.plan.checks.get(&role)?);
             let fails = !holds((&role, track)) && !track.seen.is_empty();
-            fails.then(|| format!("{} probe ({check}) fails: {}", role.as_str(), track.seen))
+            fails.then(|| format!("{} probe ({check}) is failing: {}", role.as_str(), track.seen))
         });
         let message = if ready { String::new() } else { waits.unwrap_or_default() };
         Finding { ready, unhealthy, message }

@@ -49,7 +49,7 @@ fn a_container_is_asked_at_once_and_runs_at_its_first_success() {
     assert_eq!(health.due(ZERO).len(), 1);
     assert_eq!((health.next(), health.due(secs(9)).len()), (None, 0), "one question at a time");
     let waits = health.answered(ProbeRole::Health, failed(), secs(9)).unwrap();
-    assert_eq!((waits.ready, waits.message.as_str()), (false, "health probe (tcp 80) fails: refused"));
+    assert_eq!((waits.ready, waits.message.as_str()), (false, "health probe (tcp 80) is failing: refused"));
     assert_eq!(health.next(), Some(secs(10)), "soon again, not after docker's 30 s");
     health.due(secs(10));
     assert!(health.answered(ProbeRole::Health, passed(), secs(10)).unwrap().ready);

@@ -41,7 +41,7 @@ impl Ledger {
         let short = TaskShort::of(task)?;
         if let Some(held) = self.held_by(task, &short)? {
             if held.number.is_none() {
-                return Err(LedgerError::OtherKind { task: task.to_owned(), held: "with a loopback only" });
+                return Err(LedgerError::OtherKind { task: task.to_owned(), held: "with loopback only" });
             }
             return Ok(held.attachment.clone());
         }

@@ -12,7 +12,7 @@ pub enum LedgerError {
     #[error(transparent)]
     Name(#[from] NameError),
     /// Two tasks would share every name in the kernel.
-    #[error("task {task} shares the short id {short} with task {holder}: remove one of them")]
+    #[error("task {task} has the same short id {short} as task {holder}: remove one of them")]
     ShortTaken {
         /// The task that asked.
         task: String,
@@ -23,7 +23,7 @@ pub enum LedgerError {
     },
     /// All addresses are leased.
     #[error(
-        "task {task} gets no address: all {size} of {subnet} are leased: have other nodes run some of the tasks"
+        "cannot allocate an address for task {task}: all {size} addresses of {subnet} are in use; move some tasks to other nodes"
     )]
     Exhausted {
         /// The task that asked.
@@ -35,7 +35,7 @@ pub enum LedgerError {
     },
     /// A task that was attached before has addresses the configured subnets do not give.
     #[error(
-        "task {task} holds {addresses}, which {subnet} does not give: restore the configured subnet or remove the task first"
+        "task {task} has {addresses}, outside subnet {subnet}: restore the configured subnet or remove the task first"
     )]
     AddressForeign {
         /// The task that was attached before.
@@ -46,7 +46,7 @@ pub enum LedgerError {
         subnet: String,
     },
     /// Two tasks claim one address.
-    #[error("task {task} holds {addresses}, which another task holds too: remove one of them")]
+    #[error("task {task} has {addresses}, also in use by another task: remove one of them")]
     AddressTaken {
         /// The task that claims it second.
         task: String,
@@ -54,7 +54,7 @@ pub enum LedgerError {
         addresses: String,
     },
     /// The task is attached in the other way already.
-    #[error("task {task} is attached already, {held}: detach it first")]
+    #[error("task {task} is already attached, {held}: detach it first")]
     OtherKind {
         /// The task that asked.
         task: String,
@@ -62,19 +62,19 @@ pub enum LedgerError {
         held: &'static str,
     },
     /// The task holds nothing.
-    #[error("task {task} is not attached: attach it before it publishes ports")]
+    #[error("task {task} is not attached: attach it before publishing ports")]
     Unknown {
         /// The task that asked.
         task: String,
     },
     /// A namespace without a link cannot be reached.
-    #[error("task {task} has a loopback only and cannot publish ports: attach it to the network")]
+    #[error("task {task} has only a loopback interface and cannot publish ports: attach it to the network")]
     Unreachable {
         /// The task that asked.
         task: String,
     },
     /// Another task publishes the port.
-    #[error("task {task} cannot publish {port}: task {holder} publishes it on this node")]
+    #[error("task {task} cannot publish {port}: task {holder} already publishes it on this node")]
     PortTaken {
         /// The task that asked.
         task: String,
@@ -84,7 +84,7 @@ pub enum LedgerError {
         holder: String,
     },
     /// One task lists a port twice.
-    #[error("task {task} lists published port {port} twice: give each target a port of its own")]
+    #[error("task {task} lists published port {port} twice: use a different published port for each target")]
     PortTwice {
         /// The task that asked.
         task: String,

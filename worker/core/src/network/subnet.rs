@@ -13,7 +13,7 @@ use super::addressing::FIRST_NUMBER;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum SubnetError {
     /// The text is not `ADDRESS/PREFIX`.
-    #[error("{text:?} is not a subnet: write ADDRESS/PREFIX, for example {example}")]
+    #[error("invalid subnet {text:?}: expected ADDRESS/PREFIX, for example {example}")]
     Syntax {
         /// The text as given.
         text: String,
@@ -250,7 +250,7 @@ mod tests {
         let message = |text: &str| text.parse::<Ipv4Subnet>().unwrap_err().to_string();
         assert_eq!(
             message("172.30.0.0"),
-            "\"172.30.0.0\" is not a subnet: write ADDRESS/PREFIX, for example 172.30.0.0/16"
+            "invalid subnet \"172.30.0.0\": expected ADDRESS/PREFIX, for example 172.30.0.0/16"
         );
         assert_eq!(message("10.0.0.0/30"), "subnet 10.0.0.0/30 has prefix length 30: use 10 to 29");
         assert_eq!(message("10.0.0.9/24"), "subnet 10.0.0.9/24 has host bits set: use 10.0.0.0/24");

@@ -189,7 +189,7 @@ impl Wiring {
                 continue;
             }
             let is_there = found.routes.iter().any(|other| (other.net, other.metric) == (*net, *metric));
-            let what = if is_there { "leads elsewhere" } else { "is missing" };
+            let what = if is_there { "has the wrong next hop" } else { "is missing" };
             told.push(format!("the route to {net} {what}"));
         }
         told
@@ -205,10 +205,10 @@ impl Wiring {
         };
         let routes = foreign.filter(|route| !is_instead(route));
         let routes = routes
-            .map(|route| format!("a route to {} of metric {} should not be there", route.net, route.metric));
+            .map(|route| format!("unexpected route to {} with metric {}", route.net, route.metric));
         let addresses = self.foreign_addresses(found);
         let addresses =
-            addresses.map(|(link, address)| format!("the address {address} of {link} should not be there"));
+            addresses.map(|(link, address)| format!("unexpected address {address} on {link}"));
         addresses.chain(routes).collect()
     }
 
@@ -244,7 +244,7 @@ impl LinkShape {
         let mut told = Vec::new();
         if let Some(wanted) = self.end {
             let Some(end) = found.end else {
-                return (vec![format!("the link {name} is no plain end of a pair")], true);
+                return (vec![format!("the link {name} is not a plain veth endpoint")], true);
             };
             if end.mtu != wanted.mtu {
                 told.push(format!(
@@ -260,7 +260,7 @@ impl LinkShape {
             }
         }
         if !found.up {
-            told.push(format!("the link {name} is switched off"));
+            told.push(format!("the link {name} is down"));
         }
         (told, !found.up)
     }

@@ -44,8 +44,8 @@ fn what_is_missing_is_said_and_what_hangs_on_a_missing_link_is_not() {
     found.routes.insert(LedRoute::new(net("172.30.0.0/16"), Leads::To("up0".to_owned())));
     let expected = [
         "the link cweb is missing",
-        "the link up0 is switched off",
-        "the route to 172.30.0.0/16 leads elsewhere",
+        "the link up0 is down",
+        "the route to 172.30.0.0/16 has the wrong next hop",
     ];
     assert_eq!(wiring().missing_in(&found), expected);
     assert_eq!(wiring().foreign_in(&found), [""; 0], "it is told already");
@@ -56,7 +56,7 @@ fn what_a_link_became_is_said() {
     for (end, said) in [
         (Some(PairEnd { mtu: 500, group: 1 }), "the link cweb has an MTU of 500 bytes instead of 1500"),
         (Some(PairEnd { mtu: MTU, group: 9 }), "the link cweb is in the group 9 instead of 1"),
-        (None, "the link cweb is no plain end of a pair"),
+        (None, "the link cweb is not a plain veth endpoint"),
     ] {
         let mut found = wiring();
         found.links.get_mut("cweb").unwrap().end = end;
@@ -74,8 +74,8 @@ fn a_route_of_another_metric_or_kind_is_foreign_and_takes_no_place() {
     found.routes.extend(foreign);
     assert_eq!(wiring().missing_in(&found), [""; 0]);
     let expected = [
-        "a route to 0.0.0.0/0 of metric 4000 should not be there",
-        "a route to 172.30.0.9/32 of metric 0 should not be there",
+        "unexpected route to 0.0.0.0/0 with metric 4000",
+        "unexpected route to 172.30.0.9/32 with metric 0",
     ];
     assert_eq!(wiring().foreign_in(&found), expected);
 }
@@ -84,5 +84,5 @@ fn a_route_of_another_metric_or_kind_is_foreign_and_takes_no_place() {
 fn an_address_is_foreign_on_links_of_ours_only() {
     let mut found = wiring();
     found.addresses.extend(["lo", "theirs0"].map(|link| (link.to_owned(), net("172.30.0.9/32"))));
-    assert_eq!(wiring().foreign_in(&found), ["the address 172.30.0.9/32 of lo should not be there"]);
+    assert_eq!(wiring().foreign_in(&found), ["unexpected address 172.30.0.9/32 on lo"]);
 }

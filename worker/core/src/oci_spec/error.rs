@@ -7,22 +7,22 @@ use proto::model::signal::SignalError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
     /// Neither the spec nor the image names a program.
-    #[error("image `{image}` has neither an entrypoint nor a command; give the service one")]
+    #[error("image `{image}` has neither an entrypoint nor a command; specify a command for the service")]
     NoCommand {
         /// The image.
         image: String,
     },
     /// The program's name is empty.
-    #[error("the program to run has an empty name; give a path or a name in PATH")]
+    #[error("the command name is empty; specify a path or a name in PATH")]
     EmptyProgram,
     /// Not `NAME=value`.
-    #[error("environment variable `{text}` has no name; write NAME=value")]
+    #[error("invalid environment variable `{text}`: expected NAME=value")]
     Variable {
         /// What was given.
         text: String,
     },
     /// The kernel ends texts at a zero byte.
-    #[error("{what} `{text}` contains a zero byte, which can't be passed to a program")]
+    #[error("{what} `{text}` must not contain a NUL byte")]
     Nul {
         /// What it is.
         what: &'static str,
@@ -37,27 +37,27 @@ pub enum SpecError {
     },
     /// Too long for the kernel, or not a host name.
     #[error(
-        "host name `{name}` is not valid: use letters, digits, `-` and `.`, at most {HOSTNAME_MAX} characters"
+        "invalid hostname `{name}`: expected letters, digits, `-` and `.`, at most {HOSTNAME_MAX} characters"
     )]
     Hostname {
         /// What was given.
         name: String,
     },
     /// No such capability.
-    #[error("`{name}` is not a capability: use a name such as NET_ADMIN, or ALL")]
+    #[error("invalid capability `{name}`: expected a name such as NET_ADMIN, or ALL")]
     UnknownCapability {
         /// What was given.
         name: String,
     },
     /// The daemon does not have it, so it can't hand it on.
-    #[error("capability {name} can't be added: this node's daemon does not have it itself")]
+    #[error("cannot add capability {name}: this node's daemon does not have it")]
     CapabilityUnavailable {
         /// Its name.
         name: String,
     },
     /// In the place of what steers the container.
     #[error(
-        "nothing can be mounted at {target}, which each container has of its own: mount it elsewhere, or use --device for a device"
+        "cannot mount at {target}: the path is reserved by the container runtime; mount elsewhere, or use --device for a device"
     )]
     OwnPlace {
         /// Where it was to be mounted.
@@ -65,7 +65,8 @@ pub enum SpecError {
     },
     /// The kernel lets only those with SYS_RESOURCE keep processes from being ended.
     #[error(
-        "the score {score} for when memory runs out can't be set: below 0 this node's daemon needs the capability SYS_RESOURCE, which it does not have"
+        "cannot set OOM score adjustment {score}: a negative value requires capability SYS_RESOURCE, which \
+         this node's daemon does not have"
     )]
     OomScore {
         /// What was asked for.
@@ -73,22 +74,22 @@ pub enum SpecError {
     },
     /// The kernel does not count swap.
     #[error(
-        "--memory-swap: this node's kernel can't limit swap: start it with swapaccount=1, or leave the option out"
+        "--memory-swap: this node's kernel does not support swap limits: boot it with swapaccount=1, or omit the option"
     )]
     SwapUnlimitable,
     /// Whoever else has the volume could change the container's devices.
     #[error(
-        "no volume can be mounted at /dev: bind the node's /dev, or use --device /dev for all its devices"
+        "cannot mount a volume at /dev: bind-mount the host's /dev, or use --device /dev for all host devices"
     )]
     DevMounted,
     /// It would be made in the node's own folder.
-    #[error("nothing can be mounted at `{target}`, as all of /dev is the node's: mount it elsewhere")]
+    #[error("cannot mount at `{target}`: /dev is bind-mounted from the host; mount elsewhere")]
     WithinDev {
         /// Where it was to be.
         target: String,
     },
     /// The image's stop signal is not one.
-    #[error("the image's stop signal can't be used; give the service one")]
+    #[error("invalid stop signal in the image; specify one for the service")]
     ImageStopSignal {
         /// Why.
         #[source]

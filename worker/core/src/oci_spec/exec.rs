@@ -141,7 +141,7 @@ mod tests {
     #[test]
     fn options_that_are_wrong_are_named() {
         let said = |spec: ExecSpec| described(&spec).unwrap_err().to_string();
-        assert!(said(ExecSpec::default()).contains("empty name"));
+        assert!(said(ExecSpec::default()).contains("name is empty"));
         assert!(said(ExecSpec { workdir: Some("srv".into()), ..command("ls") }).contains("`srv`"));
         assert!(said(ExecSpec { user: Some("nobody".into()), ..command("ls") }).contains("`nobody`"));
         assert!(said(ExecSpec { env: vec!["=x".into()], ..command("ls") }).contains("`=x`"));

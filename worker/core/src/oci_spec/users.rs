@@ -22,13 +22,13 @@ pub struct Identity {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UserError {
     /// No such name.
-    #[error("the image has no user `{0}` in /etc/passwd; use one it has, or a number")]
+    #[error("user `{0}` not found in the image's /etc/passwd; use an existing user or a numeric id")]
     UnknownUser(String),
     /// No such name.
-    #[error("the image has no group `{0}` in /etc/group; use one it has, or a number")]
+    #[error("group `{0}` not found in the image's /etc/group; use an existing group or a numeric id")]
     UnknownGroup(String),
     /// Too large a number.
-    #[error("`{0}` is not a user or group id: ids go from 0 to {ID_MAX}")]
+    #[error("invalid user or group id `{0}`: expected 0 to {ID_MAX}")]
     IdOutOfRange(String),
 }
 

@@ -50,11 +50,11 @@ impl fmt::Display for Part {
             Self::Tunnel => write!(f, "the tunnel {TUNNEL}"),
             Self::Link(name, link) => write!(f, "the link {name} to the container of task {}", link.task),
             Self::Address(link, address) => write!(f, "the address {address} of {link}"),
-            Self::Neighbour(router) => write!(f, "the neighbour entry of {router}"),
+            Self::Neighbour(router) => write!(f, "the neighbor entry of {router}"),
             Self::Forwarding(mac) => write!(f, "the forwarding entry of {mac}"),
             Self::Route(net) => write!(f, "the route to {net}"),
-            Self::Answers(router) => write!(f, "the route for answers through {router}"),
-            Self::Unreachable(net) => write!(f, "the refusal of unused addresses in {net}"),
+            Self::Answers(router) => write!(f, "the reply route via {router}"),
+            Self::Unreachable(net) => write!(f, "the unreachable route for unused addresses in {net}"),
         }
     }
 }
@@ -63,9 +63,9 @@ impl fmt::Display for Difference {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Missing(part) => write!(f, "{part} is missing"),
-            Self::Changed(part) => write!(f, "{part} is not as it was made"),
-            Self::Foreign(part) => write!(f, "{part} should not be there"),
-            Self::Down(link) => write!(f, "the link {link} is switched off"),
+            Self::Changed(part) => write!(f, "{part} was modified"),
+            Self::Foreign(part) => write!(f, "{part} is unexpected"),
+            Self::Down(link) => write!(f, "the link {link} is down"),
         }
     }
 }
@@ -178,8 +178,8 @@ mod tests {
         found.neighbours.insert("10.0.1.3".parse().unwrap(), Mac([2, 0, 0, 0, 0, 1]));
         found.addresses.insert(("lo".to_owned(), "10.9.9.9/32".parse().unwrap()));
         let expected = [
-            "the address 10.9.9.9/32 of lo should not be there",
-            "the neighbour entry of 10.0.1.3 is not as it was made",
+            "the address 10.9.9.9/32 of lo is unexpected",
+            "the neighbor entry of 10.0.1.3 was modified",
             "the route to 10.0.1.32/28 is missing",
         ];
         assert_eq!(words(&found), expected);
@@ -201,6 +201,6 @@ mod tests {
         let mut found = kernel();
         found.drop_dependents(TUNNEL);
         found.down.insert(TUNNEL.to_owned());
-        assert_eq!(words(&found), ["the link vx0 is switched off"]);
+        assert_eq!(words(&found), ["the link vx0 is down"]);
     }
 }

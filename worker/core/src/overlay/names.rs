@@ -62,7 +62,7 @@ pub struct Interface(pub u8);
 
 /// Says why a text is not an interface's name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not a container's interface: they are eth0, eth1 and so on, up to eth255")]
+#[error("invalid container interface `{text}`: expected eth0 to eth255")]
 pub struct InterfaceError {
     text: String,
 }

@@ -24,7 +24,7 @@ const MTU_MIN: u32 = 1280;
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
 pub enum PlanError {
     /// The managers' table does not have this node.
-    #[error("node {node} takes no part in network {network}: the managers have given it no number there yet")]
+    #[error("node {node} has no address in network {network} yet")]
     NoPart {
         /// This node.
         node: NodeId,
@@ -33,7 +33,8 @@ pub enum PlanError {
     },
     /// The tunnel's header leaves too little room.
     #[error(
-        "packets between nodes may have {underlay} bytes only, which leaves {left} for network {network}, less than {MTU_MIN}: raise the MTU of the link with the data path's address"
+        "the data path MTU of {underlay} leaves {left} bytes for network {network}, below the minimum of \
+         {MTU_MIN}: raise the MTU of the data path interface"
     )]
     UnderlayTooSmall {
         /// The network.
@@ -45,7 +46,8 @@ pub enum PlanError {
     },
     /// What the network asks for does not fit.
     #[error(
-        "network {network} asks for packets of {asked} bytes, and the link with the data path's address, which takes {underlay}, leaves {left} for it: raise the link's MTU, or make the network without -o mtu"
+        "network {network} requests an MTU of {asked}, but the data path MTU of {underlay} leaves only \
+         {left}: raise the MTU of the data path interface, or create the network without -o mtu"
     )]
     AskedTooLarge {
         /// The network.

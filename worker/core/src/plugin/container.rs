@@ -112,13 +112,13 @@ fn mount(asked: &PluginMount, problems: &mut Problems) -> Option<Mount> {
             mount
         }
         ("bind" | "", None) => {
-            let what = format!("`{destination}` shows nothing yet: set {name}.source=PATH");
+            let what = format!("`{destination}` has no source: set {name}.source=PATH");
             problems.add("Mounts", what);
             return None;
         }
         (other, _) => {
             problems
-                .add("Mounts", format!("`{destination}` is of type {other}: only bind and tmpfs can be had"));
+                .add("Mounts", format!("`{destination}` has type {other}: only bind and tmpfs are supported"));
             return None;
         }
     };

@@ -134,13 +134,13 @@ pub struct PluginArguments {
 #[derive(Debug, thiserror::Error)]
 pub enum PluginConfigError {
     /// Something else than docker writes.
-    #[error("its config can't be read")]
+    #[error("invalid plugin config")]
     Json(#[from] serde_json::Error),
     /// A plugin for networks, logs or the like.
-    #[error("it serves {0}, and nodes take plugins for volumes only")]
+    #[error("it implements {0}, but only volume plugins are supported")]
     Kind(String),
     /// Nobody could ask it.
-    #[error("its config names no socket, or `{0}`, which is no file's name")]
+    #[error("invalid socket `{0}` in the plugin config: expected a file name")]
     Socket(String),
 }
 

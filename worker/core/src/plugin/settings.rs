@@ -21,10 +21,10 @@ pub struct Settings {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SettingError {
     /// Its maker does not let it.
-    #[error("the plugin does not let `{0}` be set")]
+    #[error("plugin setting `{0}` is not settable")]
     Fixed(String),
     /// There is nothing of this name.
-    #[error("the plugin has no setting `{0}`: `shoal plugin inspect` shows those of its Config")]
+    #[error("plugin setting `{0}` not found: see Config in `shoal plugin inspect`")]
     Unknown(String),
 }
 

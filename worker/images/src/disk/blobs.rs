@@ -22,7 +22,7 @@ pub enum BlobError {
         digest: Digest,
     },
     /// It is too large for what it is said to be.
-    #[error("blob {digest} has {size} bytes, too many for a manifest or config: the image is malformed")]
+    #[error("blob {digest} is too large for a manifest or config ({size} bytes): the image is malformed")]
     NoDocument {
         /// The blob.
         digest: Digest,
@@ -147,7 +147,7 @@ impl Blobs {
     /// Returns the size of a blob in bytes.
     pub(crate) fn size(&self, digest: Digest) -> Result<u64, FsError> {
         let path = self.path(digest);
-        Ok(fs::metadata(&path).map_err(FsError::at("look at", &path))?.len())
+        Ok(fs::metadata(&path).map_err(FsError::at("stat", &path))?.len())
     }
 
     /// Gives a received blob its name. Whoever expects a certain digest has compared it before.
@@ -172,7 +172,7 @@ impl Blobs {
         let size = match fs::metadata(&path) {
             Ok(found) => found.len(),
             Err(error) if error.kind() == ErrorKind::NotFound => return Err(BlobError::Missing { digest }),
-            Err(error) => return Err(FsError::new("look at", &path, error).into()),
+            Err(error) => return Err(FsError::new("stat", &path, error).into()),
         };
         // A manifest may call a huge layer its config.
         if size > MAX_DOCUMENT {
@@ -193,7 +193,7 @@ impl Blobs {
         let path = self.path(digest);
         let file = self.reader(digest)?;
         let inode = |found: Metadata| (found.dev(), found.ino());
-        let read = file.metadata().map(inode).map_err(FsError::at("look at", &path))?;
+        let read = file.metadata().map(inode).map_err(FsError::at("stat", &path))?;
         let mut reader = DigestingReader::new(file);
         let mut buffer = vec![0; 1 << 16];
         while reader.read(&mut buffer).map_err(FsError::at("read", &path))? > 0 {}
@@ -210,7 +210,7 @@ impl Blobs {
     /// Gives a blob's file the present time.
     pub(crate) fn touch(&self, digest: Digest) -> Result<(), FsError> {
         let touched = self.reader(digest)?.set_modified(SystemTime::now());
-        touched.map_err(FsError::at("set the time of", &self.path(digest)))
+        touched.map_err(FsError::at("set the timestamp of", &self.path(digest)))
     }
 
     /// Returns when a blob was last touched, or came; `None` if it is not there.
@@ -227,10 +227,10 @@ impl Blobs {
     pub(crate) fn discard(&self, digest: Digest, to: &Path) -> Result<u64, FsError> {
         let path = self.path(digest);
         match fs::rename(&path, to) {
-            Ok(()) => Ok(fs::metadata(to).map_err(FsError::at("look at", to))?.len()),
+            Ok(()) => Ok(fs::metadata(to).map_err(FsError::at("stat", to))?.len()),
             // It was damaged, and whoever found out has removed it.
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(0),
-            Err(error) => Err(FsError::new("move away", &path, error)),
+            Err(error) => Err(FsError::new("move", &path, error)),
         }
     }
 }

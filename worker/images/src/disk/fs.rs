@@ -37,8 +37,8 @@ pub enum FsError {
     },
     /// What has arrived would leave too little for everything else.
     #[error(
-        "no space left for images in `{path}`: {available} {unit} are free, of which {kept} have to stay free for the rest of the \
-         node: remove unused images, or free {unit} on that file system"
+        "no space left for images in `{path}`: {available} {unit} are free, of which {kept} are reserved \
+         for the rest of the node: remove unused images, or free {unit} on that file system"
     )]
     Kept {
         /// The folder whose file system it is.
@@ -77,7 +77,7 @@ pub(crate) fn is_full(error: &io::Error) -> bool {
 /// Creates a folder that only root may enter: layers hold setuid programs that no host user should reach.
 pub(crate) fn create_private_folder(path: &Path) -> Result<(), FsError> {
     let mut builder = fs::DirBuilder::new();
-    builder.recursive(true).mode(0o700).create(path).map_err(FsError::at("create folder", path))
+    builder.recursive(true).mode(0o700).create(path).map_err(FsError::at("create directory", path))
 }
 
 /// Waits for the exclusive lock of a file, which is created if need be; dropping the file releases it.
@@ -146,7 +146,7 @@ pub(crate) fn names_in(folder: &Path) -> Result<Vec<String>, FsError> {
 
 /// Adds up what a folder takes on disk with all that is in it, in bytes; hard-linked files count once.
 pub(crate) fn size_on_disk(path: &Path) -> Result<u64, FsError> {
-    worker_files::disk_usage(path).map_err(FsError::at("look at", path))
+    worker_files::disk_usage(path).map_err(FsError::at("stat", path))
 }
 
 #[cfg(test)]

@@ -32,7 +32,7 @@ pub enum LayerError {
     },
     /// The archive unpacks to something else than the image's config says.
     #[error(
-        "layer {layer} unpacks to {got}, but the image's config says {expected}: the image is malformed, build it again"
+        "layer {layer} unpacks to {got}, but the image config expects {expected}: the image is malformed, rebuild it"
     )]
     DiffId {
         /// Digest of the archive.
@@ -44,7 +44,7 @@ pub enum LayerError {
     },
     /// The archive changed since it was stored.
     #[error(
-        "the stored archive of layer {layer} was damaged on disk and has been dropped: pull or load again"
+        "the stored archive of layer {layer} was corrupt and has been removed: pull or load the image again"
     )]
     Damaged {
         /// Digest that the archive had.
@@ -99,7 +99,7 @@ impl Layers {
         }
         let size = size_on_disk(&path)?;
         // It counts as if it came now: an image that is refused does not come layer by layer, each time that it is pulled.
-        let taken = allowance.take(size, "its end");
+        let taken = allowance.take(size, "the end");
         taken.map_err(|refused| LayerError::Unpack { layer, source: refused.into() })?;
         Ok(size)
     }
@@ -114,7 +114,7 @@ impl Layers {
         allowance: Allowance,
     ) -> Result<(), LayerError> {
         let made = scratch.fresh_path();
-        fs::create_dir(&made).map_err(FsError::at("create folder", &made))?;
+        fs::create_dir(&made).map_err(FsError::at("create directory", &made))?;
         // Not what the daemon's umask leaves: this is the root folder that containers see.
         let open_to_all = Permissions::from_mode(0o755);
         fs::set_permissions(&made, open_to_all).map_err(FsError::at("set the mode of", &made))?;
@@ -158,7 +158,7 @@ impl Layers {
     /// Moves a layer to `to` in a scratch folder.
     pub(crate) fn discard(&self, diff_id: DiffId, to: &Path) -> Result<(), FsError> {
         let path = self.path(diff_id);
-        fs::rename(&path, to).map_err(FsError::at("move away", &path))?;
+        fs::rename(&path, to).map_err(FsError::at("move", &path))?;
         remove_if_there(&self.turn(diff_id))
     }
 }

@@ -49,7 +49,7 @@ pub(crate) fn sweep(root: &Path, unused_for: Duration, now: SystemTime) -> Resul
             found.modified().is_ok_and(|at| now.duration_since(at).unwrap_or_default() >= unused_for);
         if is_old && file.try_lock().is_ok() && is_at(&file, &path) {
             fs::remove_file(&path).map_err(FsError::at("remove", &path))?;
-            debug!(path = %path.display(), "a part of a blob was removed that nobody goes on with");
+            debug!(path = %path.display(), "stale partial blob removed");
             freed += found.blocks() * 512;
         }
     }

@@ -36,7 +36,7 @@ impl Room {
             self.unchecked_inodes -= inodes;
             return Ok(());
         }
-        let found = statvfs(&self.folder).map_err(FsError::at("ask for free space of", &self.folder))?;
+        let found = statvfs(&self.folder).map_err(FsError::at("check the free space of", &self.folder))?;
         let block = found.fragment_size();
         let kept_bytes = kept(found.blocks() * block, MOST_KEPT);
         self.unchecked = self.check("bytes", found.blocks_available() * block, kept_bytes, bytes)?;
@@ -80,7 +80,7 @@ mod tests {
         room.take(1, 1).unwrap();
         let refused = room.take(u64::MAX, 0).unwrap_err().to_string();
         assert!(
-            refused.contains("have to stay free") && refused.contains("remove unused images"),
+            refused.contains("are reserved") && refused.contains("remove unused images"),
             "{refused}"
         );
     }

@@ -49,7 +49,7 @@ impl Scratch {
                 Ok(()) => break path,
                 // Another process may have the same id in another pid namespace.
                 Err(error) if error.kind() == std::io::ErrorKind::AlreadyExists => {}
-                Err(error) => return Err(FsError::new("create folder", &path, error)),
+                Err(error) => return Err(FsError::new("create directory", &path, error)),
             }
         };
         let held = File::open(&path).map_err(FsError::at("open", &path))?;
@@ -81,7 +81,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = remove_tree(&self.path) {
-            warn!(path = %self.path.display(), %error, "cannot remove scratch folder, the next start will");
+            warn!(path = %self.path.display(), %error, "cannot remove scratch directory; retrying at next start");
         }
     }
 }
@@ -94,7 +94,7 @@ pub(crate) fn sweep(root: &Path, _lock: &StoreLock) -> Result<Needs, FsError> {
         let Some(folder) = open_if_there(&path)? else { continue };
         match folder.try_lock() {
             Ok(()) => {
-                debug!(path = %path.display(), "removing what a crash left");
+                debug!(path = %path.display(), "removing leftovers from a crash");
                 remove_tree(&path).map_err(FsError::at("remove", &path))?;
             }
             Err(TryLockError::WouldBlock) => {

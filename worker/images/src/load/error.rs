@@ -19,7 +19,7 @@ pub enum LoadError {
     Archive(#[from] ArchiveError),
     /// It holds something else.
     #[error(
-        "there is no image in it, neither `index.json` nor `manifest.json`: use `docker save` or an OCI layout"
+        "the archive has neither `index.json` nor `manifest.json`: use `docker save` or an OCI layout"
     )]
     NoImage,
     /// It refers to something that it does not hold.
@@ -29,7 +29,7 @@ pub enum LoadError {
         path: String,
     },
     /// One of its lists cannot be read.
-    #[error("`{path}` in the image archive cannot be read")]
+    #[error("cannot read `{path}` in the image archive")]
     Json {
         /// The path in the archive.
         path: &'static str,
@@ -38,7 +38,7 @@ pub enum LoadError {
         source: serde_json::Error,
     },
     /// An image in it has a name that is no reference.
-    #[error("the archive names an image `{name}`")]
+    #[error("invalid image name `{name}` in the archive")]
     Name {
         /// The name.
         name: String,
@@ -47,7 +47,7 @@ pub enum LoadError {
         source: ReferenceError,
     },
     /// A manifest or index cannot be used.
-    #[error("image {image} cannot be loaded")]
+    #[error("cannot load image {image}")]
     Document {
         /// The image's name or digest.
         image: String,
@@ -56,7 +56,7 @@ pub enum LoadError {
         source: DocumentError,
     },
     /// A config cannot be used.
-    #[error("image {image} cannot be loaded")]
+    #[error("cannot load image {image}")]
     Config {
         /// The image's name or digest.
         image: String,

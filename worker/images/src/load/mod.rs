@@ -67,7 +67,7 @@ impl Core {
         if loaded.is_err()
             && let Err(error) = self.lock().map_err(StoreError::from).and_then(|lock| self.collect(lock))
         {
-            warn!(%error, "cannot collect what a failed load left, the next removal will");
+            warn!(%error, "cannot clean up after failed load; retrying at next removal");
         }
         loaded
     }

@@ -57,7 +57,7 @@ pub(crate) async fn download(
                 blocking(move || receiver.discard().map_err(PullError::from)).await?;
                 return Err(failure);
             }
-            warn!(digest = %blob.digest, error = %failure, "what came in parts, or by a mirror, is wrong: getting it anew");
+            warn!(digest = %blob.digest, error = %failure, "resumed or mirrored blob failed verification; downloading again");
             receiver = blocking(move || receiver.restarted().map_err(PullError::from)).await?;
             (is_second_go, fruitless) = (true, 0);
             continue;
@@ -67,7 +67,7 @@ pub(crate) async fn download(
             return Err(failure);
         }
         let received = receiver.size();
-        warn!(digest = %blob.digest, received, error = %failure, "transfer broke off, going on from there");
+        warn!(digest = %blob.digest, received, error = %failure, "download interrupted; resuming");
         tokio::time::sleep(FIRST_PAUSE * 2u32.pow(fruitless - 1)).await;
         is_mixed |= received > 0;
     }
@@ -89,7 +89,7 @@ async fn begin(core: Arc<Core>, scratch: Arc<Scratch>, blob: &Descriptor) -> Res
             return Ok(receiver.restarted()?);
         }
         if there > 0 {
-            debug!(%digest, there, "going on with what an earlier pull has left");
+            debug!(%digest, there, "resuming partial download from an earlier pull");
         }
         Ok(receiver)
     })
@@ -149,7 +149,7 @@ async fn transfer(
             Ok(None) => return Ok(()),
             Err(error) => {
                 // The size and digest tell what it means.
-                warn!(digest = %blob.digest, received, %error, "blob ended with an error");
+                warn!(digest = %blob.digest, received, %error, "blob download failed");
                 return Ok(());
             }
         };

@@ -68,7 +68,7 @@ impl fmt::Debug for BasicAuth {
 #[derive(Debug, thiserror::Error)]
 pub enum PullError {
     /// The registry does not have it.
-    #[error("{reference} was not found: registry {registry} says {reason}")]
+    #[error("{reference} not found in registry {registry}: {reason}")]
     NotFound {
         /// What was asked for.
         reference: Box<Reference>,
@@ -78,7 +78,7 @@ pub enum PullError {
         reason: String,
     },
     /// The registry wants other credentials.
-    #[error("registry {registry} refuses access to {reference}: check that it exists, and log in ({reason})")]
+    #[error("registry {registry} denied access to {reference}: check that it exists, and log in ({reason})")]
     Denied {
         /// What was asked for.
         reference: Box<Reference>,
@@ -88,7 +88,7 @@ pub enum PullError {
         reason: String,
     },
     /// Not the name of a registry.
-    #[error("`{registry}` is not a registry's host name with an optional port")]
+    #[error("invalid registry `{registry}`: expected HOST[:PORT]")]
     Name {
         /// What was given.
         registry: String,
@@ -97,7 +97,7 @@ pub enum PullError {
         source: ReferenceError,
     },
     /// The registry wants fewer requests.
-    #[error("registry {registry} limits how much is pulled: log in, or try again later ({reason})")]
+    #[error("pull rate limit of registry {registry} exceeded: log in, or try again later ({reason})")]
     RateLimited {
         /// Who was asked.
         registry: String,
@@ -106,8 +106,8 @@ pub enum PullError {
     },
     /// No connection, or it broke.
     #[error(
-        "cannot reach registry {registry} by {scheme}: check the image's name and this node's way there; for a registry without TLS \
-         its daemon takes --insecure-registry"
+        "cannot reach registry {registry} over {scheme}: check the image name and this node's \
+         connectivity; for a registry without TLS, start the daemon with --insecure-registry"
     )]
     Unreachable {
         /// Who was asked.
@@ -119,7 +119,7 @@ pub enum PullError {
         source: Box<OciDistributionError>,
     },
     /// The registry's answer makes no sense.
-    #[error("registry {registry} failed to deliver {reference}")]
+    #[error("cannot pull {reference} from registry {registry}")]
     Registry {
         /// What was asked for.
         reference: Box<Reference>,
@@ -130,7 +130,7 @@ pub enum PullError {
         source: Box<OciDistributionError>,
     },
     /// The registry takes nothing, or something else.
-    #[error("registry {registry} did not take {reference}")]
+    #[error("cannot push {reference} to registry {registry}")]
     NotTaken {
         /// What was sent.
         reference: Box<Reference>,
@@ -141,7 +141,7 @@ pub enum PullError {
         source: Box<OciDistributionError>,
     },
     /// A part of the image cannot be read here.
-    #[error("cannot read `{path}` of the image store", path = path.display())]
+    #[error("cannot read `{path}` in the image store", path = path.display())]
     Read {
         /// The file.
         path: PathBuf,
@@ -165,7 +165,7 @@ pub enum PullError {
         received: u64,
     },
     /// A blob did not end.
-    #[error("registry {registry} sends more than the {expected} bytes that blob {blob} should have")]
+    #[error("registry {registry} sent more than the expected {expected} bytes of blob {blob}")]
     TooLong {
         /// Who was asked.
         registry: String,
@@ -175,7 +175,7 @@ pub enum PullError {
         expected: u64,
     },
     /// Something else came than was asked for.
-    #[error("registry {registry} delivered wrong content")]
+    #[error("content from registry {registry} failed verification")]
     Digest {
         /// Who was asked.
         registry: String,
@@ -184,7 +184,7 @@ pub enum PullError {
         source: DigestMismatch,
     },
     /// The manifest cannot be used.
-    #[error("{reference} cannot be used")]
+    #[error("cannot use {reference}")]
     Document {
         /// What was asked for.
         reference: Box<Reference>,
@@ -193,7 +193,7 @@ pub enum PullError {
         source: DocumentError,
     },
     /// The config cannot be used.
-    #[error("{reference} cannot be used")]
+    #[error("cannot use {reference}")]
     Config {
         /// What was asked for.
         reference: Box<Reference>,
@@ -202,7 +202,7 @@ pub enum PullError {
         source: ConfigError,
     },
     /// What came is no list of tags.
-    #[error("registry {registry} does not say which tags {image} has")]
+    #[error("cannot list the tags of {image} in registry {registry}")]
     Tags {
         /// The image's name.
         image: String,
@@ -214,7 +214,7 @@ pub enum PullError {
     },
     /// The newest may be among the others.
     #[error(
-        "registry {registry} has more than {count} tags of {image}, too many to look for the newest one: name a tag instead"
+        "registry {registry} has more than {count} tags of {image}, too many to search for the newest: specify a tag instead"
     )]
     TooManyTags {
         /// The image's name.

@@ -116,8 +116,8 @@ impl Registry {
         let (mirror, reference) = (mirror.name(), &self.reference);
         match error {
             // Mirrors have what somebody wanted before.
-            PullError::NotFound { .. } => debug!(%mirror, %reference, "a mirror does not have the image"),
-            error => warn!(%mirror, %reference, %error, "a mirror is of no use, asking the next"),
+            PullError::NotFound { .. } => debug!(%mirror, %reference, "image not found on mirror"),
+            error => warn!(%mirror, %reference, %error, "mirror failed; trying the next"),
         }
     }
 

@@ -72,7 +72,7 @@ pub(crate) async fn obtain(
     let token = answer.and_then(|answer| answer.token.or(answer.access_token));
     // What came instead may be half a token.
     let none =
-        || OciDistributionError::RegistryTokenDecodeError(format!("there is none in what {realm} says"));
+        || OciDistributionError::RegistryTokenDecodeError(format!("no token in the response from {realm}"));
     token.map(RequestAuth::Token).ok_or_else(none)
 }
 

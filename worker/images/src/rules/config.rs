@@ -11,7 +11,7 @@ use super::platform::Platform;
 #[derive(Debug, thiserror::Error)]
 pub enum ConfigError {
     /// Not JSON, or not of the expected shape.
-    #[error("the image config cannot be read")]
+    #[error("invalid image config")]
     Json(#[source] serde_json::Error),
 }
 

@@ -11,7 +11,7 @@ use sha2::{Digest as _, Sha256};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DigestError {
     /// The algorithm is not the one every registry and builder uses.
-    #[error("digest `{text}` does not use sha256, the only algorithm that is supported")]
+    #[error("digest `{text}` does not use sha256, the only supported algorithm")]
     Algorithm {
         /// What was given.
         text: String,
@@ -27,7 +27,7 @@ pub enum DigestError {
 /// Reports content that is not what its digest promised.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{what} has digest {got}, but {expected} was expected: the content was altered or damaged, get it again"
+    "{what} has digest {got}, but {expected} was expected: the content was altered or corrupted, fetch it again"
 )]
 pub struct DigestMismatch {
     /// The content, in words.

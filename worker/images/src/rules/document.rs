@@ -35,7 +35,7 @@ const LAYER_TYPES: [&str; 4] = [
 #[derive(Debug, thiserror::Error)]
 pub enum DocumentError {
     /// Not JSON, or not of the expected shape.
-    #[error("the manifest cannot be read")]
+    #[error("invalid manifest")]
     Json(#[source] serde_json::Error),
     /// A format that has not been written by any tool for years.
     #[error(
@@ -58,7 +58,7 @@ pub enum DocumentError {
         media_type: String,
     },
     /// An image, or something else, where a plugin is asked for.
-    #[error("the manifest describes `{media_type}`, which is not a plugin for docker")]
+    #[error("the manifest describes `{media_type}`, which is not a Docker plugin")]
     NotAPlugin {
         /// The type of its config.
         media_type: String,
@@ -78,7 +78,7 @@ pub enum DocumentError {
         found: usize,
     },
     /// Manifest and config disagree.
-    #[error("the manifest lists {manifest} layers, but its config {config}: the image is malformed")]
+    #[error("the manifest lists {manifest} layers, but its config lists {config}: the image is malformed")]
     LayerCount {
         /// Layers in the manifest.
         manifest: usize,

@@ -15,7 +15,7 @@ pub(crate) const OCI_NAME: &str = "org.opencontainers.image.ref.name";
 
 /// Reports a name in an archive that is no reference.
 #[derive(Debug, thiserror::Error)]
-#[error("the archive names an image `{name}`")]
+#[error("invalid image name `{name}` in the archive")]
 pub struct NameError {
     pub name: String,
     #[source]

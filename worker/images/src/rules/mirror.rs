@@ -19,7 +19,7 @@ pub struct Mirror {
 /// Reports a text that names no mirror.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{text}` is not a mirror: write https://HOST[:PORT] for one of docker.io, REGISTRY=https://HOST[:PORT] for one of another registry"
+    "invalid mirror `{text}`: expected https://HOST[:PORT] for docker.io, or REGISTRY=https://HOST[:PORT] for another registry"
 )]
 pub struct MirrorError {
     /// What was given.
@@ -79,7 +79,7 @@ mod tests {
             "=https://m.example",
         ] {
             let refused = text.parse::<Mirror>().unwrap_err().to_string();
-            assert!(refused.contains("write https://HOST[:PORT]"), "{text}: {refused}");
+            assert!(refused.contains("expected https://HOST[:PORT]"), "{text}: {refused}");
         }
     }
 }

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 /// Reports that nothing on offer runs on this node.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{image} has no variant for {wanted}; there is {}: build it for this platform or place it on such a node",
+    "{image} has no variant for {wanted} (available: {}): build it for this platform or schedule it on a matching node",
     list(offered)
 )]
 pub struct PlatformError {
@@ -21,7 +21,7 @@ pub struct PlatformError {
 
 fn list(platforms: &[Platform]) -> String {
     if platforms.is_empty() {
-        return "none at all".to_owned();
+        return "none".to_owned();
     }
     let names: Vec<String> = platforms.iter().map(Platform::to_string).collect();
     names.join(", ")
@@ -169,8 +169,8 @@ mod tests {
         let error = choose(&platform("linux/amd64"), "app:1", offers).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "app:1 has no variant for linux/amd64; there is linux/arm64/v8, windows/amd64: \
-             build it for this platform or place it on such a node"
+            "app:1 has no variant for linux/amd64 (available: linux/arm64/v8, windows/amd64): \
+             build it for this platform or schedule it on a matching node"
         );
     }
 

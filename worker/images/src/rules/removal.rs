@@ -30,7 +30,7 @@ pub enum Refusal {
         container: String,
     },
     /// A stopped container, or another daemon's, needs the image.
-    #[error("image {id} is used by {container}: remove that first, or force the removal")]
+    #[error("image {id} is used by {container}: remove it first, or force the removal")]
     Used {
         /// The image.
         id: ImageId,
@@ -38,7 +38,7 @@ pub enum Refusal {
         container: String,
     },
     /// An id that stands for several names.
-    #[error("image {id} has several names: give the one to remove, or force the removal of all")]
+    #[error("image {id} has several names: specify the one to remove, or force the removal of all")]
     Shared {
         /// The image.
         id: ImageId,

@@ -14,7 +14,7 @@ use crate::rules::index::{Index, VERSION};
 #[derive(Debug, thiserror::Error)]
 pub enum CatalogError {
     /// It holds something else.
-    #[error("the index `{path}` of the image store is damaged: remove it and load or pull the images again")]
+    #[error("the image store index `{path}` is corrupt: remove it and load or pull the images again")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -23,7 +23,7 @@ pub enum CatalogError {
         source: serde_json::Error,
     },
     /// A later program wrote it.
-    #[error("the index `{path}` has format {found}, this program knows up to {VERSION}: update this daemon")]
+    #[error("the index `{path}` has format {found}, but this version supports up to {VERSION}: upgrade this daemon")]
     Newer {
         /// The file.
         path: PathBuf,
@@ -64,7 +64,7 @@ impl Catalog {
             Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(Arc::default()),
             Err(error) => return Err(FsError::new("open", &self.path, error).into()),
         };
-        let found = file.metadata().map_err(FsError::at("look at", &self.path))?;
+        let found = file.metadata().map_err(FsError::at("stat", &self.path))?;
         let inode = (found.dev(), found.ino());
         if let Some(known) = known.as_ref().filter(|known| known.inode == inode) {
             return Ok(known.index.clone());

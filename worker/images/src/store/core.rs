@@ -179,7 +179,7 @@ impl Core {
 
     pub(crate) fn disk_usage(&self) -> Result<DiskUsage, StoreError> {
         let free = nix::sys::statvfs::statvfs(&self.root);
-        let free = free.map_err(FsError::at("ask for free space of", &self.root))?;
+        let free = free.map_err(FsError::at("check the free space of", &self.root))?;
         Ok(DiskUsage {
             blobs: size_on_disk(&self.root.join("blobs"))?,
             layers: size_on_disk(&self.root.join("layers"))?,

@@ -36,13 +36,13 @@ use crate::unpack::limits::Limits;
 #[derive(Debug, thiserror::Error)]
 pub enum StoreError {
     /// There is no such image.
-    #[error("no image `{query}` in the store: load or pull it first")]
+    #[error("image `{query}` not found in the store: load or pull it first")]
     NotFound {
         /// What was asked for.
         query: String,
     },
     /// The beginning of several ids.
-    #[error("`{query}` is the beginning of several image ids, give more digits: {}", list(matches))]
+    #[error("image id prefix `{query}` is ambiguous, use a longer prefix: {}", list(matches))]
     Ambiguous {
         /// What was asked for.
         query: String,
@@ -51,7 +51,7 @@ pub enum StoreError {
     },
     /// A name for a hold that cannot be a file's name.
     #[error(
-        "`{owner}` cannot own a hold: use 1 to 128 letters, digits, `-`, `_` or `.`, not starting with `.`"
+        "invalid hold owner `{owner}`: expected 1 to 128 letters, digits, `-`, `_` or `.`, not starting with `.`"
     )]
     Owner {
         /// What was given.
@@ -66,7 +66,7 @@ pub enum StoreError {
         layer: DiffId,
     },
     /// A hold holds something else.
-    #[error("hold `{path}` is damaged: remove it if its container is gone")]
+    #[error("hold `{path}` is corrupt: remove it if its container no longer exists")]
     HoldDamaged {
         /// The file.
         path: PathBuf,
@@ -75,7 +75,7 @@ pub enum StoreError {
         source: serde_json::Error,
     },
     /// The config of an image cannot be used.
-    #[error("image {id} cannot be used")]
+    #[error("cannot use image {id}")]
     Config {
         /// The image.
         id: ImageId,

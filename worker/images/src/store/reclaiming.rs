@@ -39,7 +39,7 @@ impl Core {
     pub(crate) fn note_use(&self, id: ImageId) {
         // Only the order depends on it in which images go.
         if let Err(error) = self.blobs.touch(id.0) {
-            debug!(%id, %error, "use of an image is not noted");
+            debug!(%id, %error, "cannot record image use");
         }
     }
 }

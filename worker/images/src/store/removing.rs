@@ -39,7 +39,7 @@ pub struct Pruned {
 #[derive(Debug, thiserror::Error)]
 pub enum RemoveError {
     /// There is no such image.
-    #[error("no image `{query}`: see the list of images for names and ids")]
+    #[error("image `{query}` not found: list the images to see their names and ids")]
     NotFound {
         /// What was asked for.
         query: String,

@@ -69,7 +69,7 @@ impl Core {
         let mut archive = Builder::new(archive);
         for blob in needs.blobs {
             let content = self.blobs.reader(blob)?;
-            let size = content.metadata().map_err(FsError::at("look at", &self.blobs.path(blob)))?.len();
+            let size = content.metadata().map_err(FsError::at("stat", &self.blobs.path(blob)))?.len();
             add(&mut archive, &blob_path(blob), size, content)?;
         }
         for (path, bytes) in documents(&images) {

@@ -94,7 +94,7 @@ fn all_layers_of_an_image_share_what_they_may_have_beyond_their_ratio() {
     load(&[empty("a")]).unwrap();
     match load(&[empty("a"), empty("b")]) {
         Err(LoadError::Layer(LayerError::Unpack { source: UnpackError::Archive(bomb), .. })) => {
-            assert!(bomb.to_string().contains("more than 10 times that, at entry `b`"), "{bomb}");
+            assert!(bomb.to_string().contains("ratio limit of 10 at entry `b`"), "{bomb}");
         }
         other => panic!("{other:?}"),
     }

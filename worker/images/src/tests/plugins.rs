@@ -26,7 +26,7 @@ async fn a_plugin_has_no_name_among_images_and_stays_while_it_is_held() {
     assert!(std::error::Error::source(&*refused).unwrap().to_string().contains("not a container image"));
     let image = registry.reference("array:image");
     let refused = store.pull(&image, &as_plugin, |_| {}).await.unwrap_err();
-    assert!(std::error::Error::source(&*refused).unwrap().to_string().contains("not a plugin"));
+    assert!(std::error::Error::source(&*refused).unwrap().to_string().contains("not a Docker plugin"));
 
     assert_eq!(plugin_config(&reference, &options).await.unwrap().as_bytes(), plugin.config);
     let pulled = store.pull(&reference, &as_plugin, |_| {}).await.unwrap();

@@ -264,7 +264,7 @@ async fn an_unknown_image_is_answered_with_who_was_asked_and_why() {
     let address = registry.address;
     assert_eq!(
         error.to_string(),
-        format!("{address}/app:none was not found: registry {address} says manifest unknown")
+        format!("{address}/app:none not found in registry {address}: manifest unknown")
     );
     drop(registry);
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
@@ -272,7 +272,7 @@ async fn an_unknown_image_is_answered_with_who_was_asked_and_why() {
     drop(listener);
     let error = pull_error(&store, &format!("{silent}/app").parse().unwrap()).await;
     assert!(matches!(&*error, PullError::Unreachable { scheme: "http", .. }), "{error:?}");
-    assert!(error.to_string().contains("check the image's name"), "{error}");
+    assert!(error.to_string().contains("check the image name"), "{error}");
 }
 
 #[tokio::test]

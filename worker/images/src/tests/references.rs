@@ -54,11 +54,11 @@ fn a_wrong_reference_is_answered_with_what_would_be_right() {
     assert_eq!(refusal(""), ReferenceError::Empty);
     assert_eq!(
         refusal("ghcr.io/Me/App:1").to_string(),
-        "repository names are lowercase: write `ghcr.io/me/app:1` instead of `ghcr.io/Me/App:1`"
+        "repository names must be lowercase: use `ghcr.io/me/app:1` instead of `ghcr.io/Me/App:1`"
     );
     assert_eq!(
         refusal("https://ghcr.io/a").to_string(),
-        "image reference `https://ghcr.io/a` is a URL: leave out `https://`"
+        "image reference `https://ghcr.io/a` is a URL: omit `https://`"
     );
     assert!(matches!(refusal(&"a".repeat(64)), ReferenceError::Id { .. }));
     assert!(matches!(refusal("a:b c"), ReferenceError::Tag { tag, .. } if tag == "b c"));

@@ -249,7 +249,7 @@ fn an_archive_that_is_made_to_fill_the_disk_is_refused_before_it_does() {
     let limits = Limits { ratio: 100, surplus: 1 << 20, ..Limits::default() };
     let place = UnpackDir::new();
     let refused = place.unpack_within(&bomb, &limits).unwrap_err().to_string();
-    assert!(refused.contains("more than 100 times that, at entry `zeros`"), "{refused}");
+    assert!(refused.contains("ratio limit of 100 at entry `zeros`"), "{refused}");
     let written = place.look("zeros").len();
     let allowed = bomb.len() as u64 * limits.ratio + limits.surplus;
     assert!(written <= allowed, "{written} bytes are more than is allowed");

@@ -62,7 +62,7 @@ impl Allowance {
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// It ends early.
-    #[error("the archive is truncated at {place}: get it again")]
+    #[error("the archive is truncated at {place}: fetch it again")]
     Truncated {
         /// The entry that was being read, in words.
         place: String,
@@ -71,7 +71,7 @@ pub enum ArchiveError {
         source: io::Error,
     },
     /// It cannot be read or decompressed.
-    #[error("the archive cannot be read at {place}")]
+    #[error("cannot read the archive at {place}")]
     Unreadable {
         /// The entry that was being read, in words.
         place: String,
@@ -80,7 +80,7 @@ pub enum ArchiveError {
         source: io::Error,
     },
     /// It is something else altogether.
-    #[error("it is no tar archive, neither plain nor compressed by gzip or zstd")]
+    #[error("not a tar archive: expected plain, gzip or zstd")]
     NotTar,
     /// It is no well-formed tar archive.
     #[error("the archive is corrupt at {place}: {reason}")]
@@ -102,8 +102,8 @@ pub enum ArchiveError {
     },
     /// It is much larger than what came, as archives are that are made to fill disks.
     #[error(
-        "the archive has {packed} bytes and unpacks to more than {ratio} times that, at {place}: the image is hostile, or built \
-         with large empty files"
+        "the archive of {packed} bytes exceeds the compression ratio limit of {ratio} at {place}: the \
+         image is malicious, or contains large empty files"
     )]
     Inflated {
         /// The entry that was being read, in words.

@@ -40,7 +40,7 @@ pub enum UnpackError {
     #[error(transparent)]
     Archive(#[from] ArchiveError),
     /// An entry would end up outside of the layer.
-    #[error("entry `{entry}` is refused because {reason}: the image is malformed or hostile")]
+    #[error("entry `{entry}` is rejected because {reason}: the image is malformed or malicious")]
     Escape {
         /// The entry's name.
         entry: String,
@@ -48,7 +48,7 @@ pub enum UnpackError {
         reason: &'static str,
     },
     /// An entry cannot be made.
-    #[error("cannot make entry `{entry}`")]
+    #[error("cannot create entry `{entry}`")]
     Entry {
         /// The entry's name.
         entry: String,
@@ -72,7 +72,7 @@ pub(crate) fn unpack(
         root,
         tree: Tree::open(root).map_err(FsError::at("open", root))?,
         folder_times: FolderTimes::within(root)
-            .map_err(FsError::at("make a file for the times of folders in", root))?,
+            .map_err(FsError::at("create a file for directory timestamps in", root))?,
         buffer: vec![0; 1 << 16],
         room: Room::on(root),
     };
@@ -82,7 +82,7 @@ pub(crate) fn unpack(
     }
     stream.drain()?;
     let Unpacker { tree, folder_times, .. } = unpacker;
-    Ok(folder_times.set(&tree).map_err(FsError::at("set the times of folders in", root))?)
+    Ok(folder_times.set(&tree).map_err(FsError::at("set directory timestamps in", root))?)
 }
 
 struct Unpacker<'a> {
@@ -124,7 +124,7 @@ impl Unpacker<'_> {
         stream: &TarStream<R>,
     ) -> Result<(), UnpackError> {
         if member.kind != Kind::Folder {
-            return Err(stream.corrupt("the root of a layer must be a folder").into());
+            return Err(stream.corrupt("the root of a layer must be a directory").into());
         }
         let spot = self.tree.root_spot().map_err(|errno| self.explain(errno.into(), entry))?;
         self.dress(&spot, member, Path::new("")).map_err(|error| self.explain(error, entry))
@@ -236,11 +236,11 @@ impl Unpacker<'_> {
         match error.raw_os_error().map(Errno::from_raw) {
             Some(Errno::EXDEV) => UnpackError::Escape {
                 entry,
-                reason: "it passes through a symbolic link that leads out of the layer",
+                reason: "it follows a symbolic link out of the layer",
             },
             Some(Errno::ELOOP) => UnpackError::Escape {
                 entry,
-                reason: "it passes through symbolic links that lead in a circle",
+                reason: "it follows a symbolic link loop",
             },
             _ => UnpackError::Entry { entry, source: error },
         }
@@ -262,12 +262,12 @@ fn make_node(spot: &Spot, member: &Member) -> nix::Result<()> {
 fn set_xattr(spot: &Spot, name: &OsStr, value: &[u8], path: &Path) -> io::Result<()> {
     // These steer overlayfs itself. From an image they could join it to files it has no right to.
     if name.as_bytes().starts_with(b"trusted.") {
-        warn!(path = %path.display(), name = %name.display(), "image sets a trusted attribute, left out");
+        warn!(path = %path.display(), name = %name.display(), "skipped trusted xattr in image");
         return Ok(());
     }
     match spot.set_xattr(name, value) {
         Err(error) if error.raw_os_error() == Some(Errno::ENOTSUP as i32) => {
-            warn!(path = %path.display(), name = %name.display(), "file system has no such attributes, left out");
+            warn!(path = %path.display(), name = %name.display(), "skipped xattr that the file system does not support");
             Ok(())
         }
         done => done,

@@ -23,10 +23,10 @@ pub(crate) fn relative(path: &[u8]) -> Result<PathBuf, &'static str> {
 /// Checks a single name.
 pub(crate) fn plain_name(name: &[u8]) -> Result<OsString, &'static str> {
     match name {
-        b"" | b"." => Err("a name in it is empty"),
-        b".." => Err("`..` in it leads out of its folder"),
-        _ if name.contains(&b'/') || name.contains(&0) => Err("a name in it holds a slash or a zero byte"),
-        _ if name.len() > MAX_NAME => Err("a name in it is longer than 255 bytes"),
+        b"" | b"." => Err("a path component is empty"),
+        b".." => Err("`..` in it escapes its directory"),
+        _ if name.contains(&b'/') || name.contains(&0) => Err("a path component contains a slash or a NUL byte"),
+        _ if name.len() > MAX_NAME => Err("a path component is longer than 255 bytes"),
         _ => Ok(OsString::from_vec(name.to_vec())),
     }
 }

@@ -81,7 +81,7 @@ impl<R: Read> TarStream<R> {
                 return Err(if is_first && !header::has_magic(header) {
                     ArchiveError::NotTar
                 } else {
-                    self.corrupt("the checksum of a header is wrong")
+                    self.corrupt("header checksum mismatch")
                 });
             }
             let numbers = Numbers::read(header).map_err(|reason| self.corrupt(reason))?;
@@ -100,7 +100,7 @@ impl<R: Read> TarStream<R> {
             }
         }
         match preface {
-            Some(_) => Err(self.corrupt("the last header announces an entry that does not follow")),
+            Some(_) => Err(self.corrupt("the last header has no entry after it")),
             None => Ok(None),
         }
     }

@@ -12,25 +12,27 @@ use crate::sysctl::SysctlError;
 #[derive(Debug, Error)]
 pub enum MacvlanError {
     /// The network is of another kind.
-    #[error("network {0} is not on a link of the nodes")]
+    #[error("network {0} is not a macvlan network")]
     OtherKind(NetworkId),
     /// The node has no such link.
     #[error(
-        "this node has no link {parent}: make it, or keep the service's tasks to nodes that have it by a label and --constraint node.labels.NAME==VALUE"
+        "parent interface {parent} not found on this node: create it, or label the nodes that have it and \
+         use --constraint node.labels.NAME==VALUE"
     )]
     NoParent {
         /// The link.
         parent: String,
     },
     /// The link is switched off.
-    #[error("this node's link {parent} is down: switch it on with `ip link set {parent} up`")]
+    #[error("parent interface {parent} is down on this node: run `ip link set {parent} up`")]
     ParentDown {
         /// The link.
         parent: String,
     },
     /// The network asks for packets that the link does not take.
     #[error(
-        "the network asks for packets of {asked} bytes, and this node's link {parent} takes {mtu} only: raise the link's MTU, or make the network without -o mtu"
+        "the network requests an MTU of {asked}, but parent interface {parent} on this node has {mtu}: \
+         raise the interface's MTU, or create the network without -o mtu"
     )]
     ParentTooSmall {
         /// The link.
@@ -42,10 +44,10 @@ pub enum MacvlanError {
     },
     /// Something else has the link.
     #[error(
-        "this node's link {parent} is in use: {}",
+        "parent interface {parent} is in use on this node: {}",
         match mode {
-            MacvlanMode::Passthru => "with macvlan_mode=passthru it takes one container only, so have one task on each node",
-            _ => "one that is part of a bridge or bond, or that a container has by macvlan_mode=passthru, takes no others",
+            MacvlanMode::Passthru => "macvlan_mode=passthru allows only one container, so run one task per node",
+            _ => "an interface that is part of a bridge or bond, or used with macvlan_mode=passthru, cannot be shared",
         }
     )]
     ParentBusy {
@@ -55,7 +57,7 @@ pub enum MacvlanError {
         mode: MacvlanMode,
     },
     /// The kernel did not do what was asked.
-    #[error("cannot {verb} network {network} on this node's link {parent}")]
+    #[error("cannot {verb} network {network} on parent interface {parent}")]
     Failed {
         /// `join` and so on.
         verb: &'static str,
@@ -68,7 +70,7 @@ pub enum MacvlanError {
         source: MacvlanFault,
     },
     /// The node's links cannot be listed or removed.
-    #[error("cannot {verb} the links that networks of this node are on")]
+    #[error("cannot {verb} the macvlan parent interfaces of this node")]
     Links {
         /// `list` or `remove`.
         verb: &'static str,

@@ -54,17 +54,17 @@ impl Parents<'_> {
         parent: &ParentLink,
     ) -> Result<Vec<String>, MacvlanError> {
         let found = self.links.find(parent.as_str()).await;
-        let found = found.map_err(|source| failed("examine", network, parent, source))?;
+        let found = found.map_err(|source| failed("inspect", network, parent, source))?;
         Ok(match found {
             None => vec![format!("the link {parent} is missing")],
-            Some(link) if !link.up => vec![format!("the link {parent} is switched off")],
+            Some(link) if !link.up => vec![format!("the link {parent} is down")],
             Some(_) => Vec::new(),
         })
     }
 
     async fn make_vlan(&self, network: NetworkId, parent: &ParentLink) -> Result<Link, MacvlanError> {
         let missing = |name: &str| MacvlanError::NoParent { parent: name.to_owned() };
-        let failed = |source: LinkError| failed("make a VLAN for", network, parent, source);
+        let failed = |source: LinkError| failed("create a VLAN for", network, parent, source);
         let (base, number) = parent.vlan().ok_or_else(|| missing(parent.as_str()))?;
         let below = self.links.find(base).await.map_err(failed)?.ok_or_else(|| missing(base))?;
         let link: LinkMessage =
@@ -81,7 +81,7 @@ impl Parents<'_> {
         parent: &ParentLink,
         link: &Link,
     ) -> Result<Link, MacvlanError> {
-        let failed = |fault: MacvlanFault| failed("make a VLAN for", network, parent, fault);
+        let failed = |fault: MacvlanFault| failed("create a VLAN for", network, parent, fault);
         let host = Namespace::open(self.links.namespace()).map_err(|error| failed(error.into()))?;
         let settings = keep_host_off(&link.name);
         sysctl::apply(&host, settings).await.map_err(|error| failed(error.into()))?;
@@ -91,7 +91,7 @@ impl Parents<'_> {
             self.links.expect(&link.name).await
         };
         let link = switched_on.await.map_err(|error| failed(error.into()))?;
-        info!(%network, link = %parent, "vlan made");
+        info!(%network, link = %parent, "vlan created");
         Ok(link)
     }
 

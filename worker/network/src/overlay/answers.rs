@@ -58,17 +58,17 @@ impl Publisher<'_> {
                     && route.mtu == Some(self.mtu)
             };
             if !routes.iter().any(is_limited) {
-                told.push(format!("its {family} default route is for packets of any size"));
+                told.push(format!("its {family} default route has the wrong MTU"));
             }
             if !routes.iter().any(|route| leads_back(route, ANSWERS_TABLE)) {
-                told.push(format!("its route of {family} answers to clients is missing"));
+                told.push(format!("its {family} reply route is missing"));
             }
             if !links.has_mark_rule(held.address.is_ipv6(), ANSWERS).await? {
-                told.push(format!("its rule that routes {family} answers to clients is missing"));
+                told.push(format!("its {family} policy rule for replies is missing"));
             }
         }
         if !pairs.is_empty() && rules_of(&namespace).await? != inside::sizes(&pairs) {
-            told.push(format!("its nft table {} is not as it was made", inside::TABLE));
+            told.push(format!("its nft table {} was modified", inside::TABLE));
         }
         let task = self.task;
         Ok(told.into_iter().map(|said| format!("the container of task {task}: {said}")).collect())

@@ -36,7 +36,7 @@ impl Overlay {
     pub(crate) async fn audit(&mut self, ground: Ground<'_>) -> Result<Findings, OverlayError> {
         let desired = self.desired(ground).await?;
         let network = self.network;
-        self.look(ground, desired.as_ref()).await.map_err(OverlayError::failed("examine", network))
+        self.look(ground, desired.as_ref()).await.map_err(OverlayError::failed("inspect", network))
     }
 
     /// Puts back what is not as it should be, and what could not be made before; tells what it was.
@@ -79,7 +79,7 @@ impl Overlay {
     pub(crate) async fn repair_inside(&mut self, ground: Ground<'_>) -> Result<(), OverlayError> {
         let mut undone = Vec::new();
         for publisher in self.publishers() {
-            let failed = OverlayError::failed("look after a container of", self.network);
+            let failed = OverlayError::failed("repair a container of", self.network);
             let told = match publisher.differences(ground).await {
                 Ok(told) if !told.is_empty() => publisher.put_back(ground).await.map(|()| told),
                 told => told,
@@ -112,13 +112,13 @@ impl Overlay {
     pub(crate) async fn inspect(&mut self, ground: Ground<'_>) -> Result<Inspection, OverlayError> {
         let mut differences = self.audit(ground).await?.all();
         for publisher in self.publishers() {
-            let failed = OverlayError::failed("examine a container of", self.network);
+            let failed = OverlayError::failed("inspect a container of", self.network);
             differences.extend(publisher.differences(ground).await.map_err(failed)?);
         }
         if self.table.is_some() && self.applied.kernel().is_none() {
-            differences.push("it is not set up as the managers say".to_owned());
+            differences.push("it does not match the desired state".to_owned());
         }
-        let refused = |reason: &str| format!("it refuses connections to services without tasks: {reason}");
+        let refused = |reason: &str| format!("it rejects connections to services without tasks: {reason}");
         differences.extend(self.holding.fault().map(refused));
         Ok(Inspection { differences, repairs: self.journal.repairs() })
     }
@@ -127,7 +127,7 @@ impl Overlay {
     pub(crate) fn put_in_place(&mut self) -> Result<(), OverlayError> {
         let Some(sandbox) = &self.sandbox else { return Ok(()) };
         let put = sandbox.namespace.ensure_in_place();
-        if put.map_err(OverlayError::failed("put back the namespace of", self.network))? {
+        if put.map_err(OverlayError::failed("restore the namespace of", self.network))? {
             self.journal.note(&self.network, &[lost_namespace()]);
         }
         Ok(())
@@ -176,7 +176,7 @@ impl Overlay {
         if let Some(rules) = &mut self.applied.rules {
             findings.rules = rules.differences(&sandbox.namespace).await?;
             if is_other {
-                findings.rules.push("its rules are not those that the managers ask for".to_owned());
+                findings.rules.push("its rules do not match the desired state".to_owned());
             }
         }
         if let Some(table) = &mut self.holding.loaded {

@@ -18,7 +18,7 @@ use crate::sysctl::SysctlError;
 #[derive(Debug, Error)]
 pub enum OverlayError {
     /// The daemon has an id that no cluster gave it.
-    #[error("`{id}` is no id of a cluster's node, so it takes part in no network: join a cluster first")]
+    #[error("`{id}` is not a cluster node id, so the node cannot join networks: join a cluster first")]
     Node {
         /// The id.
         id: String,
@@ -27,7 +27,7 @@ pub enum OverlayError {
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// A task is to join a network nothing is known of.
-    #[error("task {task} cannot join network {network} yet: the managers have not told this node of it")]
+    #[error("task {task} cannot join network {network} yet: this node has not received the network from the managers")]
     Unknown {
         /// The task.
         task: TaskId,
@@ -36,7 +36,8 @@ pub enum OverlayError {
     },
     /// The data path's address is none of this host's.
     #[error(
-        "network {network} cannot be set up: no link of this host has {address}, where the other nodes send its packets to; give the daemon an address of one of its links for the data path"
+        "cannot set up network {network}: no interface on this host has the data path address {address}; \
+         start the daemon with a data path address of this host"
     )]
     NoDataPath {
         /// The network.
@@ -46,7 +47,8 @@ pub enum OverlayError {
     },
     /// Another VXLAN device of the host has the network's number.
     #[error(
-        "network {network} cannot have the VXLAN number {vni} on this host, another device has it: stop the other daemon or program, or run this one in a network namespace of its own"
+        "cannot use VNI {vni} for network {network}: another VXLAN device on this host has it; stop the \
+         other daemon or process, or run this daemon in its own network namespace"
     )]
     VniTaken {
         /// The network.
@@ -55,7 +57,7 @@ pub enum OverlayError {
         vni: u32,
     },
     /// What something else changed is still so after it was put back.
-    #[error("what something else changed of network {network} could not be put back: {differences}")]
+    #[error("cannot repair drift in network {network}: {differences}")]
     Stays {
         /// The network.
         network: NetworkId,
@@ -74,14 +76,14 @@ pub enum OverlayError {
         source: OverlayFault,
     },
     /// The ports that an earlier daemon answered for lead nowhere, and cannot be taken back.
-    #[error("cannot take back the ports that every node answers for, which lead nowhere any more")]
+    #[error("cannot remove stale ingress ports")]
     Gate {
         /// What failed.
         #[source]
         source: Box<OverlayFault>,
     },
     /// The folder of sandboxes cannot be read.
-    #[error("cannot find the networks of this node")]
+    #[error("cannot list the networks of this node")]
     Folder {
         /// What failed.
         #[source]

@@ -95,7 +95,7 @@ impl Holding {
             // Who is held by an earlier table would wait for nothing. Where this fails too there is none.
             drop(ground.nft.load(sandbox, &hold.table, hold.removal()).await);
             if before.as_ref() != Some(&tried) {
-                warn!(reason, "this node refuses connections to services without tasks, and has none start");
+                warn!(reason, "cannot hold connections to services without tasks; rejecting them without waking the service");
             }
         }
         self.tried = Some(tried);
@@ -163,7 +163,7 @@ async fn listen(socket: TokioSocket, hold: watch::Receiver<Option<Hold>>, awaite
             // More was told than there is room for. Clients try again.
             Err(error) if is(&error, Errno::ENOBUFS) => {}
             Err(error) => {
-                warn!(%error, "clients that wait for services without tasks are not noticed any more");
+                warn!(%error, "cannot detect clients waiting for services without tasks");
                 return;
             }
         }

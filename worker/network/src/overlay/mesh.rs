@@ -122,7 +122,7 @@ pub(crate) async fn remove(ground: Ground<'_>) -> Result<(), OverlayFault> {
             forget(host, [ConntrackQuery::Any].into(), uplink, BTreeSet::new()).await?;
         }
         host.links.delete(&link.name).await?;
-        info!("no port is published on every node any more");
+        info!("last ingress port removed");
     }
     Ok(())
 }

@@ -58,7 +58,7 @@ impl Overlays {
                 Ok(None) => {}
                 Err(error) => {
                     // The others are not to suffer. It is set up as a new one would be, once the managers tell of it.
-                    warn!(%network, %error, reason = ?error.source(), "network could not be taken over");
+                    warn!(%network, %error, reason = ?error.source(), "cannot recover network");
                     networks.insert(network, Overlay::new(network));
                 }
             }
@@ -83,7 +83,7 @@ impl Overlays {
         for network in self.list() {
             let entry = self.lock(network).await;
             let Some(sandbox) = &entry.sandbox else { continue };
-            if mesh::is_linked(sandbox).await.map_err(OverlayError::failed("examine", network))? {
+            if mesh::is_linked(sandbox).await.map_err(OverlayError::failed("inspect", network))? {
                 return Ok(());
             }
         }
@@ -136,7 +136,7 @@ impl Overlays {
         let before = overlay.containers.insert(task, Container { number, interface });
         if let Err(error) = overlay.settle(ground).await {
             if let Err(error) = overlay.let_go(task, ground).await {
-                warn!(%task, %network, %error, "a failed join could not be taken back");
+                warn!(%task, %network, %error, "cannot roll back failed join");
             }
             return Err(error);
         }

@@ -65,7 +65,7 @@ impl<'a> Hands<'a> {
         match step {
             Step::AddTunnel(tunnel) => {
                 tunnel::add(network, &self.host.links, self.sandbox, tunnel).await?;
-                self.raise_tunnel().await.map_err(OverlayError::failed("raise the tunnel of", network))
+                self.raise_tunnel().await.map_err(OverlayError::failed("bring up the tunnel of", network))
             }
             step => self.change(network, step).await.map_err(OverlayError::failed("set up", network)),
         }
@@ -115,7 +115,7 @@ impl<'a> Hands<'a> {
                 let is_stale = move |flow: &Flow| flow.is_stale(&plan.desired().rules);
                 let forgotten = conntrack::forget(self.sandbox, sought.clone(), is_stale).await?;
                 if !forgotten.is_empty() {
-                    info!(%network, connections = forgotten.len(), "connections to lost backends forgotten");
+                    info!(%network, connections = forgotten.len(), "conntrack entries of removed backends flushed");
                     self.reset_clients(forgotten).await;
                 }
             }
@@ -141,7 +141,7 @@ impl<'a> Hands<'a> {
         };
         if let Err(error) = reset.await {
             let error: &(dyn Error + 'static) = &error;
-            warn!(network = %self.info.id, error, "clients that wait for lost backends are not told");
+            warn!(network = %self.info.id, error, "cannot reset clients of removed backends");
         }
     }
 

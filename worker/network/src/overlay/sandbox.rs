@@ -45,7 +45,7 @@ impl Sandbox {
         sysctl::apply(&sandbox.namespace, settings(info.ipv6.is_some())).await?;
         let lo = sandbox.links.expect("lo").await?;
         sandbox.links.set_up(&lo).await?;
-        info!(network = %info.id, "network made");
+        info!(network = %info.id, "network created");
         Ok(sandbox)
     }
 
@@ -59,7 +59,7 @@ impl Sandbox {
         put_policy(&self.links, ground.host.ipv6, marked(info)).await?;
         let observed = observe(&self.links).await?;
         for name in &observed.strangers {
-            warn!(link = %name, sandbox = %self.namespace.path().display(), "half-made or foreign link removed");
+            warn!(link = %name, sandbox = %self.namespace.path().display(), "incomplete or foreign link removed");
             self.links.delete(name).await?;
         }
         for route in &observed.foreign {
@@ -83,10 +83,10 @@ impl Sandbox {
         let observed = observe(&self.links).await?;
         let mut told: Vec<String> =
             differences(&observed.kernel, wanted).iter().map(ToString::to_string).collect();
-        told.extend(observed.strangers.iter().map(|name| format!("the link {name} should not be there")));
+        told.extend(observed.strangers.iter().map(|name| format!("the link {name} is unexpected")));
         told.extend(observed.foreign.iter().map(|route| {
             let (destination, prefix, metric) = (route.destination, route.prefix, route.metric);
-            format!("a route to {destination}/{prefix} of metric {metric} should not be there")
+            format!("unexpected route to {destination}/{prefix} with metric {metric}")
         }));
         told.extend(policy_differences(&self.links, ground.host.ipv6, marked(info)).await?);
         let names = names_of(wanted, info);

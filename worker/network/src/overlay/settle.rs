@@ -103,12 +103,12 @@ impl Overlay {
             let links = &sandbox.links;
             let mut present = containers(links).await?;
             for (task, _) in present.extract_if(.., |task, _| !held(*task)) {
-                warn!(%network, %task, "link of no known task removed");
+                warn!(%network, %task, "orphaned link removed");
                 links.delete(&container_link(task)).await?;
             }
             Ok::<_, OverlayFault>(Some((sandbox, present)))
         };
-        let taken = taken.await.map_err(OverlayError::failed("take over", network))?;
+        let taken = taken.await.map_err(OverlayError::failed("recover", network))?;
         Ok(taken.map(|(sandbox, containers)| Self {
             sandbox: Some(sandbox),
             containers,
@@ -125,7 +125,7 @@ impl Overlay {
             let is_there = Namespace::is_bound(&file).unwrap_or(true)
                 || ground.host.containers.bring_back(&task.to_string());
             if !is_there {
-                warn!(%task, %network, "container's namespace is gone: its interface is given up");
+                warn!(%task, %network, "container namespace is gone; releasing its interface");
             }
             is_there
         });
@@ -162,7 +162,7 @@ impl Overlay {
         let Work { plan, steps, mut rules } = applied.work(&view, found)?;
         let nodes = &plan.desired().out_of_reach;
         if known.as_ref() != Some(nodes) && !nodes.is_empty() {
-            warn!(%network, ?nodes, "nodes are out of reach: their data path is of the other address family");
+            warn!(%network, ?nodes, "nodes unreachable: their data path uses a different address family");
         }
         // Before services come whose connections are not to be refused.
         let hold = Hold::of(plan.desired());
@@ -179,7 +179,7 @@ impl Overlay {
             let hands = Hands::new(common, (&table.info, plan.clone(), rules), place).await;
             let mut hands = hands.map_err(|error| failed(error.into()))?;
             for step in &steps {
-                debug!(%network, ?step, "network changes");
+                debug!(%network, ?step, "applying network change");
                 hands.perform(step).await?;
             }
             rules = hands.loaded;
@@ -210,7 +210,7 @@ impl Overlay {
         if self.table.is_some() {
             match self.settle(ground).await {
                 Ok(_) => return Ok(()),
-                Err(error) => warn!(%network, %task, %error, "network not settled as a container leaves"),
+                Err(error) => warn!(%network, %task, %error, "cannot reconcile network while detaching container"),
             }
         }
         let cut = self.cut(task).await;

@@ -33,7 +33,7 @@ pub(crate) async fn add(
         LinkError::Add { source, .. } if is(&source, Errno::EEXIST) => {
             OverlayError::VniTaken { network, vni: tunnel.vni }
         }
-        error => OverlayError::failed("make the tunnel of", network)(error),
+        error => OverlayError::failed("create the tunnel of", network)(error),
     })
 }
 
@@ -59,7 +59,7 @@ pub(crate) fn read(link: &Link) -> Option<Tunnel> {
 /// Deletes the tunnel of a sandbox, if there is one. A namespace that is merely let go of dies when the kernel has time,
 /// and until then its tunnel keeps the network's number from being used again.
 pub(crate) async fn remove_tunnel(network: NetworkId, sandbox: &Path) -> Result<(), OverlayError> {
-    if !Namespace::is_bound(sandbox).map_err(OverlayError::failed("examine", network))? {
+    if !Namespace::is_bound(sandbox).map_err(OverlayError::failed("inspect", network))? {
         return Ok(());
     }
     let namespace = Namespace::open(sandbox).map_err(OverlayError::failed("remove", network))?;

@@ -99,7 +99,7 @@ async fn a_link_that_only_one_may_have_is_refused_to_the_second_until_the_first_
     network.none(&second.to_string()).await.unwrap();
     let refused = network.macvlans().join(second, &info, 21, Interface(0), true, None).await.unwrap_err();
     assert!(matches!(refused, MacvlanError::ParentBusy { .. }), "{refused}");
-    assert!(refused.to_string().contains("one container only"), "{refused}");
+    assert!(refused.to_string().contains("only one container"), "{refused}");
     // What told of the network, as the node does before anything joins.
     network.macvlans().apply(&info).await.unwrap();
     network.detach(&task(20).to_string()).await.unwrap();
@@ -152,7 +152,7 @@ async fn packets_that_the_hosts_link_does_not_take_are_not_promised() {
     };
     let refused = join(&info).await.unwrap_err().to_string();
     assert!(
-        refused.contains("packets of 1401 bytes, and this node's link wan0 takes 1400 only"),
+        refused.contains("MTU of 1401, but parent interface wan0 on this node has 1400"),
         "{refused}"
     );
     join(&NetworkInfo { mtu: Some(1300), ..info.clone() }).await.unwrap();
@@ -169,15 +169,15 @@ async fn a_link_the_host_lacks_or_has_switched_off_is_named_with_what_to_do() {
     let said = async |parent: &str| {
         network.macvlans().apply(&lan(1, parent, MacvlanMode::Bridge)).await.unwrap_err().to_string()
     };
-    assert!(said("lan7").await.starts_with("this node has no link lan7: make it, or"));
-    assert!(said("lan7.5").await.starts_with("this node has no link lan7: "));
+    assert!(said("lan7").await.starts_with("parent interface lan7 not found on this node: create it, or"));
+    assert!(said("lan7.5").await.starts_with("parent interface lan7 not found on this node: "));
     let found = async |parent: &str| {
         network.macvlans().inspect(&lan(1, parent, MacvlanMode::Bridge)).await.unwrap().differences
     };
     assert_eq!(found("lan7").await, ["the link lan7 is missing"]);
     assert_eq!(found("wan0").await, [""; 0]);
     ip(&world.host, "link set wan0 down").await;
-    assert_eq!(found("wan0").await, ["the link wan0 is switched off"]);
+    assert_eq!(found("wan0").await, ["the link wan0 is down"]);
     assert!(said("wan0").await.contains("`ip link set wan0 up`"));
 }
 

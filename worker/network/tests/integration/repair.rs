@@ -266,12 +266,12 @@ async fn a_look_tells_of_settings_that_nobody_is_told_of() {
         (
             network.host(),
             "sysctl -qw net.ipv4.conf.shnode1u.route_localnet=0",
-            "the setting net/ipv4/conf/shnode1u/route_localnet is 0 instead of 1",
+            "the sysctl net/ipv4/conf/shnode1u/route_localnet is 0 instead of 1",
         ),
         (
             network.sandbox(),
             "sysctl -qw net.ipv4.conf.default.accept_redirects=1",
-            "the setting net/ipv4/conf/default/accept_redirects is 1 instead of 0",
+            "the sysctl net/ipv4/conf/default/accept_redirects is 1 instead of 0",
         ),
     ] {
         run(place, command).await;

@@ -112,7 +112,7 @@ async fn a_link_of_our_name_that_is_not_ours_is_left_alone() {
     let error = Network::open(world.config("node1"), Vec::new()).await.unwrap_err();
     assert!(error.to_string().contains("shnode1u"), "{error}");
     let error = Network::destroy(&world.config("node1")).await.unwrap_err();
-    assert!(error.to_string().contains("is not this node's"), "{error}");
+    assert!(error.to_string().contains("does not belong to this node"), "{error}");
     ip(&world.host, "link show shnode1u").await;
 }
 

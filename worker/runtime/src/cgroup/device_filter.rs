@@ -29,11 +29,11 @@ const BPF_F_ALLOW_MULTI: u32 = 2;
 pub enum DeviceFilterError {
     /// The kernel does not take it.
     #[error(
-        "the kernel refuses the device filter; it needs CONFIG_CGROUP_BPF, and the daemon must run as root"
+        "the kernel rejected the device filter; it requires CONFIG_CGROUP_BPF, and the daemon must run as root"
     )]
     Load(#[source] Errno),
     /// The cgroup is not there.
-    #[error("can't open cgroup `{path}` for its device filter")]
+    #[error("cannot open cgroup `{path}` for its device filter")]
     Open {
         /// Its folder.
         path: PathBuf,
@@ -42,7 +42,7 @@ pub enum DeviceFilterError {
         source: io::Error,
     },
     /// The cgroup does not take it.
-    #[error("can't put the device filter on cgroup `{path}`")]
+    #[error("cannot attach the device filter to cgroup `{path}`")]
     Attach {
         /// Its folder.
         path: PathBuf,

@@ -7,16 +7,16 @@ use std::{io, path::PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum CgroupError {
     /// The file system is not there.
-    #[error("can't look at {ROOT}; mount the cgroup file system there")]
+    #[error("cannot stat {ROOT}; mount the cgroup file system there")]
     Detect(#[source] io::Error),
     /// The list of mounts can't be read.
-    #[error("can't read the list of mounts to find the cgroup hierarchies")]
+    #[error("cannot read the mount table to find the cgroup hierarchies")]
     Mounts(#[source] io::Error),
     /// Neither version is mounted.
-    #[error("no cgroup hierarchy is mounted below {ROOT}")]
+    #[error("no cgroup hierarchy is mounted under {ROOT}")]
     None,
     /// A folder can't be made.
-    #[error("can't make cgroup `{path}`")]
+    #[error("cannot create cgroup `{path}`")]
     Make {
         /// The folder.
         path: PathBuf,
@@ -25,13 +25,13 @@ pub enum CgroupError {
         source: io::Error,
     },
     /// The kernel has no such controller, or not for containers.
-    #[error("this node can't limit {controller}: its kernel offers no such cgroup controller")]
+    #[error("cannot limit {controller} on this node: the cgroup controller is not available")]
     Controller {
         /// The controller.
         controller: &'static str,
     },
     /// The kernel does not take a limit.
-    #[error("the kernel refuses the limit `{value}` in `{path}`")]
+    #[error("the kernel rejected the limit `{value}` in `{path}`")]
     Limit {
         /// The file.
         path: PathBuf,
@@ -45,7 +45,7 @@ pub enum CgroupError {
     #[error(transparent)]
     Devices(#[from] DeviceFilterError),
     /// A file of a cgroup can't be read.
-    #[error("can't read `{path}`")]
+    #[error("cannot read `{path}`")]
     Read {
         /// The file or folder.
         path: PathBuf,
@@ -54,7 +54,7 @@ pub enum CgroupError {
         source: io::Error,
     },
     /// A folder can't be removed.
-    #[error("can't remove cgroup `{path}`")]
+    #[error("cannot remove cgroup `{path}`")]
     Remove {
         /// The folder.
         path: PathBuf,
@@ -63,7 +63,7 @@ pub enum CgroupError {
         source: io::Error,
     },
     /// Processes do not end, which happens while the kernel waits for a disk or network that hangs.
-    #[error("{count} processes of cgroup `{path}` were killed but have not ended")]
+    #[error("{count} processes of cgroup `{path}` were killed but have not exited")]
     StillAlive {
         /// The cgroup, from the root of the hierarchies.
         path: PathBuf,

@@ -26,10 +26,10 @@ const STEP: Duration = Duration::from_millis(50);
 #[derive(Debug, thiserror::Error)]
 pub enum LogError {
     /// Nothing was kept.
-    #[error("its output is not kept: the service has --log-driver none")]
+    #[error("logs are not available: the service uses --log-driver none")]
     NotKept,
     /// The folder can't be listed; most likely the container was removed.
-    #[error("can't list the log files in `{path}`; was the container removed?")]
+    #[error("cannot list the log files in `{path}`; was the container removed?")]
     List {
         /// The folder.
         path: PathBuf,
@@ -38,7 +38,7 @@ pub enum LogError {
         source: io::Error,
     },
     /// A file can't be read.
-    #[error("can't read log file `{path}`")]
+    #[error("cannot read log file `{path}`")]
     Read {
         /// The file.
         path: PathBuf,

@@ -136,7 +136,7 @@ impl Beginning<'_> {
 }
 
 fn failed(error: io::Error) -> String {
-    format!("can't make the container's process: {error}")
+    format!("cannot create the container process: {error}")
 }
 
 /// The namespace of a kind that a container has of its own.

@@ -41,7 +41,7 @@ pub(super) fn show(assignment: &Assignment, owner: Owner) -> Result<Rc<Spec>, St
     let is_read_only = options.iter().any(|option| option == "ro");
     let folder = container.cgroups();
     put_together(&parts, &folder, is_read_only, owner)
-        .map_err(|error| format!("can't show the container its cgroups: {error}"))?;
+        .map_err(|error| format!("cannot mount cgroups in the container: {error}"))?;
     let shown = MountBuilder::default().typ("bind").source(folder).destination(at);
     let shown = shown.options(["rbind".to_owned()]).build().map_err(|error| compact_chain(&error))?;
     Ok(Rc::new(describe(spec, nth, shown)))

@@ -96,7 +96,7 @@ impl Client {
                 let given = std::mem::take(&mut self.given);
                 let CommandResponse { event, descriptors } = match serde_json::from_slice(&command) {
                     Ok(command) => answer(command, given),
-                    Err(error) => Event::Refused { reason: format!("not a command: {error}") }.into(),
+                    Err(error) => Event::Refused { reason: format!("invalid command: {error}") }.into(),
                 };
                 let along: Vec<BorrowedFd> = descriptors.iter().map(AsFd::as_fd).collect();
                 descriptors::send(&self.stream, &line(&event), &along)?;

@@ -46,7 +46,7 @@ pub(super) struct Streams {
 pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
     let audience = match assignment.config.is_heard {
         true => AttachClients::at_start()
-            .map_err(|error| format!("can't take who hears the container: {error}"))?,
+            .map_err(|error| format!("cannot receive the container's attach streams: {error}"))?,
         false => AttachClients::default(),
     };
     let process = assignment.spec.process().as_ref();
@@ -58,7 +58,7 @@ pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
     let (mut stderr, container_stderr) = output_pipe(user)?;
     let (stdin, container_stdin) = match assignment.config.stdin {
         Stdin::Once | Stdin::Kept if terminal.is_none() => {
-            let (reader, writer) = io::pipe().map_err(|error| format!("can't make a pipe: {error}"))?;
+            let (reader, writer) = io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
             give_to(&reader, user)?;
             (Some(OwnedFd::from(writer)), Some(reader))
         }
@@ -87,10 +87,10 @@ fn with_libcontainer(
 ) -> Result<Pid, String> {
     let Assignment { container, config, spec, cgroups, cgroup } = assignment;
     let resources = spec.linux().as_ref().and_then(|linux| linux.resources().as_ref());
-    let resources = resources.ok_or("config.json says nothing of resources")?;
+    let resources = resources.ok_or("config.json has no resources section")?;
     // By the name that the list of mounts has.
     let rootfs = container.rootfs().canonicalize();
-    let rootfs = rootfs.map_err(|error| format!("can't find the container's root: {error}"))?;
+    let rootfs = rootfs.map_err(|error| format!("cannot find the container's root: {error}"))?;
     let entry = cgroups.make(cgroup, resources).map_err(|error| compact_chain(&error))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     let executor = ProgramExecutor::default().with_init(config.init).with_filter(config.filter(container)?);
@@ -112,7 +112,7 @@ fn into_file(pipe: PipeReader) -> File {
 
 /// A pipe the container's user may also open by name, as `/dev/stdout`.
 fn output_pipe(user: u32) -> Result<(PipeReader, PipeWriter), String> {
-    let (reader, writer) = io::pipe().map_err(|error| format!("can't make a pipe: {error}"))?;
+    let (reader, writer) = io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
     give_to(&writer, user)?;
     Ok((reader, writer))
 }
@@ -120,7 +120,7 @@ fn output_pipe(user: u32) -> Result<(PipeReader, PipeWriter), String> {
 /// Has a user own a pipe, without which it can't be opened by name.
 pub(super) fn give_to(pipe: impl AsFd, user: u32) -> Result<(), String> {
     fchown(pipe, Some(Uid::from_raw(user)), None)
-        .map_err(|errno| format!("can't give the output to user {user}: {}", errno.desc()))
+        .map_err(|errno| format!("cannot change the owner of the output pipe to user {user}: {}", errno.desc()))
 }
 
 /// Waits until the program runs, or for the reason why it does not.
@@ -129,7 +129,7 @@ pub(super) fn told(mut report: PipeReader) -> Option<String> {
     match report.read_to_string(&mut reason) {
         Ok(0) => None,
         Ok(_) => Some(reason),
-        Err(error) => Some(format!("can't learn whether the program runs: {error}")),
+        Err(error) => Some(format!("cannot determine whether the process started: {error}")),
     }
 }
 

@@ -35,7 +35,7 @@ pub(super) fn cover(mount: &Mount, container: Pid, shims: &mut ShimsEnds) -> Res
     shims.hears.wait_for_init_ready().map_err(|error| compact_chain(&error))?;
     let shown = show(mount, None).map_err(|error| cannot(mount, &error.to_string()))?;
     let namespace = File::open(format!("/proc/{container}/ns/mnt"))
-        .map_err(|error| cannot(mount, &format!("the container's mounts can't be opened: {error}")))?;
+        .map_err(|error| cannot(mount, &format!("cannot open the container's mount namespace: {error}")))?;
     attach_in(&namespace, &shown).map_err(|errno| cannot(mount, errno.desc()))
 }
 

@@ -36,7 +36,7 @@ pub(super) fn main(container: &ContainerDir, cgroups: &Hierarchies) -> ExitCode 
     let socket = match io::stdin().as_fd().try_clone_to_owned() {
         Ok(socket) => UnixStream::from(socket),
         Err(error) => {
-            eprintln!("can't use standard input: {error}");
+            eprintln!("cannot use standard input: {error}");
             return ExitCode::FAILURE;
         }
     };
@@ -52,9 +52,9 @@ pub(super) fn main(container: &ContainerDir, cgroups: &Hierarchies) -> ExitCode 
 }
 
 fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> Result<ExecEvent, String> {
-    let (request, streams) = receive(socket).map_err(|error| format!("can't read what to run: {error}"))?;
+    let (request, streams) = receive(socket).map_err(|error| format!("cannot read the exec request: {error}"))?;
     env::set_current_dir(container.path())
-        .map_err(|error| format!("can't enter the container's folder: {error}"))?;
+        .map_err(|error| format!("cannot enter the container directory: {error}"))?;
     let (program, terminal) = exec_start::start(container, cgroups, &request, streams)?;
     let along: Vec<_> = terminal.iter().map(AsFd::as_fd).collect();
     let pid = program.as_raw().unsigned_abs();
@@ -65,7 +65,7 @@ fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> 
     // Held by the daemon alone from now on, so that the terminal is hung up with it.
     drop(terminal);
     let code = Watch { program, socket, is_tied: request.is_tied }.until_ended();
-    code.map(|code| ExecEvent::Ended { code }).map_err(|error| format!("the program is lost: {error}"))
+    code.map(|code| ExecEvent::Ended { code }).map_err(|error| format!("cannot wait for the exec process: {error}"))
 }
 
 fn receive(socket: &UnixStream) -> io::Result<(ExecRequest, Vec<OwnedFd>)> {
@@ -128,7 +128,7 @@ impl Watch<'_> {
                 let command: Vec<u8> = received.drain(..=end).collect();
                 match serde_json::from_slice(&command) {
                     Ok(Command::Signal { signal }) => self.send(signal),
-                    other => eprintln!("not a command for a program that was run beside: {other:?}"),
+                    other => eprintln!("invalid command for an exec process: {other:?}"),
                 }
             }
         }

@@ -79,7 +79,7 @@ fn filtered(
         return Ok((spec, filter));
     }
     let (spec, filter) = SeccompCache::default().take_out(&spec).ok_or(
-        "the filter of the container's system calls can't be compiled, and nothing may run without it",
+        "cannot compile the container's seccomp filter, which exec requires",
     )?;
     Ok((spec, Some(filter.to_vec())))
 }
@@ -97,7 +97,7 @@ fn describe(main: &Process, request: &ExecRequest) -> Result<Process, String> {
 /// Standard input, output and error as they came. The container's user may also open them by name, as `/dev/stdout`.
 fn pipes(given: Vec<OwnedFd>, user: u32) -> Result<[OwnedFd; 3], String> {
     let pipes: [OwnedFd; 3] =
-        given.try_into().map_err(|_| "standard input, output and error did not come along".to_owned())?;
+        given.try_into().map_err(|_| "standard input, output and error were not received".to_owned())?;
     give_to(&pipes[1], user)?;
     give_to(&pipes[2], user)?;
     Ok(pipes)
@@ -123,7 +123,7 @@ fn join_processes(spec: &Spec) -> Result<(), String> {
     let own = namespaces.iter().find(|namespace| namespace.typ() == LinuxNamespaceType::Pid);
     let Some(path) = own.and_then(|namespace| namespace.path().as_ref()) else { return Ok(()) };
     let joined = File::open(path).and_then(|opened| Ok(setns(opened, CloneFlags::CLONE_NEWPID)?));
-    joined.map_err(|error| format!("can't join the container's processes: {error}"))
+    joined.map_err(|error| format!("cannot join the container's PID namespace: {error}"))
 }
 
 fn with_runtime(
@@ -133,13 +133,13 @@ fn with_runtime(
     pipes: Option<[OwnedFd; 3]>,
     terminal: Option<&Terminal>,
 ) -> Result<Pid, String> {
-    os::adopt_orphans().map_err(|error| format!("can't become the program's parent: {error}"))?;
+    os::adopt_orphans().map_err(|error| format!("cannot become the parent of the exec process: {error}"))?;
     // Runtimes take a process from a file only. It has the container's variables, and so lies where its description does.
     let config = container.config();
     let config = fs::read_link(&config).unwrap_or(config);
     let described = config.with_file_name(format!("exec-{}.json", getpid()));
     let written = serde_json::to_vec(process).map_err(io::Error::from);
-    written.and_then(|bytes| fs::write(&described, bytes)).map_err(|error| format!("can't write {error}"))?;
+    written.and_then(|bytes| fs::write(&described, bytes)).map_err(|error| format!("cannot write the exec process spec: {error}"))?;
     let started = runtime.exec(&described, pipes, terminal);
     // It has been read, or never will be.
     let _ = fs::remove_file(&described);

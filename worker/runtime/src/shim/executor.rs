@@ -46,10 +46,10 @@ impl ProgramExecutor {
     fn take_place(&self, spec: &Spec) -> Result<(), String> {
         let filter = || {
             let filtered = self.filter.as_deref().map_or(Ok(()), os::filter_calls);
-            filtered.map_err(|errno| format!("can't filter its system calls: {}", errno.desc()))
+            filtered.map_err(|errno| format!("cannot apply the seccomp filter: {}", errno.desc()))
         };
         let Some(beside) = &self.beside else { return filter() };
-        let failed = |errno: Errno| format!("can't become a user of the container: {}", errno.desc());
+        let failed = |errno: Errno| format!("cannot switch to the container's user: {}", errno.desc());
         let process = process(spec)?;
         beside.come().map_err(failed)?;
         // With no-new-privileges anybody may put up a filter, so that is done last: it may allow little.
@@ -78,7 +78,7 @@ impl Executor for ProgramExecutor {
         size_terminal(spec);
         let begin = || {
             let begun = if self.has_init { init::stay() } else { Ok(()) };
-            begun.map_err(|errno| format!("can't begin the program as a child of an init: {}", errno.desc()))
+            begun.map_err(|errno| format!("cannot start the command under init: {}", errno.desc()))
         };
         let reason = match self.take_place(spec).and_then(|()| begin()).and_then(|()| prepare(spec)) {
             Ok(Prepared { program, path, args, env }) => {
@@ -116,11 +116,11 @@ fn prepare(spec: &Spec) -> Result<Prepared, String> {
     let process = process(spec)?;
     let program = find(process)?;
     let text =
-        |text: &String| CString::new(text.as_str()).map_err(|_| format!("`{text}` contains a zero byte"));
+        |text: &String| CString::new(text.as_str()).map_err(|_| format!("`{text}` contains a NUL byte"));
     let args = process.args().iter().flatten().map(text).collect::<Result<_, _>>()?;
     let env = process.env().iter().flatten().map(text).collect::<Result<_, _>>()?;
     let path = CString::new(program.as_os_str().as_bytes())
-        .map_err(|_| "the program's path contains a zero byte")?;
+        .map_err(|_| "the executable path contains a NUL byte")?;
     Ok(Prepared { program, path, args, env })
 }
 
@@ -130,7 +130,7 @@ fn process(spec: &Spec) -> Result<&Process, String> {
 
 /// Finds the program as a shell would: by path, or in `PATH`.
 fn find(process: &Process) -> Result<PathBuf, String> {
-    let name = process.args().iter().flatten().next().ok_or("config.json names no program")?;
+    let name = process.args().iter().flatten().next().ok_or("config.json has no command")?;
     if name.contains('/') {
         return check(Path::new(name)).map(|()| name.into()).map_err(|problem| match problem {
             Problem::Missing => format!("the image has no {name}"),
@@ -148,7 +148,7 @@ fn find(process: &Process) -> Result<PathBuf, String> {
             Err(Problem::Unusable(reason)) => unusable = unusable.or(Some(reason)),
         }
     }
-    let hint = if name.starts_with('-') { "; options stand before the image's name" } else { "" };
+    let hint = if name.starts_with('-') { "; options must come before the image name" } else { "" };
     Err(unusable
         .unwrap_or_else(|| format!("the image has no program `{name}` in its PATH, which is {path}{hint}")))
 }
@@ -170,6 +170,6 @@ fn check(program: &Path) -> Result<(), Problem> {
             let user = geteuid();
             Err(Problem::Unusable(format!("permission denied: {shown} is not executable by user {user}")))
         }
-        Err(errno) => Err(Problem::Unusable(format!("can't execute {shown}: {}", errno.desc()))),
+        Err(errno) => Err(Problem::Unusable(format!("cannot execute {shown}: {}", errno.desc()))),
     }
 }

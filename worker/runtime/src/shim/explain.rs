@@ -54,7 +54,7 @@ pub(super) fn creation(error: &InitProcessError, spec: &Spec) -> String {
     if said.contains("failed to chdir") {
         let cwd = spec.process().as_ref().map(|process| process.cwd().display().to_string());
         return format!(
-            "working directory `{}` can't be entered: it is missing in what is mounted there, or not a directory",
+            "cannot enter working directory `{}`: it is missing from the mount there, or is not a directory",
             cwd.unwrap_or_default()
         );
     }
@@ -117,23 +117,23 @@ pub(super) fn exec(program: &Path, errno: Errno) -> String {
     let head = head(program);
     match (errno, &head) {
         (Errno::ENOEXEC, Head::Elf(machine)) if *machine != NATIVE => {
-            format!("exec format error: {shown} is for {}, this node is {}", name(*machine), name(NATIVE))
+            format!("exec format error: {shown} is built for {}, but this node is {}", name(*machine), name(NATIVE))
         }
-        (Errno::ENOEXEC, Head::Elf(_)) => format!("exec format error: {shown} is damaged"),
+        (Errno::ENOEXEC, Head::Elf(_)) => format!("exec format error: {shown} is corrupt"),
         (Errno::ENOEXEC, _) => {
-            format!("exec format error: {shown} is neither a program nor a script that begins with #!")
+            format!("exec format error: {shown} is neither a binary nor a script that starts with #!")
         }
         (Errno::ENOENT, Head::Script(interpreter)) => {
-            format!("the image has no {interpreter}, which the script {shown} asks for in its first line")
+            format!("the image has no {interpreter}, the interpreter in the #! line of script {shown}")
         }
         (Errno::ENOENT, Head::Elf(_)) => {
             format!(
                 "{shown} needs a dynamic loader that the image does not have; was it built for another libc?"
             )
         }
-        (Errno::EACCES, _) => format!("permission denied: {shown} can't be executed"),
-        (Errno::E2BIG, _) => format!("the arguments and environment of {shown} are too long together"),
-        _ => format!("can't execute {shown}: {}", errno.desc()),
+        (Errno::EACCES, _) => format!("permission denied: cannot execute {shown}"),
+        (Errno::E2BIG, _) => format!("the combined arguments and environment of {shown} are too long"),
+        _ => format!("cannot execute {shown}: {}", errno.desc()),
     }
 }
 
@@ -202,7 +202,7 @@ mod tests {
         elf[18] = 243;
         fs::write(&program, elf).unwrap();
         let said = exec(&program, Errno::ENOEXEC);
-        assert!(said.contains("exec format error") && said.contains("is for riscv64"), "{said}");
+        assert!(said.contains("exec format error") && said.contains("is built for riscv64"), "{said}");
     }
 
     #[test]
@@ -212,7 +212,7 @@ mod tests {
         fs::write(&script, "#!/usr/bin/python3 -u\n").unwrap();
         assert!(exec(&script, Errno::ENOENT).starts_with("the image has no /usr/bin/python3"));
         fs::write(&script, "echo\n").unwrap();
-        assert!(exec(&script, Errno::ENOEXEC).contains("neither a program nor a script"));
+        assert!(exec(&script, Errno::ENOEXEC).contains("neither a binary nor a script"));
     }
 
     #[test]
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(exit_code("the image has no program `x` in its PATH, which is /bin"), 127);
         assert_eq!(exit_code("exec: \"x\": executable file not found in $PATH"), 127);
         assert_eq!(exit_code("permission denied: /bin is a directory"), 126);
-        assert_eq!(exit_code("the image has no user `x` in /etc/passwd"), 126);
+        assert_eq!(exit_code("user `x` not found in the image's /etc/passwd"), 126);
     }
 
     #[test]
@@ -245,7 +245,7 @@ mod tests {
         let outer = crate::cgroup::CgroupError::Mounts(inner);
         assert_eq!(
             compact_chain(&outer),
-            "can't read the list of mounts to find the cgroup hierarchies: inner"
+            "cannot read the mount table to find the cgroup hierarchies: inner"
         );
     }
 }

@@ -56,12 +56,12 @@ pub(super) fn sweep(assignment: &Assignment) -> Vec<String> {
     let staged = config.staged.iter().map(|mount| mount.at.clone());
     for place in staged.chain([container.rootfs()]) {
         if let Err(errno) = unmount(&place) {
-            problems.push(format!("can't unmount `{}`: {}", place.display(), errno.desc()));
+            problems.push(format!("cannot unmount `{}`: {}", place.display(), errno.desc()));
         }
     }
     match fs::remove_dir_all(container.runtime_state()) {
         Err(error) if error.kind() != io::ErrorKind::NotFound => {
-            problems.push(format!("can't remove the runtime's state: {error}"));
+            problems.push(format!("cannot remove the runtime's state: {error}"));
         }
         _ => {}
     }

@@ -41,7 +41,7 @@ pub(super) fn serve() -> io::Result<Option<(Errand, ContainerDir, Hierarchies)>>
             // The daemon looks there when nobody answers.
             Err(errno) => {
                 let [.., stderr] = streams;
-                let _ = writeln!(File::from(stderr), "can't make a process: {}", errno.desc());
+                let _ = writeln!(File::from(stderr), "cannot create a process: {}", errno.desc());
             }
         }
     }

@@ -24,7 +24,7 @@ impl Hooks {
     pub fn take(spec: &Spec) -> Result<Option<Self>, String> {
         let Some(all) = spec.hooks().clone() else { return Ok(None) };
         let folder =
-            env::current_dir().map_err(|error| format!("can't tell the container's folder: {error}"))?;
+            env::current_dir().map_err(|error| format!("cannot determine the container directory: {error}"))?;
         let id = folder.file_name().unwrap_or_default().to_string_lossy();
         let state = ContainerDir::at(&folder).runtime_state();
         let container = Container::new(&id, ContainerStatus::Creating, None, &folder, &state);
@@ -78,13 +78,12 @@ pub(super) fn failed_inside(error: &HookError, spec: &Spec, said: &str) -> Strin
 /// Why one of these failed; libcontainer does not say which.
 fn failed(error: &HookError, hooks: Option<&Vec<Hook>>) -> String {
     if !matches!(error, HookError::Timeout) {
-        return format!("a hook of the container failed: {}", compact_chain(error));
+        return format!("a container hook failed: {}", compact_chain(error));
     }
     let shown = |hook: &Hook| Some(format!("`{}` within {} s", hook.path().display(), hook.timeout()?));
     let limited: BTreeSet<String> = hooks.into_iter().flatten().filter_map(shown).collect();
     format!(
-        "what is run for the container's devices did not end: {}; see why it hangs, or give it a longer `timeout` where the devices \
-         are described",
+        "a device hook did not finish: {}; check why it hangs, or raise its `timeout` in the CDI spec",
         limited.into_iter().collect::<Vec<_>>().join(", or ")
     )
 }
@@ -107,7 +106,7 @@ mod tests {
         for (moment, path) in [("create", "/bin/first"), ("start", "/bin/second")] {
             let said = format!("ERROR failed to run {moment} container hooks err=Timeout\n");
             let told = failed_inside(&HookError::Timeout, &spec, &said);
-            assert!(told.contains(&format!("did not end: `{path}` within 30 s; ")), "{told}");
+            assert!(told.contains(&format!("did not finish: `{path}` within 30 s; ")), "{told}");
         }
     }
 }

@@ -34,7 +34,7 @@ pub(super) struct Inside {
 impl Inside {
     /// Has a child of this process be it, and says which.
     pub fn begin(self) -> Result<Pid, String> {
-        let failed = |error: io::Error| format!("can't make the container's process: {error}");
+        let failed = |error: io::Error| format!("cannot create the container process: {error}");
         let cgroup = self.cgroup.birthplace();
         if self.users.is_none() {
             let birth = Birth { cgroup, is_first: self.has_own_pids, is_sibling: false };
@@ -72,22 +72,22 @@ impl Inside {
     }
 
     fn join_users(&self) -> Result<ForkResult, String> {
-        let Some(users) = &self.users else { return Err("the container has no users of its own".to_owned()) };
+        let Some(users) = &self.users else { return Err("the container has no user namespace".to_owned()) };
         let birth = Birth { cgroup: None, is_first: self.has_own_pids, is_sibling: true };
         let joined = users::become_root(users).and_then(|()| os::divide_into(birth));
-        joined.map_err(|errno| format!("can't become a user of the container: {}", errno.desc()))
+        joined.map_err(|errno| format!("cannot switch to the container's user: {}", errno.desc()))
     }
 
     /// Becomes the program.
     fn run(&mut self) -> Result<Infallible, String> {
         explain::hear_libcontainer();
-        self.cgroup.enter().map_err(|error| format!("can't come into the container's cgroup: {error}"))?;
+        self.cgroup.enter().map_err(|error| format!("cannot join the container's cgroup: {error}"))?;
         if let Some(process) = self.args.spec.process() {
             users::limit(process)?;
         }
         let Channels { tells, hears } = &mut self.channels;
         match container_init_process(&self.args, tells, hears) {
-            Ok(()) => Err("libcontainer did not run the program".to_owned()),
+            Ok(()) => Err("libcontainer did not run the command".to_owned()),
             Err(error) => Err(explain::creation(&error, &self.args.spec)),
         }
     }

@@ -88,10 +88,10 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let failed = match &args[..] {
         [word] if word == NAMESPACES => match users::stay_in_namespaces() {
             Ok(()) => return ExitCode::SUCCESS,
-            Err(error) => format!("can't make namespaces: {error}"),
+            Err(error) => format!("cannot create namespaces: {error}"),
         },
         [] => format!(
-            "can't seal the shim's program: {}",
+            "cannot seal the shim binary: {}",
             os::run_sealed(&[SUBCOMMAND.as_ref(), SEALED.as_ref()])
         ),
         [sealed] if sealed == SEALED => match forks::serve() {
@@ -99,9 +99,9 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             Ok(Some((Errand::Exec, container, cgroups))) => return exec::main(&container, &cgroups),
             // The daemon has ended.
             Ok(None) => return ExitCode::SUCCESS,
-            Err(error) => format!("can't make processes for containers: {error}"),
+            Err(error) => format!("cannot create container processes: {error}"),
         },
-        _ => "usage: shim (this command is meant for the daemon)".to_owned(),
+        _ => "usage: shim (internal command, run by the daemon)".to_owned(),
     };
     eprintln!("{failed}");
     ExitCode::FAILURE
@@ -129,10 +129,10 @@ struct Assignment {
 /// Runs the container from beginning to end. An error is for the shim's own log: it means that the record could not be
 /// written, and that the container was removed meanwhile.
 fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
-    os::adopt_orphans().map_err(|error| format!("can't become the parent of orphans: {error}"))?;
+    os::adopt_orphans().map_err(|error| format!("cannot become a child subreaper: {error}"))?;
     // With the folder as working directory no path to the socket is too long.
     env::set_current_dir(container.path())
-        .map_err(|error| format!("can't enter the container's folder: {error}"))?;
+        .map_err(|error| format!("cannot enter the container directory: {error}"))?;
     let listener = announce(container)?;
     let Leavings { outcome, problems, oom_kills, mut clients, audience } = match start(container, cgroups) {
         Ok((assignment, created)) => {
@@ -175,11 +175,11 @@ fn insist(record: &ExitRecord, path: &Path, mut clients: Clients) -> Result<(), 
 /// Makes the shim known: its process, for those who must know whether it lives, and its socket.
 fn announce(container: &ContainerDir) -> Result<UnixListener, String> {
     let own =
-        process_id::ProcessId::own().map_err(|error| format!("can't read the shim's own state: {error}"))?;
+        process_id::ProcessId::own().map_err(|error| format!("cannot read the shim's own state: {error}"))?;
     fs::write(container.pid_file(), own.to_string())
-        .map_err(|error| format!("can't write the process id: {error}"))?;
-    let listener = UnixListener::bind(SOCKET).map_err(|error| format!("can't make the socket: {error}"))?;
-    listener.set_nonblocking(true).map_err(|error| format!("can't make the socket: {error}"))?;
+        .map_err(|error| format!("cannot write the process id: {error}"))?;
+    let listener = UnixListener::bind(SOCKET).map_err(|error| format!("cannot create the socket: {error}"))?;
+    listener.set_nonblocking(true).map_err(|error| format!("cannot create the socket: {error}"))?;
     Ok(listener)
 }
 
@@ -211,6 +211,6 @@ impl Assignment {
 fn tell_daemon(event: &Event) {
     let _ = std::io::stdout().write_all(&line(event)).and_then(|()| std::io::stdout().flush());
     if let Err(error) = os::close_stdout() {
-        eprintln!("can't close standard output, process {}: {error}", process::id());
+        eprintln!("cannot close standard output, process {}: {error}", process::id());
     }
 }

@@ -74,7 +74,7 @@ fn none_within_another(systems: &[Mount]) -> Result<(), String> {
         let mut before = systems[..nth].iter().filter(|other| is_bind(other)).map(Mount::destination);
         if before.any(|outer| at.starts_with(outer) && at != outer) {
             return Err(format!(
-                "nothing can be mounted at {}: it lies in another mount in a folder of the system; mount both elsewhere",
+                "cannot mount at {}: it is nested in another mount under a system directory; mount both elsewhere",
                 at.display()
             ));
         }
@@ -88,11 +88,11 @@ pub(crate) fn is_bind(mount: &Mount) -> bool {
 
 /// Where a mount comes to lie by the image's own links, but for those that mounts made before it hide.
 fn place(rootfs: &Rootfs, target: &Path, before: &[PathBuf]) -> Result<PathBuf, String> {
-    let refused = |why: String| format!("nothing can be mounted at {}: {why}", target.display());
+    let refused = |why: String| format!("cannot mount at {}: {why}", target.display());
     let place = rootfs.without_links(target, before).map_err(|errno| refused(errno.desc().to_owned()))?;
     match is_in_system(&place) {
         true => Err(refused(format!(
-            "a link in the image leads from there to {}, which is each container's own",
+            "a symlink in the image resolves it to {}, which is reserved by the container runtime",
             place.display()
         ))),
         false => Ok(place),
@@ -152,11 +152,11 @@ pub(super) fn cannot(mount: &Mount, why: &str) -> String {
 
 fn words(errno: Errno) -> &'static str {
     match errno {
-        Errno::EXDEV | Errno::ELOOP => "a link in the volume around it leads out of that volume",
-        Errno::EEXIST => "a link on the way there leads nowhere",
-        Errno::ENOTDIR => "there is a file in the container, where this takes a folder",
-        Errno::EISDIR => "there is a folder in the container, and this is a file",
-        Errno::EROFS => "there is nothing yet, and the mount around it is read-only",
+        Errno::EXDEV | Errno::ELOOP => "a symlink in the enclosing volume points outside that volume",
+        Errno::EEXIST => "the path contains a dangling symlink",
+        Errno::ENOTDIR => "the target is a file, but the source is a directory",
+        Errno::EISDIR => "the target is a directory, but the source is a file",
+        Errno::EROFS => "the target does not exist, and the enclosing mount is read-only",
         other => other.desc(),
     }
 }
@@ -176,6 +176,6 @@ mod tests {
         assert_eq!(check(&[("sysfs", "/sys"), ("cgroup", "/sys/fs/cgroup"), ("bind", "/sys/x")]), Ok(()));
         assert_eq!(check(&[("cgroup", "/sys/fs/cgroup"), ("bind", "/sys")]), Ok(()));
         let within = check(&[("bind", "/sys"), ("bind", "/sys/x")]).unwrap_err();
-        assert!(within.contains("at /sys/x: it lies in another mount"), "{within}");
+        assert!(within.contains("at /sys/x: it is nested in another mount"), "{within}");
     }
 }

@@ -35,17 +35,17 @@ const LINE_MAX: usize = 500;
 /// Says what a runtime could not do.
 #[derive(Debug, thiserror::Error)]
 pub(super) enum OciRuntimeError {
-    #[error("runtime `{}` can't be run: see --add-runtime of this node's daemon: {}", .runtime.name, .runtime.path.display())]
+    #[error("cannot run runtime `{}`: check the daemon's --add-runtime on this node: {}", .runtime.name, .runtime.path.display())]
     Run {
         runtime: OciRuntime,
         #[source]
         source: io::Error,
     },
-    #[error("runtime `{name}` can't {operation} the container: {said}")]
+    #[error("runtime `{name}` cannot {operation} the container: {said}")]
     Refused { name: String, operation: &'static str, said: String },
     #[error("runtime `{name}` did not {operation} the container within {} s", .limit.as_secs())]
     Slow { name: String, operation: &'static str, limit: Duration },
-    #[error("runtime `{name}` does not say which process it made")]
+    #[error("runtime `{name}` did not report a process id")]
     Pid {
         name: String,
         #[source]
@@ -184,7 +184,7 @@ impl Commands {
             Ok(status) => {
                 let logged = fs::read_to_string(&self.log).unwrap_or_default();
                 let said = said(&logged, &written());
-                let said = said.unwrap_or_else(|| format!("it ends with {status}"));
+                let said = said.unwrap_or_else(|| format!("it exited with {status}"));
                 Err(OciRuntimeError::Refused { name: self.runtime.name.clone(), operation, said })
             }
         }

@@ -138,7 +138,7 @@ impl Outputs {
         writer.flush();
         let failure = writer
             .failure()
-            .map(|error| format!("some of the container's output could not be written to its log: {error}"));
+            .map(|error| format!("cannot write some of the container's output to its log: {error}"));
         (self.audience, failure)
     }
 }

@@ -35,7 +35,7 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
     overlay::mount_opened(&layers, Some(changes), &container.rootfs())
         .map_err(|error| compact_chain(&error))?;
     let rootfs = Rootfs::open(&container.rootfs())
-        .map_err(|errno| format!("the container's root can't be opened: {}", errno.desc()))?;
+        .map_err(|errno| format!("cannot open the container's root: {}", errno.desc()))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     system_folders(&rootfs, owner)?;
     if let Some(process) = spec.process() {
@@ -65,13 +65,13 @@ fn system_folders(rootfs: &Rootfs, owner: Owner) -> Result<(), String> {
     {
         let link = link.display();
         return Err(format!(
-            "the image has a link at {link}, where a container needs a folder: use another image"
+            "the image has a symlink at {link}, where a directory is required: use another image"
         ));
     }
     // A link may lead there before it is there.
     rootfs
         .make_folders(devices, owner)
-        .map_err(|errno| format!("the container's /dev can't be made: {}", errno.desc()))
+        .map_err(|errno| format!("cannot create the container's /dev: {}", errno.desc()))
 }
 
 fn sources_exist<'a>(mounts: impl Iterator<Item = &'a Mount>) -> Result<(), String> {
@@ -98,6 +98,6 @@ fn network_exists(linux: Option<&Linux>) -> Result<(), String> {
 fn working_directory(rootfs: &Rootfs, path: &Path, owner: Owner) -> Result<(), String> {
     rootfs.make_folders(path, owner).map_err(|errno| match errno {
         Errno::ENOTDIR => format!("working directory `{}` is not a directory in the image", path.display()),
-        other => format!("working directory `{}` can't be made: {}", path.display(), other.desc()),
+        other => format!("cannot create working directory `{}`: {}", path.display(), other.desc()),
     })
 }

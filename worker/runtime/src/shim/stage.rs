@@ -91,7 +91,8 @@ fn propagate(at: &Path, mount: &StagedMount) -> Result<(), String> {
             match is_shared(&mounts, at) {
                 true => Ok(()),
                 false => Err(format!(
-                    "{} shares no mounts on this node, so bind-propagation={} is not possible: run `mount --make-shared` there, or use rslave",
+                    "{} is not a shared mount on this node, which bind-propagation={} requires: run `mount \
+                     --make-shared` on it, or use rslave",
                     shown(mount),
                     mount.propagation.word()
                 )),
@@ -124,7 +125,7 @@ fn whole(path: &Path) -> Result<OwnedFd, String> {
 fn beneath(place: &Beneath) -> Result<OwnedFd, String> {
     place.open().map_err(|errno| match errno {
         Errno::EXDEV | Errno::ELOOP => {
-            format!("cannot mount `{}`: that leads out of `{}`", place.path().display(), place.root.display())
+            format!("cannot mount `{}`: it resolves outside `{}`", place.path().display(), place.root.display())
         }
         other => text(&place.path(), &other.into()),
     })
@@ -136,10 +137,10 @@ fn part(whole: OwnedFd, subpath: Option<&str>) -> Result<OwnedFd, String> {
     let Some(subpath) = subpath else { return Ok(whole) };
     open_beneath(&whole, Path::new(subpath)).map_err(|errno| match errno {
         Errno::ENOENT | Errno::ENOTDIR => {
-            format!("volume-subpath `{subpath}` is not in the volume: make it there first")
+            format!("volume-subpath `{subpath}` not found in the volume: create it first")
         }
         Errno::EXDEV | Errno::ELOOP => {
-            format!("volume-subpath `{subpath}` leads out of the volume by a link")
+            format!("volume-subpath `{subpath}` follows a symlink out of the volume")
         }
         other => format!("cannot open volume-subpath `{subpath}`: {}", other.desc()),
     })
@@ -192,7 +193,7 @@ mod tests {
         let find = |subpath| part(whole(path).unwrap(), Some(subpath));
         assert!(find("in").is_ok() && find("good").is_ok());
         for (subpath, says) in
-            [("up", "leads out"), ("away", "leads out"), ("far", "leads out"), ("no", "make it")]
+            [("up", "symlink out"), ("away", "symlink out"), ("far", "symlink out"), ("no", "create it")]
         {
             let error = find(subpath).unwrap_err();
             assert!(error.contains(says), "{subpath}: {error}");
@@ -209,7 +210,7 @@ mod tests {
         assert!(open(".").is_ok() && open("./db").is_ok());
         for way in ["link", "..", "db/../../x", "/etc"] {
             let error = open(way).unwrap_err();
-            assert!(error.contains("leads out of"), "{way}: {error}");
+            assert!(error.contains("resolves outside"), "{way}: {error}");
         }
     }
 }

@@ -59,7 +59,7 @@ pub(super) fn run(assignment: Assignment, created: Created, listener: UnixListen
             Outcome::Exited { code, oom_killed: oom_kills > 0 && code != 0 }
         }
         Err(error) => {
-            let reason = format!("can't watch over process {pid}: {error}");
+            let reason = format!("cannot supervise process {pid}: {error}");
             problems.extend(finish::end_processes(&assignment));
             Outcome::NotStarted { reason }
         }
@@ -152,14 +152,14 @@ impl Watch {
             Command::Held => return self.hand_out(),
             Command::Attach { stdin, is_awaited } => {
                 return self.attach(given, stdin, is_awaited).unwrap_or_else(|error| {
-                    Event::Refused { reason: format!("can't attach to the container: {error}") }.into()
+                    Event::Refused { reason: format!("cannot attach to the container: {error}") }.into()
                 });
             }
         };
         match sent {
             Ok(()) => Event::Signalled.into(),
             Err(errno) => {
-                Event::Refused { reason: format!("can't send the signal: {}", errno.desc()) }.into()
+                Event::Refused { reason: format!("cannot send the signal: {}", errno.desc()) }.into()
             }
         }
     }
@@ -169,7 +169,7 @@ impl Watch {
             Ok(descriptors) => {
                 CommandResponse { event: Event::Holding { count: descriptors.len() }, descriptors }
             }
-            Err(error) => Event::Refused { reason: format!("can't hand out what is held: {error}") }.into(),
+            Err(error) => Event::Refused { reason: format!("cannot pass the held file descriptors: {error}") }.into(),
         }
     }
 

@@ -24,7 +24,7 @@ impl Terminal {
     pub fn await_in(container: &ContainerDir, name: impl Into<String>) -> Result<Self, String> {
         let name = name.into();
         let listener = UnixListener::bind(&name)
-            .map_err(|error| format!("can't make the terminal's socket: {error}"))?;
+            .map_err(|error| format!("cannot create the console socket: {error}"))?;
         Ok(Self { listener, path: container.path().join(&name), name })
     }
 
@@ -35,7 +35,7 @@ impl Terminal {
 
     /// The way to bring it.
     pub fn connect(&self) -> Result<UnixStream, String> {
-        UnixStream::connect(&self.name).map_err(|error| format!("can't reach the terminal's socket: {error}"))
+        UnixStream::connect(&self.name).map_err(|error| format!("cannot connect to the console socket: {error}"))
     }
 
     /// Takes it. To be called when the container runs: it was brought before.
@@ -51,8 +51,8 @@ impl Terminal {
         };
         match taken() {
             Ok(Some(terminal)) => Ok(terminal),
-            Ok(None) => Err("the container's terminal was not handed over".to_owned()),
-            Err(error) => Err(format!("can't take the container's terminal: {error}")),
+            Ok(None) => Err("the container's terminal was not received".to_owned()),
+            Err(error) => Err(format!("cannot receive the container's terminal: {error}")),
         }
     }
 }

@@ -52,7 +52,7 @@ impl<'a> Users<'a> {
         let network = File::open(&config.network).map_err(gone)?;
         let namespace = os::owner_of(&network).map_err(|errno| gone(errno.into()))?;
         for place in [container.users(), container.network()] {
-            File::create_new(&place).map_err(|error| format!("can't make `{}`: {error}", place.display()))?;
+            File::create_new(&place).map_err(|error| format!("cannot create `{}`: {error}", place.display()))?;
         }
         Ok(Self { config, namespace, network })
     }
@@ -61,8 +61,8 @@ impl<'a> Users<'a> {
     pub fn own(&self, mount: &OwnedFd, path: &Path) -> Result<(), String> {
         os::map_owners(mount, &self.namespace).map_err(|errno| {
             format!(
-                "the users of containers can't own `{}`: {}; this takes Linux 5.19 (6.3 for memory) and a file system such as ext4, \
-                 XFS or btrfs. --userns host does without",
+                "cannot create an idmapped mount of `{}`: {}; requires Linux 5.19 (6.3 for tmpfs) and a \
+                 file system such as ext4, XFS or btrfs, or use --userns host",
                 path.display(),
                 errno.desc()
             )
@@ -86,19 +86,19 @@ impl<'a> Users<'a> {
         for (namespace, place) in namespaces {
             let from = format!("/proc/self/fd/{namespace}");
             mount(Some(from.as_str()), &place, None::<&str>, MsFlags::MS_BIND, None::<&str>).map_err(
-                |errno| format!("can't show a namespace at `{}`: {}", place.display(), errno.desc()),
+                |errno| format!("cannot bind-mount a namespace at `{}`: {}", place.display(), errno.desc()),
             )?;
         }
         attach(&shown, &container.rootfs()).map_err(|error| layers_failed(&error))?;
         let (user, group) = self.config.root()?;
         chown(&container.upper(), Some(user), Some(group))
-            .map_err(|errno| format!("can't give the container's root to its users: {}", errno.desc()))?;
+            .map_err(|errno| format!("cannot change the owner of the container's root to the remapped user: {}", errno.desc()))?;
         Ok(shown)
     }
 }
 
 fn layers_failed(error: &io::Error) -> String {
-    format!("can't show the image's layers to the container's users: {error}")
+    format!("cannot mount the image layers for the user namespace: {error}")
 }
 
 /// Attaches mounts below a folder: not every kernel puts an image together from others. It is mounted over them then.
@@ -116,7 +116,7 @@ fn attach(mounts: &[OwnedFd], folder: &Path) -> io::Result<()> {
 /// Puts folders that anybody may come by in the place of those on the way to a container's folder that only root may: the
 /// container's root is nobody here. Only the shim and the container see that, and nothing else that is there.
 fn open_way(container: &Path) -> Result<(), String> {
-    let failed = |error: io::Error| format!("can't open the way to `{}`: {error}", container.display());
+    let failed = |error: io::Error| format!("cannot make `{}` accessible to the remapped user: {error}", container.display());
     fs::set_permissions(container, Permissions::from_mode(OPEN)).map_err(failed)?;
     let mut above: Vec<&Path> = container.ancestors().skip(1).collect();
     above.reverse();
@@ -155,7 +155,7 @@ impl Beside {
     /// Takes the user out of a process that is to be run in the container of another one.
     pub fn take(process: &mut Process, main: u32, on_node: u32) -> Result<Self, String> {
         let path = format!("/proc/{main}/ns/user");
-        let namespace = File::open(&path).map_err(|error| format!("can't open `{path}`: {error}"))?;
+        let namespace = File::open(&path).map_err(|error| format!("cannot open `{path}`: {error}"))?;
         let user = process.user().clone();
         let mut root = user.clone();
         root.set_uid(0).set_gid(0).set_additional_gids(Some(vec![0]));
@@ -197,7 +197,7 @@ pub(super) fn raise_limits(process: &Process) -> Result<(), String> {
             true => setrlimit(resource, soft, limit.hard()),
             false => Ok(()),
         });
-        raised.map_err(|errno| format!("can't raise limit {:?}: {}", limit.typ(), errno.desc()))?;
+        raised.map_err(|errno| format!("cannot raise limit {:?}: {}", limit.typ(), errno.desc()))?;
     }
     Ok(())
 }
@@ -206,7 +206,7 @@ pub(super) fn raise_limits(process: &Process) -> Result<(), String> {
 pub(super) fn limit(process: &Process) -> Result<(), String> {
     process.rlimits().iter().flatten().try_for_each(|limit| {
         let limited = setrlimit(resource(limit.typ()), limit.soft(), limit.hard());
-        limited.map_err(|errno| format!("can't set limit {:?}: {}", limit.typ(), errno.desc()))
+        limited.map_err(|errno| format!("cannot set limit {:?}: {}", limit.typ(), errno.desc()))
     })
 }
 

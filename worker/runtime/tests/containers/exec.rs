@@ -75,7 +75,7 @@ fn a_program_runs_as_it_is_asked_for_and_its_outputs_are_kept_apart() {
     assert_eq!(sleeper.run(spec), expected);
     let nobody = ExecSpec { user: Some("nobody".into()), ..script("true") };
     let (reason, code) = sleeper.refusal(nobody);
-    assert!(reason.contains("no user `nobody`") && code == 126, "{code}: {reason}");
+    assert!(reason.contains("user `nobody` not found") && code == 126, "{code}: {reason}");
 }
 
 #[test]

@@ -68,7 +68,7 @@ fn a_hook_that_hangs_is_ended_and_named() {
         let (node, request) = (Node::new(), Request::command(&["true"]));
         let refused = node.runtime.start(&with(&node, &request, hooks.build().unwrap()));
         let Err(StartError::Refused { reason }) = refused else { panic!("{refused:?}") };
-        assert!(reason.contains("did not end: `/bin/busybox` within 1 s"), "{reason}");
+        assert!(reason.contains("did not finish: `/bin/busybox` within 1 s"), "{reason}");
         node.wait_until_only(&[], request.task);
     }
 }

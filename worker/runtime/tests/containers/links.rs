@@ -65,7 +65,7 @@ fn an_image_with_links_for_system_folders_changes_nothing_on_the_host() {
         fs::create_dir_all(base.join(outside.strip_prefix("/").unwrap())).unwrap();
         symlink(&outside, base.join(name)).unwrap();
         let refused = node.refusal(&Request::command(&["true"]));
-        assert!(refused.contains(&format!("the image has a link at /{name}")), "{refused}");
+        assert!(refused.contains(&format!("the image has a symlink at /{name}")), "{refused}");
         let mut left = names(&outside);
         left.sort();
         assert_eq!(left, ["ptmx", "secret"]);
@@ -101,14 +101,14 @@ fn a_link_that_leads_a_volume_to_a_containers_devices_is_refused() {
         request
     };
     let refused = node.refusal(&request("/volume/link", "true"));
-    assert!(refused.contains("at `/volume/link`: a link in the volume around it leads out"), "{refused}");
+    assert!(refused.contains("at `/volume/link`: a symlink in the enclosing volume points outside"), "{refused}");
     // Others are followed.
     let (_, listed) = node.run(&request("/volume/inner/made", "ls /volume/folder/made"));
     assert_eq!(listed, "console\nnull\ntheirs");
     // By a link in the image it is refused, too.
     symlink("dev", node.layers()[0].join("data")).unwrap();
     let refused = node.refusal(&request("/data", "true"));
-    assert!(refused.contains("nothing can be mounted at /data: a link in the image leads"), "{refused}");
+    assert!(refused.contains("cannot mount at /data: a symlink in the image resolves"), "{refused}");
 }
 
 /// CVE-2025-31133, CVE-2025-52565: what hides parts of `/proc` is a mount of `/dev/null`, and a terminal one at `/dev/console`.
@@ -207,7 +207,7 @@ fn a_part_of_a_volume_does_not_lead_to_the_host() {
                 is_containers: true,
             }];
             let said = outcome(&node, &request);
-            assert!(said.is_empty() || said.contains("leads out of the volume by a link"), "{said}");
+            assert!(said.is_empty() || said.contains("follows a symlink out of the volume"), "{said}");
             said.is_empty()
         },
     );

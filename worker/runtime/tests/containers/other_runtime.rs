@@ -89,8 +89,8 @@ fn a_runtime_that_is_missing_or_fails_is_named_with_what_it_said() {
     let failing = program(&folder, "echo one >&2\necho no kernel module >&2\nexit 1");
     for (program, says) in [
         (failing.clone(), "runtime `other` can't create the container: one; no kernel module"),
-        (folder.path().join("gone"), "runtime `other` can't be run"),
-        ("/bin/false".into(), "it ends with exit status: 1"),
+        (folder.path().join("gone"), "cannot run runtime `other`"),
+        ("/bin/false".into(), "it exited with exit status: 1"),
     ] {
         let node = Node::with_runtime(Some(program));
         let refused = node.refusal(&Request::command(&["true"]));

@@ -141,5 +141,5 @@ fn a_user_beyond_those_that_containers_have_is_refused_with_the_reason() {
     let mut request = remapped("true");
     request.container.user = Some("70000".into());
     let refused = Node::new().refusal(&request);
-    assert!(refused.contains("no user 70000") && refused.contains("--userns-remap"), "{refused}");
+    assert!(refused.contains("user 70000 is outside") && refused.contains("--userns-remap"), "{refused}");
 }

@@ -92,7 +92,7 @@ fn a_container_without_its_shim_is_lost_and_cleaned_up() {
         panic!("it is lost")
     };
     assert!(matches!(record.outcome, Outcome::SupervisorDied { .. }));
-    assert!(record.error().unwrap().starts_with("its supervisor died"));
+    assert!(record.error().unwrap().starts_with("its shim died"));
     // The first process of a namespace ends when all others have.
     until("the end of its main process", || !is_running(running.pid()));
     node.wait_until_only(&["folder"], request.task);

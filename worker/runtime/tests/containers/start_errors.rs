@@ -20,7 +20,7 @@ fn a_program_that_is_not_there_is_named() {
         "{in_path}"
     );
     let option = refusal(Request::command(&["--name", "web"]));
-    assert!(option.ends_with("; options stand before the image's name"), "{option}");
+    assert!(option.ends_with("; options must come before the image name"), "{option}");
 }
 
 #[test]
@@ -34,20 +34,20 @@ fn a_program_that_may_not_be_executed_is_named() {
 fn a_program_for_another_machine_is_named() {
     let native = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let said = refusal(Request::command(&["riscv"]));
-    assert_eq!(said, format!("exec format error: /bin/riscv is for riscv64, this node is {native}"));
+    assert_eq!(said, format!("exec format error: /bin/riscv is built for riscv64, but this node is {native}"));
 }
 
 #[test]
 fn a_script_without_its_interpreter_is_explained() {
     let python = refusal(Request::command(&["python-script"]));
     assert!(
-        python.starts_with("the image has no /usr/bin/python3, which the script /bin/python-script"),
+        python.starts_with("the image has no /usr/bin/python3, the interpreter in the #! line of script /bin/python-script"),
         "{python}"
     );
     let plain = refusal(Request::command(&["no-hashbang"]));
     assert_eq!(
         plain,
-        "exec format error: /bin/no-hashbang is neither a program nor a script that begins with #!"
+        "exec format error: /bin/no-hashbang is neither a binary nor a script that starts with #!"
     );
 }
 
@@ -69,7 +69,7 @@ fn a_working_directory_missing_in_a_mount_is_named() {
     let source = ResolvedSource::Tmpfs { size_bytes: None, mode: None };
     request.mounts = vec![ResolvedMount { target: "/data".into(), read_only: false, source }];
     let said = refusal(request);
-    assert!(said.starts_with("working directory `/data/sub` can't be entered"), "{said}");
+    assert!(said.starts_with("cannot enter working directory `/data/sub`"), "{said}");
 }
 
 #[test]
@@ -89,9 +89,9 @@ fn a_mount_for_which_the_kernel_has_no_place_is_named() {
         refusal(request)
     };
     for (source, target, why) in [
-        ("/bin/busybox", "/sys/kernel", "there is a folder in the container, and this is a file"),
-        ("/bin", "/sys/kernel/uevent_seqnum", "there is a file in the container, where this takes a folder"),
-        ("/bin", "/sys/none", "the kernel has nothing there, and nothing can be made there"),
+        ("/bin/busybox", "/sys/kernel", "the target is a directory, but the source is a file"),
+        ("/bin", "/sys/kernel/uevent_seqnum", "the target is a file, but the source is a directory"),
+        ("/bin", "/sys/none", "the target does not exist and cannot be created in a kernel file system"),
     ] {
         assert_eq!(at(source, target), format!("cannot mount `{source}` at `{target}`: {why}"));
     }
@@ -103,7 +103,7 @@ fn a_file_that_is_to_be_mounted_over_a_folder_is_named() {
     let source = ResolvedSource::Path("/bin/busybox".into());
     request.mounts = vec![ResolvedMount { target: "/bin".into(), read_only: false, source }];
     let said =
-        "cannot mount `/bin/busybox` at `/bin`: there is a folder in the container, and this is a file";
+        "cannot mount `/bin/busybox` at `/bin`: the target is a directory, but the source is a file";
     assert_eq!(refusal(request), said);
 }
 

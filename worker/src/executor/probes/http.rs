@@ -48,8 +48,8 @@ where
     };
     let status = answer.map_err(|error| words(&error))?.status();
     match status {
-        StatusCode::SWITCHING_PROTOCOLS => Err(format!("{status} is no page")),
+        StatusCode::SWITCHING_PROTOCOLS => Err(format!("unexpected status {status}")),
         _ if status.is_success() || status.is_redirection() => Ok(status.to_string()),
-        _ => Err(format!("it answers {status}")),
+        _ => Err(format!("HTTP status {status}")),
     }
 }

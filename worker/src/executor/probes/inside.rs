@@ -15,6 +15,6 @@ pub(super) async fn run(subject: &Subject, args: Vec<String>, timeout: Duration)
     match done.code {
         Some(0) => Ok(wrote),
         Some(code) => Err(with_words(format!("exit code {code}"))),
-        None => Err(with_words(format!("no end within {timeout:?}"))),
+        None => Err(with_words(format!("timed out after {timeout:?}"))),
     }
 }

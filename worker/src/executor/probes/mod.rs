@@ -81,7 +81,7 @@ async fn ask(subject: &Subject, role: ProbeRole, check: Check) -> (ProbeRole, Pr
         true => Ok(answer.await),
         false => tokio::time::timeout(timeout, answer).await,
     };
-    let late = || Err(format!("no answer within {timeout:?}"));
+    let late = || Err(format!("timed out after {timeout:?}"));
     let answer = match done.unwrap_or_else(|_| late()) {
         Ok(seen) => ProbeResult { passed: true, seen },
         Err(seen) => ProbeResult { passed: false, seen },

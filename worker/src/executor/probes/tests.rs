@@ -47,7 +47,7 @@ async fn pages_and_redirections_are_good_and_errors_are_not() {
     }
     assert_eq!(
         http::get(&peer, port, "/500", false).await.unwrap_err(),
-        "it answers 500 Internal Server Error"
+        "HTTP status 500 Internal Server Error"
     );
     let tls = http::get(&peer, port, "/200", true).await;
     assert!(tls.is_err(), "it speaks no TLS: {tls:?}");

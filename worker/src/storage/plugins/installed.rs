@@ -100,7 +100,7 @@ impl InstalledPlugins {
 
     /// Takes a new one, whose name nobody may have. Whoever else takes one in waits until it is there.
     pub fn add(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
-        fs::create_dir_all(&self.0).map_err(failed("make", &self.0))?;
+        fs::create_dir_all(&self.0).map_err(failed("create", &self.0))?;
         let folder = File::open(&self.0).map_err(failed("open", &self.0))?;
         folder.lock().map_err(failed("lock", &self.0))?;
         self.check_name(&plugin.name)?;
@@ -175,8 +175,8 @@ impl InstalledPlugins {
         let Places { sockets, propagated } = &places;
         // Many don't start where the socket of an earlier run is left.
         remove_tree(sockets).map_err(failed("remove", sockets))?;
-        fs::create_dir_all(sockets).map_err(failed("make", sockets))?;
-        fs::create_dir_all(propagated).map_err(failed("make", propagated))?;
+        fs::create_dir_all(sockets).map_err(failed("create", sockets))?;
+        fs::create_dir_all(propagated).map_err(failed("create", propagated))?;
         propagation::share(propagated).map_err(|errno| failed("share", propagated)(errno.into()))?;
         let (config, image) = (plugin.read_config()?, plugin.image.clone());
         plugin::spec(&plugin.id, &plugin.name, image, (&config, &plugin.settings), &places)

@@ -24,7 +24,7 @@ pub enum PluginsError {
     #[error("plugin \"{0}\" not found")]
     NotFound(String),
     /// Another one is called so.
-    #[error("plugin {0} is installed already: remove it first, or install this one with --alias NAME")]
+    #[error("plugin {0} is already installed: remove it first, or install this one with --alias NAME")]
     Taken(String),
     /// It does what is asked for already.
     #[error("plugin {0} is already enabled")]
@@ -36,7 +36,7 @@ pub enum PluginsError {
     #[error("plugin {0} is enabled: disable it first")]
     Active(String),
     /// Somebody needs it.
-    #[error("plugin {name} is in use by {users}: remove these first, or use --force")]
+    #[error("plugin {name} is in use by {users}: remove them first, or use --force")]
     Used {
         /// Its name.
         name: String,
@@ -44,7 +44,7 @@ pub enum PluginsError {
         users: String,
     },
     /// Its config asks for what can't be had.
-    #[error("plugin {name} can't be used")]
+    #[error("cannot use plugin {name}")]
     Config {
         /// Its name.
         name: String,
@@ -53,7 +53,7 @@ pub enum PluginsError {
         source: PluginConfigError,
     },
     /// Its settings ask for what can't be had.
-    #[error("plugin {name} can't run: {problems}")]
+    #[error("cannot run plugin {name}: {problems}")]
     Settings {
         /// Its name.
         name: String,
@@ -64,7 +64,7 @@ pub enum PluginsError {
     #[error(transparent)]
     Setting(#[from] SettingError),
     /// Its container did not start, or has ended at once.
-    #[error("plugin {name} does not run: {reason}")]
+    #[error("plugin {name} is not running: {reason}")]
     NotRunning {
         /// Its name.
         name: String,
@@ -72,7 +72,7 @@ pub enum PluginsError {
         reason: String,
     },
     /// Its container can't be made, ended or removed.
-    #[error("the container of plugin {name} can't be changed")]
+    #[error("cannot update the container of plugin {name}")]
     Container {
         /// Its name.
         name: String,
@@ -84,7 +84,7 @@ pub enum PluginsError {
     #[error(transparent)]
     Unanswered(Box<dyn std::error::Error + Send + Sync>),
     /// The disk does not do as it should.
-    #[error("failed to {what} `{path}`")]
+    #[error("cannot {what} `{path}`")]
     Disk {
         /// What was to be done.
         what: &'static str,

@@ -60,7 +60,7 @@ pub(super) fn post(
     let answered = runtime.block_on(async { timeout(patience, ask(address, call, about)).await });
     // The address of a name may still be looked for.
     runtime.shutdown_background();
-    let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("no answer within {patience:?}"));
+    let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {patience:?}"));
     answered.map_err(late)?
 }
 

@@ -19,7 +19,7 @@ pub(super) fn note(plugin: &str, call: &'static str, fault: Option<&PluginError>
     let fault = fault.map(|fault| Chain(fault).to_string());
     let mut faults = FAULTS.lock().unwrap_or_else(PoisonError::into_inner);
     if let Some(error) = news(&mut faults, plugin, call, fault) {
-        warn!(plugin, %error, "what volumes a plugin has is not known");
+        warn!(plugin, %error, "cannot list plugin's volumes");
     }
 }
 

@@ -24,16 +24,16 @@ const OWN: &str = "volume-plugins";
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum FindError {
     #[error(
-        "there is no volume plugin `{0}` on this node: nothing in {SOCKETS}, {first} or {second} has its name",
+        "volume plugin `{0}` not found on this node: searched {SOCKETS}, {first} and {second}",
         first = FILES[0],
         second = FILES[1]
     )]
     None(String),
     #[error("volume plugin `{0}` is disabled on this node: run `shoal plugin enable {0}` there")]
     Disabled(String),
-    #[error("cannot find out which plugins are installed on this node")]
+    #[error("cannot list the plugins installed on this node")]
     Installed(#[source] Box<PluginsError>),
-    #[error("cannot read where volume plugin `{name}` is from `{path}`")]
+    #[error("cannot read the address of volume plugin `{name}` from `{path}`")]
     Read {
         name: String,
         path: PathBuf,
@@ -41,8 +41,8 @@ pub(crate) enum FindError {
         source: io::Error,
     },
     #[error(
-        "volume plugin `{name}` is at `{address}`, as `{path}` says, and only unix://PATH, tcp://HOST:PORT and https://HOST:PORT \
-         can be reached"
+        "volume plugin `{name}` has unsupported address `{address}` in `{path}`: expected unix://PATH, \
+         tcp://HOST:PORT or https://HOST:PORT"
     )]
     Address { name: String, address: String, path: PathBuf },
 }
@@ -227,7 +227,7 @@ mod tests {
         assert_eq!(folders.find("near").unwrap(), Address::Unix("/run/near.sock".into()));
         let files = TlsFiles { ca: Some("/ca.pem".into()), ..TlsFiles::default() };
         assert_eq!(folders.find("safe").unwrap(), Address::Tls("example.com".into(), 443, files));
-        assert!(folders.find("old").unwrap_err().to_string().contains("only unix://PATH"));
-        assert!(folders.find("none").unwrap_err().to_string().contains("no volume plugin `none`"));
+        assert!(folders.find("old").unwrap_err().to_string().contains("expected unix://PATH"));
+        assert!(folders.find("none").unwrap_err().to_string().contains("volume plugin `none` not found"));
     }
 }

@@ -50,25 +50,25 @@ const VOLUME_DRIVER: &str = "VolumeDriver";
 pub(crate) enum PluginError {
     #[error(transparent)]
     Find(#[from] FindError),
-    #[error("volume plugin `{plugin}` does not answer {call}; look whether it still runs")]
+    #[error("volume plugin `{plugin}` did not respond to {call}; check that it is running")]
     Call {
         plugin: String,
         call: &'static str,
         #[source]
         source: io::Error,
     },
-    #[error("volume plugin `{plugin}` answers {call} with an error: {said}")]
+    #[error("volume plugin `{plugin}` returned an error for {call}: {said}")]
     Fault { plugin: String, call: &'static str, said: String },
-    #[error("volume plugin `{plugin}` can't {what} volume `{volume}`: {said}")]
+    #[error("volume plugin `{plugin}` cannot {what} volume `{volume}`: {said}")]
     Refused { plugin: String, what: &'static str, volume: String, said: String },
-    #[error("volume plugin `{plugin}` has mounted volume `{volume}`, but does not say where")]
+    #[error("volume plugin `{plugin}` mounted volume `{volume}`, but returned no mount point")]
     NoPath { plugin: String, volume: String },
     #[error(
-        "volume plugin `{plugin}` has mounted volume `{volume}` at `{path}`, which only it sees: what it shares is its \
-         PropagatedMount, and what is mounted from the node"
+        "volume plugin `{plugin}` mounted volume `{volume}` at `{path}`, which is not visible outside the \
+         plugin: it must be under its PropagatedMount or a host mount"
     )]
     Unseen { plugin: String, volume: String, path: PathBuf },
-    #[error("cannot note in `{path}` what plugins have mounted for a task")]
+    #[error("cannot record the task's plugin mounts in `{path}`")]
     Record {
         path: PathBuf,
         #[source]
@@ -227,7 +227,7 @@ impl VolumePlugins {
             return Ok(());
         }
         let new = json!({ "Name": volume, "Opts": plugin.options });
-        order(&plugin.name, &address, ("/VolumeDriver.Create", "make"), volume, &new, PATIENCE).map(drop)
+        order(&plugin.name, &address, ("/VolumeDriver.Create", "create"), volume, &new, PATIENCE).map(drop)
     }
 
     /// Has a plugin remove a volume with all that is in it.
@@ -247,7 +247,7 @@ pub(crate) fn await_plugin(plugin: &str, socket: PathBuf, patience: Duration) ->
     let (status, answer) = ask(plugin, &Address::Own(socket), ACTIVATE, &Value::Null, patience)?;
     let said = match accepted(status, answer) {
         Ok(answer) if answer.has_volumes() => return Ok(()),
-        Ok(_) => "it has no volumes".to_owned(),
+        Ok(_) => "it is not a volume driver".to_owned(),
         Err(said) => said,
     };
     Err(PluginError::Fault { plugin: plugin.to_owned(), call: ACTIVATE, said })
@@ -297,7 +297,7 @@ fn order(
 fn accepted(status: u16, answer: PluginResponse) -> Result<PluginResponse, String> {
     match (status, answer.err.is_empty()) {
         (200, true) => Ok(answer),
-        (_, true) => Err(format!("it answers {status}")),
+        (_, true) => Err(format!("HTTP status {status}")),
         (_, false) => Err(answer.err),
     }
 }

@@ -96,7 +96,7 @@ impl VolumePlugins {
             if path.extension().is_some_and(|ending| ending == IS_OVER) {
                 let task = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
                 if let Err(error) = self.unmount(&task, &path) {
-                    debug!(task, error = %Chain(&error), "a volume plugin is told later that a task is over");
+                    debug!(task, error = %Chain(&error), "cannot unmount task's plugin volume; retrying later");
                     all_know = false;
                 }
             }

@@ -110,7 +110,7 @@ fn a_plugin_that_was_away_at_the_end_of_a_task_is_told_later() {
     let (there, away) = (folder.path().join("volume-plugins"), folder.path().join("away"));
     fs::rename(&there, &away).unwrap();
     let fault = plugins.give_back(task).unwrap_err().to_string();
-    assert!(fault.contains("no volume plugin `array` on this node"), "{fault}");
+    assert!(fault.contains("volume plugin `array` not found on this node"), "{fault}");
     assert!(!plugins.give_back_rest());
     fs::rename(&away, &there).unwrap();
     take(&plugin);
@@ -170,7 +170,7 @@ fn a_daemon_that_starts_gives_back_what_no_task_has_any_more() {
 fn what_a_plugin_says_against_it_is_told() {
     let (_folder, _plugin, plugins) = fixture();
     let refused = plugins.create(&array(), "bad").unwrap_err().to_string();
-    assert_eq!(refused, "volume plugin `array` can't make volume `bad`: the array is full");
+    assert_eq!(refused, "volume plugin `array` cannot create volume `bad`: the array is full");
 }
 
 #[test]
@@ -199,7 +199,7 @@ fn who_names_no_driver_gets_the_volume_that_a_plugin_has() {
     let plugin = |name: &str, options: &VolumeOptions| volumes.create(name, options).map(|made| made.plugin);
     let folder_only = VolumeOptions { folder_only: true, ..VolumeOptions::default() };
     let refused = plugin("theirs", &folder_only).unwrap_err().to_string();
-    assert!(refused.contains("have an admin"), "its name alone leads nobody there: {refused}");
+    assert!(refused.contains("ask an admin"), "its name alone leads nobody there: {refused}");
     assert_eq!(plugin("theirs", &VolumeOptions::default()).unwrap(), Some(array()));
     assert_eq!(plugin("new", &VolumeOptions::default()).unwrap(), None);
     let own = VolumeOptions { is_local: true, ..VolumeOptions::default() };
@@ -210,7 +210,7 @@ fn who_names_no_driver_gets_the_volume_that_a_plugin_has() {
     plugins.create(&array(), "both").unwrap();
     plugins.create(&VolumePlugin { name: "other".into(), options: BTreeMap::new() }, "both").unwrap();
     let refused = plugin("both", &VolumeOptions::default()).unwrap_err().to_string();
-    assert!(refused.contains("plugins array, other have a volume `both` each"), "{refused}");
+    assert!(refused.contains("volume `both` exists in plugins array, other"), "{refused}");
     assert_eq!(plugin("both", &own).unwrap(), None);
 }
 
@@ -239,7 +239,7 @@ fn a_volume_that_several_plugins_have_is_removed_only_when_it_is_said_whose() {
     plugins.create(&of_other, "db").unwrap();
     let volumes = NamedVolumes::new(folder.path());
     let refused = volumes.remove("db", &|| None).unwrap_err().to_string();
-    assert!(refused.contains("plugins array, other have one each"), "{refused}");
+    assert!(refused.contains("it exists in plugins array, other"), "{refused}");
     volumes.create("db", &VolumeOptions { plugin: Some(of_other), ..VolumeOptions::default() }).unwrap();
     volumes.remove("db", &|| None).unwrap();
     assert_eq!(take(&other).last().unwrap(), "Remove db");

@@ -8,7 +8,7 @@ use std::{
 
 /// A server without an address.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot find the address of `{host}`, which volume-opt={option} names")]
+#[error("cannot resolve `{host}` in volume-opt={option}")]
 pub(crate) struct AddressError {
     host: String,
     option: &'static str,
@@ -54,7 +54,7 @@ fn share_host(device: &VolumeDevice) -> Option<&str> {
 
 fn address(host: &str, option: &'static str) -> Result<IpAddr, AddressError> {
     let found = (host, 0).to_socket_addrs().and_then(|mut found| {
-        found.next().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "it has none"))
+        found.next().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "no addresses found"))
     });
     found.map(|found| found.ip()).map_err(|source| AddressError { host: host.to_owned(), option, source })
 }

@@ -17,7 +17,7 @@ use std::{
 /// Why an image can't be looked into.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImageRootError {
-    #[error("cannot make a mount namespace; the daemon must run as root")]
+    #[error("cannot create a mount namespace; the daemon must run as root")]
     Namespace(#[source] nix::Error),
     #[error("cannot open layer `{path}`; pull the image again")]
     Layer {
@@ -25,13 +25,13 @@ pub(crate) enum ImageRootError {
         #[source]
         source: nix::Error,
     },
-    #[error("cannot put {layers} layers together; the kernel needs overlayfs")]
+    #[error("cannot mount {layers} layers; the kernel must support overlayfs")]
     Mount {
         layers: usize,
         #[source]
         source: nix::Error,
     },
-    #[error("cannot open `{path}` of the image")]
+    #[error("cannot open `{path}` in the image")]
     Open {
         path: PathBuf,
         #[source]

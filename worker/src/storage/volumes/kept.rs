@@ -11,8 +11,8 @@ use std::{
 /// Why a container's volumes without a name can't outlive it.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "cannot keep the container's volumes without a name, which are in `{path}`: copy what you need, then remove them with it by \
-     --volumes"
+    "cannot keep the container's anonymous volumes in `{path}`: copy the data you need, then remove the \
+     container with --volumes"
 )]
 pub struct KeepError {
     /// Where they are.

@@ -50,7 +50,7 @@ const REMOVING: &str = ".removing";
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum VolumeError {
     #[error(
-        "cannot make volume `{name}` in `{path}`; check that there is space and the folder can be written"
+        "cannot create volume `{name}` in `{path}`; check that there is free space and the directory is writable"
     )]
     Make {
         name: String,
@@ -58,50 +58,51 @@ pub(crate) enum VolumeError {
         #[source]
         source: io::Error,
     },
-    #[error("cannot copy what the image has at `{target}` into volume `{name}`")]
+    #[error("cannot copy the image's content at `{target}` into volume `{name}`")]
     Look {
         name: String,
         target: String,
         #[source]
         source: ImageRootError,
     },
-    #[error("cannot copy what the image has at `{target}` into volume `{name}`")]
+    #[error("cannot copy the image's content at `{target}` into volume `{name}`")]
     Copy {
         name: String,
         target: String,
         #[source]
         source: CopyError,
     },
-    #[error("cannot copy what the image has at `{target}` into volume `{name}`; volume-nocopy leaves it out")]
+    #[error("cannot copy the image's content at `{target}` into volume `{name}`; use volume-nocopy to skip the copy")]
     Device {
         name: String,
         target: String,
         #[source]
         source: DeviceError,
     },
-    #[error("volume `{name}` cannot be mounted")]
+    #[error("cannot mount volume `{name}`")]
     Address {
         name: String,
         #[source]
         source: AddressError,
     },
     #[error(
-        "volume `{name}` is on this node already, as {there}; give the new one another name, or remove `{path}` there"
+        "volume `{name}` already exists on this node as {there}; use another name, or remove `{path}` on the node"
     )]
     Other { name: String, there: String, path: PathBuf },
     #[error(
-        "volume `{name}` is no folder of its own on this node but {there}, and whoever gave it to the service may not reach into \
-         nodes: have an admin take the mount out of the service and add it again"
+        "volume `{name}` on this node is not a plain local volume but {there}, and the user who added it \
+         to the service has no host access: ask an admin to remove the mount from the service and add it \
+         again"
     )]
     NotTheirs { name: String, there: String },
     #[error(
-        "plugins {plugins} have a volume `{name}` each; say which is meant with volume-driver=PLUGIN, or volume-driver=local for \
-         one of the node's own"
+        "volume `{name}` exists in plugins {plugins}; select one with volume-driver=PLUGIN, or use \
+         volume-driver=local for a local volume"
     )]
     Several { name: String, plugins: String },
     #[error(transparent)]
     Plugin(#[from] PluginError),
-    #[error("cannot remove the volumes of a task's own in `{path}`")]
+    #[error("cannot remove the task's anonymous volumes in `{path}`")]
     Remove {
         path: PathBuf,
         #[source]

@@ -37,7 +37,7 @@ pub enum NamedVolumeError {
     #[error("no such volume on this node: {0}")]
     NotFound(String),
     /// Somebody needs it.
-    #[error("volume `{name}` can't be removed: {reason}")]
+    #[error("cannot remove volume `{name}`: {reason}")]
     Needed {
         /// Its name.
         name: String,
@@ -46,8 +46,8 @@ pub enum NamedVolumeError {
     },
     /// More than one plugin has a volume of that name.
     #[error(
-        "volume `{name}` can't be removed: plugins {plugins} have one each; say which is meant with \
-         `volume create --driver PLUGIN {name}` first"
+        "cannot remove volume `{name}`: it exists in plugins {plugins}; select one with `volume create \
+         --driver PLUGIN {name}` first"
     )]
     Several {
         /// Their name.
@@ -56,7 +56,7 @@ pub enum NamedVolumeError {
         plugins: String,
     },
     /// What is in it is not all its own.
-    #[error("volume `{name}` can't be removed")]
+    #[error("cannot remove volume `{name}`")]
     Mounted {
         /// Its name.
         name: String,
@@ -68,7 +68,7 @@ pub enum NamedVolumeError {
     #[error(transparent)]
     Make(Box<dyn std::error::Error + Send + Sync>),
     /// The disk does not do as it should.
-    #[error("failed to {what} `{path}`")]
+    #[error("cannot {what} `{path}`")]
     Disk {
         /// What was to be done.
         what: &'static str,
@@ -159,16 +159,16 @@ impl NamedVolumes {
             return removed.map(|()| 0).map_err(|error| NamedVolumeError::Make(Box::new(error)));
         }
         let _lock = locked(&folder).map_err(failed("lock", &folder))?;
-        put_back(&folder).map_err(failed("put back", &data))?;
+        put_back(&folder).map_err(failed("restore", &data))?;
         if !data.is_dir() && removing.is_dir() {
             // It was removed already, but for what a crash has left.
-            let bytes = disk_usage(&removing).map_err(failed("look at", &removing))?;
+            let bytes = disk_usage(&removing).map_err(failed("stat", &removing))?;
             return remove_tree(&removing).map(|()| bytes).map_err(failed("remove", &removing));
         }
         let bytes = disk_usage(&data).map_err(|source| match source.kind() {
             // Its content would be lost.
             io::ErrorKind::CrossesDevices => NamedVolumeError::Mounted { name: name.to_owned(), source },
-            _ => failed("look at", &data)(source),
+            _ => failed("stat", &data)(source),
         })?;
         // An earlier program made a volume anew beside such a rest.
         remove_tree(&removing).map_err(failed("remove", &removing))?;
@@ -179,17 +179,17 @@ impl NamedVolumes {
             moved => moved.map_err(failed("remove", &data))?,
         }
         if let Some(reason) = why_not() {
-            fs::rename(&removing, &data).map_err(failed("put back", &data))?;
+            fs::rename(&removing, &data).map_err(failed("restore", &data))?;
             return Err(refused(reason));
         }
-        let record = Record::read(&folder).map_err(failed("read what is known of", &folder))?;
+        let record = Record::read(&folder).map_err(failed("read the metadata of", &folder))?;
         // Before its plugin is asked, which may not remove it a second time.
         Record::remove(&folder).map_err(failed("remove", &folder))?;
         if let Some(plugin) = &record.plugin
             && let Err(error) = self.0.plugins.remove(&plugin.name, name)
         {
             let restored = record.write(&folder).and_then(|()| fs::rename(&removing, &data));
-            restored.map_err(failed("put back", &data))?;
+            restored.map_err(failed("restore", &data))?;
             return Err(NamedVolumeError::Make(Box::new(error)));
         }
         // The folder itself stays with its lock, on which a task may be waiting.
@@ -212,7 +212,7 @@ impl NamedVolumes {
         // What a crash has left of a removal takes up disk until it is removed again.
         let found = fs::metadata(&data).or_else(|_| fs::metadata(folder.join(REMOVING)));
         let Ok(found) = found else { return Ok(None) };
-        let record = Record::read(&folder).map_err(failed("read what is known of", &folder))?;
+        let record = Record::read(&folder).map_err(failed("read the metadata of", &folder))?;
         let created = Record::written_at(&folder).or_else(|| found.modified().ok());
         Ok(Some(NamedVolume {
             name: name.to_owned(),
@@ -278,7 +278,7 @@ mod tests {
             (asked.get() == 2).then(|| "task web.1 uses it".to_owned())
         };
         let refused = volumes.remove("db", &at_the_last_moment).unwrap_err().to_string();
-        assert_eq!(refused, "volume `db` can't be removed: task web.1 uses it");
+        assert_eq!(refused, "cannot remove volume `db`: task web.1 uses it");
         assert_eq!(fs::read_to_string(db.data.join("mine")).unwrap(), "mine");
     }
 

@@ -73,7 +73,7 @@ impl Record {
     pub fn shown(&self) -> String {
         match (&self.device, &self.plugin) {
             (_, Some(plugin)) => format!("a volume of plugin {}", plugin.name),
-            (None, None) => "a folder of the node".to_owned(),
+            (None, None) => "a local directory".to_owned(),
             (Some(device), None) => {
                 let VolumeDevice { kind, source, options } = device.without_passwords();
                 format!("type={kind}, device={source}, o={options}")

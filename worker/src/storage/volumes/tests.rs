@@ -152,13 +152,13 @@ fn a_volume_shows_for_ever_what_it_was_made_for() {
     assert_eq!(fixture.volumes.named("db", origin, &VolumeOptions::default()).unwrap(), made);
     let folder_only = VolumeOptions { folder_only: true, ..Default::default() };
     let refused = fixture.volumes.named("db", origin, &folder_only).unwrap_err();
-    assert!(refused.to_string().contains("have an admin"), "its name alone leads nobody there: {refused}");
+    assert!(refused.to_string().contains("ask an admin"), "its name alone leads nobody there: {refused}");
     let refused = fixture.volumes.named("db", origin, &device("none", &other, "bind")).unwrap_err();
-    assert!(refused.to_string().contains("give the new one another name"), "{refused}");
+    assert!(refused.to_string().contains("use another name"), "{refused}");
     fixture.plain("plain", origin);
     assert!(fixture.volumes.named("plain", origin, &folder_only).is_ok());
     let refused = fixture.volumes.named("plain", origin, &options).unwrap_err();
-    assert!(refused.to_string().contains("as a folder of the node"), "{refused}");
+    assert!(refused.to_string().contains("as a local directory"), "{refused}");
 }
 
 #[test]

@@ -64,7 +64,7 @@ impl TaskMachine {
         let mut held = Self::new(task, Origin::Managers);
         if started {
             held.fail(
-                "the node has no record of this task, which was started before; its data was lost",
+                "the node has no record of this previously started task: its data was lost",
                 now,
             );
         }
@@ -91,7 +91,7 @@ impl TaskMachine {
             RecoveredContainer::Lost { reason } => held.fail(&reason, now),
             RecoveredContainer::Absent if held.state() >= TaskState::Starting => {
                 held.fail(
-                    "the node's daemon ended while it started the container, and none is there now",
+                    "the daemon exited while starting the container, and the container does not exist",
                     now,
                 );
             }
@@ -220,7 +220,7 @@ impl TaskMachine {
             Outcome::OutOfMemory { kills } if kills <= self.task.status.oom_kills => {}
             Outcome::OutOfMemory { kills } => {
                 self.task.status.oom_kills = kills;
-                let since = "started; memory was used up since, and the kernel killed processes";
+                let since = "started; the container ran out of memory, and the kernel killed processes";
                 self.task.status.message = format!("{since}: {kills} so far").into();
             }
             Outcome::Wrote(lines) => self.task.status.last_lines = lines.into(),

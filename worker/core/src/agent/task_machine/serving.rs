@@ -29,6 +29,6 @@ impl TaskMachine {
         let ports = &self.task.spec.ports;
         let ports: Vec<_> = ports.iter().map(|port| format!("{}/{}", port.target, port.protocol)).collect();
         let ports = if ports.is_empty() { "any port".to_owned() } else { ports.join(" and ") };
-        format!("the container does not listen on {ports} yet")
+        format!("the container is not listening on {ports} yet")
     }
 }

@@ -47,7 +47,7 @@ fn a_task_that_never_listens_runs_after_a_while_and_says_so() {
     agent.handle(Event::Tick, at(10_020));
     let after = status(&agent, 1);
     assert_eq!((after.state, after.pid), (TaskState::Running, Some(99)));
-    assert!(after.message.contains("does not listen on 8080/tcp"), "{}", after.message);
+    assert!(after.message.contains("is not listening on 8080/tcp"), "{}", after.message);
 }
 
 #[test]
@@ -60,7 +60,7 @@ fn a_task_that_clients_may_wait_for_runs_when_it_listens_somewhere() {
     agent.handle(step(1, Outcome::Prepared), at(10));
     let started = Outcome::Started { pid: 99, has_probes: false };
     assert!(matches!(done(agent.handle(step(1, started), at(20)))[..], [Action::AwaitListening(_)]));
-    assert!(status(&agent, 1).message.contains("does not listen on any port yet"));
+    assert!(status(&agent, 1).message.contains("is not listening on any port yet"));
     agent.handle(step(1, Outcome::Listening), at(30));
     assert_eq!(status(&agent, 1).state, TaskState::Running);
 }

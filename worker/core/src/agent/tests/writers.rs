@@ -48,7 +48,7 @@ fn a_node_that_was_away_for_days_ends_the_old_task_before_it_starts_the_new_one(
         let waits = status(&agent, 2);
         assert_eq!(
             (waits.state, &*waits.message),
-            (TaskState::Ready, "waits for web.1 to end, which writes volume data")
+            (TaskState::Ready, "waiting for web.1 to stop writing to volume data")
         );
         assert!(done(agent.handle(step(1, exited(143)), at(1500))).contains(&Action::Start(id(2))));
         assert_eq!(status(&agent, 2).message, "starting");

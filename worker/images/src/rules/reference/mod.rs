@@ -16,10 +16,10 @@ const OFFICIAL: &str = "library/";
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ReferenceError {
     /// Nothing was given.
-    #[error("the image reference is empty: give a name such as `nginx:1.27`")]
+    #[error("the image reference is empty: specify a name such as `nginx:1.27`")]
     Empty,
     /// A URL was given.
-    #[error("image reference `{text}` is a URL: leave out `{scheme}`")]
+    #[error("image reference `{text}` is a URL: omit `{scheme}`")]
     Url {
         /// What was given.
         text: String,
@@ -27,13 +27,13 @@ pub enum ReferenceError {
         scheme: String,
     },
     /// An image id was given where only a name can be fetched.
-    #[error("`{text}` is an image id, not a name: give a name such as `nginx@sha256:{text}`")]
+    #[error("`{text}` is an image id, not a name: specify a name such as `nginx@sha256:{text}`")]
     Id {
         /// What was given.
         text: String,
     },
     /// Upper-case letters in the repository.
-    #[error("repository names are lowercase: write `{suggestion}` instead of `{text}`")]
+    #[error("repository names must be lowercase: use `{suggestion}` instead of `{text}`")]
     Uppercase {
         /// What was given.
         text: String,
@@ -41,7 +41,7 @@ pub enum ReferenceError {
         suggestion: String,
     },
     /// A part before the first slash that is no host name.
-    #[error("`{registry}` in image reference `{text}` is not a host name with an optional port")]
+    #[error("invalid registry `{registry}` in image reference `{text}`: expected HOST[:PORT]")]
     Registry {
         /// What was given.
         text: String,
@@ -69,7 +69,7 @@ pub enum ReferenceError {
         tag: String,
     },
     /// A digest that cannot be read.
-    #[error("image reference `{text}` ends in a bad digest")]
+    #[error("invalid digest in image reference `{text}`")]
     Digest {
         /// What was given.
         text: String,

@@ -77,7 +77,7 @@ async fn a_connection_that_nobody_is_told_of_is_refused_until_somebody_is() {
     let to = sockets(&table, VIP, 80)[0];
     assert_refused(&client.namespace, to).await;
     let told = entrance.inspect(table.info.id).await.unwrap().unwrap().differences.join("; ");
-    assert!(told.contains("refuses connections to services without tasks"), "{told}");
+    assert!(told.contains("rejects connections to services without tasks"), "{told}");
 
     // Nothing changes in the network, and the daemon goes on.
     drop(other);

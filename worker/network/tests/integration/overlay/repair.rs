@@ -156,7 +156,7 @@ async fn a_host_link_that_takes_smaller_packets_makes_those_of_networks_smaller(
     let host = &cluster.hosts[0];
     ip(&host.namespace, "link set lan0 mtu 1400").await;
     let inspection = host.network().overlays().inspect(table.info.id).await.unwrap().unwrap();
-    assert_eq!(inspection.differences, ["the tunnel vx0 is not as it was made"]);
+    assert_eq!(inspection.differences, ["the tunnel vx0 was modified"]);
     let sandbox = host.sandbox(&table).await;
     let is_smaller = async || ip(&sandbox, "link show vx0").await.contains("mtu 1350").to_string();
     kept(host.network(), async {

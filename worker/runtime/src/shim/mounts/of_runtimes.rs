@@ -30,13 +30,13 @@ pub(in crate::shim) fn suit_the_kernel(systems: &[Mount]) -> Result<(), String> 
     for mount in systems.iter().filter(is_kernels).filter(|mount| !is_covered(mount)) {
         let bound = mount.source().as_deref().filter(|_| is_bind(mount));
         if mount.destination() == Path::new("/proc") && bound.is_some_and(|source| !is_proc(source)) {
-            return Err("nothing can be mounted at /proc but the node's own /proc".to_owned());
+            return Err("only the host's /proc can be mounted at /proc".to_owned());
         }
         let is_folder = bound.is_none_or(Path::is_dir);
         let why = match fs::metadata(mount.destination()) {
             Ok(place) if place.is_dir() == is_folder => continue,
             Ok(_) => words(if is_folder { Errno::ENOTDIR } else { Errno::EISDIR }),
-            Err(_) => "the kernel has nothing there, and nothing can be made there",
+            Err(_) => "the target does not exist and cannot be created in a kernel file system",
         };
         return Err(cannot(mount, why));
     }
