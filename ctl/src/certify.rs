@@ -23,7 +23,7 @@ pub enum CertifyError {
     Address(#[from] transport::DialError),
     /// Nobody answers there.
     #[error(
-        "manager {addr} can't be reached ({reason}): check the address, and that no firewall closes this port"
+        "cannot reach manager {addr} ({reason}): check the address, and that no firewall blocks this port"
     )]
     Unreachable {
         /// Where.
@@ -33,8 +33,8 @@ pub enum CertifyError {
     },
     /// What answers there is not the cluster of the token.
     #[error(
-        "the manager at {addr} belongs to another cluster than the token, or the token is older than the cluster's root certificate: \
-         check the address, or have an admin make you a new token"
+        "the token does not match the manager at {addr}: it is for another cluster, or predates a root CA rotation; \
+         check the address, or ask an admin for a new token"
     )]
     OtherCluster {
         /// Where.
@@ -112,6 +112,6 @@ async fn within<T>(
             }
             None => CertifyError::Refused(status.message().to_owned()),
         }),
-        Err(_) => Err(unreachable("no answer in time".to_owned())),
+        Err(_) => Err(unreachable("timed out".to_owned())),
     }
 }

@@ -126,11 +126,11 @@ async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectEr
 pub fn why_not_here(info: &InfoResponse) -> Option<String> {
     match (info.state.as_str(), info.role()) {
         ("inactive", _) => Some(
-            "this node is in no cluster: run 'shoal swarm init' to make one, or 'shoal swarm join' to join one".into(),
+            "this node is not part of a cluster: run 'shoal swarm init' to create one, or 'shoal swarm join' to join one".into(),
         ),
-        ("pending", _) => Some("this node is still joining its cluster: try again in a moment".into()),
+        ("pending", _) => Some("this node is still joining its cluster: try again shortly".into()),
         ("locked", _) => Some(info.error.clone()),
-        ("error", _) => Some(format!("this node can't take part in its cluster: {}", info.error)),
+        ("error", _) => Some(format!("this node cannot rejoin its cluster: {}", info.error)),
         _ if !info.error.is_empty() => Some(info.error.clone()),
         (_, Role::Worker) => {
             let managers = info.managers.iter().map(|manager| manager.addr.as_str()).collect::<Vec<_>>().join(", ");

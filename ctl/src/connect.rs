@@ -32,7 +32,7 @@ pub enum ConnectError {
     Host(#[from] HostError),
     /// Nothing listens.
     #[error(
-        "no daemon answers at {}: start it with 'systemctl start shoal' (or a development cluster with 'shoal up'), or name another socket with --host",
+        "no daemon is listening at {}: start it with 'systemctl start shoal' (or a development cluster with 'shoal up'), or specify another socket with --host",
         places(tried)
     )]
     NoDaemon {
@@ -40,14 +40,14 @@ pub enum ConnectError {
         tried: Vec<PathBuf>,
     },
     /// The socket belongs to others.
-    #[error("you may not use the daemon's socket {}: only root may, so run this with sudo", path.display())]
+    #[error("permission denied on the daemon socket {}: it requires root, so run this with sudo", path.display())]
     Denied {
         /// The socket.
         path: PathBuf,
     },
     /// The user was not here for long.
     #[error(
-        "the certificate of context `{name}` has ended: remove the context, and make it anew with a new token from an admin"
+        "the certificate of context `{name}` has expired: remove the context, and create it again with a new token from an admin"
     )]
     Expired {
         /// The context.
@@ -55,8 +55,8 @@ pub enum ConnectError {
     },
     /// The root was rotated meanwhile.
     #[error(
-        "the cluster's root certificate was replaced while context `{name}` was not used: remove the context, and make it anew with a \
-         new token from an admin"
+        "the cluster's root CA was rotated since context `{name}` was last used: remove the context, and create it \
+         again with a new token from an admin"
     )]
     LeftBehind {
         /// The context.
@@ -72,7 +72,7 @@ pub enum ConnectError {
         source: io::Error,
     },
     /// A certificate can't be used.
-    #[error("cannot use the certificates for {host}: `{path}` holds none that fits")]
+    #[error("cannot use the certificates for {host}: `{path}` contains no valid certificate or key")]
     Certificate {
         /// The daemon.
         host: Host,
@@ -83,7 +83,7 @@ pub enum ConnectError {
         source: CertificateError,
     },
     /// What listens does not speak our language.
-    #[error("what listens at {host} is not a shoal daemon")]
+    #[error("the server at {host} is not a shoal daemon")]
     Greeting {
         /// The daemon.
         host: Host,

@@ -78,25 +78,25 @@ impl Context {
 #[derive(Debug, thiserror::Error)]
 pub enum ContextError {
     /// There is none of that name.
-    #[error("there is no context `{name}`: see 'shoal context ls', or make it with 'shoal context create'")]
+    #[error("context `{name}` not found: see 'shoal context ls', or create it with 'shoal context create'")]
     Missing {
         /// What was asked for.
         name: String,
     },
     /// There is one already.
-    #[error("there is a context `{name}` already: remove it first with 'shoal context rm {name}'")]
+    #[error("context `{name}` already exists: remove it first with 'shoal context rm {name}'")]
     Taken {
         /// Its name.
         name: String,
     },
     /// It is in use.
-    #[error("context `{name}` is in use: choose another one with 'shoal context use', or give --force")]
+    #[error("context `{name}` is in use: switch to another with 'shoal context use', or use --force")]
     InUse {
         /// Its name.
         name: String,
     },
     /// A file can't be read or written.
-    #[error("cannot use `{path}`, where contexts are kept")]
+    #[error("cannot access the context store at `{path}`")]
     File {
         /// The file.
         path: PathBuf,

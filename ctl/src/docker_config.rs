@@ -22,7 +22,7 @@ const NOT_FOUND: &str = "credentials not found";
 #[derive(Debug, thiserror::Error)]
 pub enum LoginError {
     /// The file can't be read.
-    #[error("cannot read docker's settings in {}", path.display())]
+    #[error("cannot read the Docker configuration in {}", path.display())]
     Read {
         /// The file.
         path: PathBuf,
@@ -31,7 +31,7 @@ pub enum LoginError {
         source: io::Error,
     },
     /// It has another form.
-    #[error("docker's settings in {} are malformed", path.display())]
+    #[error("invalid Docker configuration in {}", path.display())]
     Malformed {
         /// The file.
         path: PathBuf,
@@ -40,7 +40,7 @@ pub enum LoginError {
         source: serde_json::Error,
     },
     /// The helper can't be run.
-    #[error("cannot run docker-credential-{helper}, which keeps the login of {registry}")]
+    #[error("cannot run docker-credential-{helper}, which stores the credentials for {registry}")]
     Run {
         /// Its name.
         helper: String,
@@ -51,7 +51,7 @@ pub enum LoginError {
         source: io::Error,
     },
     /// The helper failed.
-    #[error("docker-credential-{helper} does not tell the login of {registry}: {said}")]
+    #[error("docker-credential-{helper} did not return the credentials for {registry}: {said}")]
     Helper {
         /// Its name.
         helper: String,
@@ -193,7 +193,7 @@ fn ask(helper: &str, key: &str, registry: &str) -> Result<Option<(String, String
     }
     match serde_json::from_slice::<HelperResponse>(&output.stdout) {
         Ok(answer) => Ok(Some((answer.username, answer.secret))),
-        Err(_) => Err(LoginError::Helper { helper, registry, said: "its answer is not JSON".to_owned() }),
+        Err(_) => Err(LoginError::Helper { helper, registry, said: "its output is not JSON".to_owned() }),
     }
 }
 
@@ -220,7 +220,7 @@ mod tests {
         assert_eq!(found(config, "old.example"), Ok(Some(("eve".into(), "c".into()))));
         assert_eq!(found(config, "r.example:5000"), Ok(Some(("<token>".into(), "x".into()))));
         assert_eq!(found(config, "r.example"), Ok(None));
-        assert!(found("{", "r.example").unwrap_err().contains("malformed"));
+        assert!(found("{", "r.example").unwrap_err().contains("invalid Docker configuration"));
         assert!(
             found(r#"{"credsStore": "no-such-helper"}"#, "a.b")
                 .unwrap_err()

@@ -33,11 +33,11 @@ pub struct LinkArgs {
 #[derive(Debug, thiserror::Error)]
 pub enum LinkError {
     /// Two answers to one question.
-    #[error("--host and --context both say which daemon to talk to: leave one out")]
+    #[error("--host conflicts with --context: omit one of them")]
     Both,
     /// No such context.
     #[error(
-        "there is no context `{name}` in {}: name another by --context or DOCKER_CONTEXT, or the daemon itself by --host",
+        "context `{name}` not found in {}: select another with --context or DOCKER_CONTEXT, or specify the daemon with --host",
         folder.display()
     )]
     NoContext {
@@ -47,7 +47,7 @@ pub enum LinkError {
         folder: PathBuf,
     },
     /// A context can't be read.
-    #[error("cannot read docker's context in {}", path.display())]
+    #[error("cannot read the Docker context in {}", path.display())]
     Context {
         /// The file.
         path: PathBuf,
@@ -59,7 +59,7 @@ pub enum LinkError {
 
 /// The grammar with docker's options. The variables are docker's too, and read by [`host`].
 pub fn grammar(command: Command) -> Command {
-    let help = "Context whose daemon to talk to, as 'docker context' made it [env: DOCKER_CONTEXT]";
+    let help = "Docker context to connect to, as created by 'docker context' [env: DOCKER_CONTEXT]";
     LinkArgs::augment_args(command)
         .name("docker")
         .mut_arg("host", |host| host.env(Resettable::Reset))
@@ -205,6 +205,6 @@ mod tests {
         let with_tls = "tcp://h:2376".parse::<Host>().unwrap().with_tls(Some(Certificates::in_folder(&tls)));
         assert_eq!(far(), with_tls);
         let missing = of_context(folder.path(), "near".into()).unwrap_err().to_string();
-        assert!(missing.contains("no context `near`"), "{missing}");
+        assert!(missing.contains("context `near` not found"), "{missing}");
     }
 }

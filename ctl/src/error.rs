@@ -46,7 +46,7 @@ pub enum CliError {
     #[error(transparent)]
     Format(#[from] FormatError),
     /// An answer can't be shown.
-    #[error("the daemon's answer can't be shown as JSON")]
+    #[error("cannot format the daemon's response as JSON")]
     Json(#[from] serde_json::Error),
     /// Standard output is gone.
     #[error(transparent)]
@@ -86,7 +86,7 @@ pub enum CliError {
     Listen(#[from] ListenError),
     /// A person stopped waiting for a job.
     #[error(
-        "stopped waiting, and the job goes on: see 'shoal service ps {job}'; 'shoal service rm {job}' ends it"
+        "stopped waiting; the job continues in the background: see 'shoal service ps {job}', or stop it with 'shoal service rm {job}'"
     )]
     Interrupted {
         /// Its name.
@@ -99,7 +99,7 @@ pub enum CliError {
     #[error(transparent)]
     Compose(#[from] ComposeErrors),
     /// No Compose file is named, and none is where one would be.
-    #[error("there is no compose.yaml or docker-compose.yml in {folder}: name the file with -c FILE")]
+    #[error("no compose.yaml or docker-compose.yml found in {folder}: specify the file with -c FILE")]
     NoComposeFile {
         /// The folder.
         folder: String,
@@ -108,12 +108,12 @@ pub enum CliError {
     #[error(transparent)]
     NotCompared(Box<CliError>),
     /// A deployment would change something.
-    #[error("the stack is not as its files say")]
+    #[error("the stack differs from its Compose files")]
     StackDiffers,
     /// Another machine can't be looked at from here.
     #[error(
-        "this checks the machine that it runs on, and {0} is another one: run it there, or say --host unix://{SOCKET} to check \
-         this one"
+        "this command checks the local host, but {0} is remote: run it there, or pass --host unix://{SOCKET} to check \
+         this host"
     )]
     Elsewhere(Host),
     /// The machine lacks something.
@@ -144,7 +144,7 @@ pub enum CliError {
         source: Box<toml::de::Error>,
     },
     /// The configuration file of docker's daemon is wrong.
-    #[error("`{path}` is no configuration file of docker's daemon")]
+    #[error("`{path}` is not a valid dockerd configuration file")]
     DaemonJson {
         /// The file.
         path: PathBuf,
@@ -171,10 +171,10 @@ pub enum CliError {
     #[error(transparent)]
     Dev(#[from] Box<dev_cluster::Error>),
     /// A question was answered with no.
-    #[error("nothing was changed: answer with y, or give --force to be asked no question")]
+    #[error("nothing was changed: answer y, or use --force to skip the prompt")]
     Declined,
     /// The answer to a question can't be read.
-    #[error("cannot read the answer from standard input; give --force to be asked no question")]
+    #[error("cannot read the answer from standard input; use --force to skip the prompt")]
     Answer(#[source] io::Error),
     /// Ctrl-C can't be listened for.
     #[error("cannot listen for Ctrl-C")]
@@ -209,16 +209,16 @@ pub struct NotConverged {
 impl fmt::Display for NotConverged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Self { service, reason, log, is_paused } = self;
-        write!(f, "service {service} is not as asked for: {reason}")?;
+        write!(f, "service {service} did not converge: {reason}")?;
         if !log.is_empty() {
-            write!(f, "\nthe end of the task's log:")?;
+            write!(f, "\nlast lines of the task's log:")?;
             log.iter().try_for_each(|line| write!(f, "\n    {line}"))?;
         }
         write!(f, "\nsee 'shoal service ps --no-trunc {service}' for every task")?;
         if *is_paused {
             write!(
                 f,
-                "\nthe update waits: 'shoal service rollback {service}' takes it back, 'shoal service rollout resume {service}' goes on"
+                "\nthe update is paused: undo it with 'shoal service rollback {service}', or continue with 'shoal service rollout resume {service}'"
             )?;
         }
         Ok(())
@@ -236,7 +236,7 @@ pub struct StackNotConverged {
 
 impl fmt::Display for StackNotConverged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "stack {} is not as asked for:", self.stack)?;
+        write!(f, "stack {} did not converge:", self.stack)?;
         self.services.iter().try_for_each(|service| write!(f, "\n{service}"))
     }
 }
@@ -348,7 +348,7 @@ fn all_problems(problems: &Problems) -> String {
         [one] => format!("{}: {}", one.field, one.message),
         all => {
             let lines = all.iter().map(|problem| format!("\n  {}: {}", problem.field, problem.message));
-            format!("{} options are wrong:{}", all.len(), lines.collect::<String>())
+            format!("{} options are invalid:{}", all.len(), lines.collect::<String>())
         }
     }
 }
@@ -365,15 +365,15 @@ fn explain(status: &Status) -> String {
         _ if broken => "the daemon closed the connection: see 'journalctl -u shoal' and try again".into(),
         Code::InvalidArgument if message.contains('\n') => {
             let lines: String = message.lines().map(|line| format!("\n  {line}")).collect();
-            format!("the managers refuse this:{lines}")
+            format!("the managers rejected the request:{lines}")
         }
         // That it is the node's own trouble, or over in a moment, is said already.
         Code::Unavailable if message.starts_with("this node") => message.to_owned(),
         Code::Unavailable => {
-            format!("{message} (a cluster answers only while more than half of its managers are online)")
+            format!("{message} (the cluster needs quorum: more than half of its managers must be online)")
         }
         Code::Unimplemented => {
-            format!("the daemon does not know this call; is it older than this program? {message}")
+            format!("the daemon does not support this RPC and may be older than this client: {message}")
         }
         _ if message.is_empty() => status.code().description().to_owned(),
         _ => message.to_owned(),
@@ -400,7 +400,7 @@ mod tests {
         let two = CliError::from(problems).report();
         assert_eq!(
             two,
-            "2 options are wrong:\n  --replicas: `x` is not a count\n  --mode: `y` is not one of the choices"
+            "2 options are invalid:\n  --replicas: `x` is not a count\n  --mode: `y` is not one of the choices"
         );
     }
 
@@ -410,7 +410,7 @@ mod tests {
             CliError::cluster(Status::invalid_argument("name: too long\nports: ingress is not there yet"));
         assert_eq!(
             refused.report(),
-            "the managers refuse this:\n  name: too long\n  ports: ingress is not there yet"
+            "the managers rejected the request:\n  name: too long\n  ports: ingress is not there yet"
         );
         assert_eq!(refused.exit_status(), 1);
         let missing = Status::not_found("service web not found");
@@ -446,12 +446,12 @@ mod tests {
             log: vec!["boom".into()],
             is_paused: false,
         };
-        let expected = "service web is not as asked for: web.1 failed\nthe end of the task's log:\n    boom\n\
+        let expected = "service web did not converge: web.1 failed\nlast lines of the task's log:\n    boom\n\
                         see 'shoal service ps --no-trunc web' for every task";
         assert_eq!(error.to_string(), expected);
         let paused = NotConverged { is_paused: true, ..error }.to_string();
         assert!(paused.ends_with(
-            "\nthe update waits: 'shoal service rollback web' takes it back, 'shoal service rollout resume web' goes on"
+            "\nthe update is paused: undo it with 'shoal service rollback web', or continue with 'shoal service rollout resume web'"
         ));
     }
 }

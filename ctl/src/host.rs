@@ -69,7 +69,7 @@ impl Certificates {
 /// Says that a text is no address.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "`{0}` is not the address of a daemon: write unix:///PATH, such as unix:///run/shoal/shoal.sock, ssh://[USER@]HOST, or tcp://HOST:PORT"
+    "invalid daemon address `{0}`: expected unix:///PATH (such as unix:///run/shoal/shoal.sock), ssh://[USER@]HOST or tcp://HOST:PORT"
 )]
 pub struct HostError(String);
 

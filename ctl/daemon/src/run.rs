@@ -42,10 +42,10 @@ const ANSWERING_TIME_MAX: Duration = Duration::from_secs(2);
 #[derive(Debug, thiserror::Error)]
 pub enum DaemonError {
     /// Only root can make containers.
-    #[error("the daemon has to run as root: start it with sudo, or by `systemctl start shoal`")]
+    #[error("the daemon must run as root: start it with sudo or `systemctl start shoal`")]
     NotRoot,
     /// A folder can't be made.
-    #[error("failed to make `{path}`")]
+    #[error("cannot create `{path}`")]
     Folder {
         /// The folder.
         path: PathBuf,
@@ -54,7 +54,7 @@ pub enum DaemonError {
         source: io::Error,
     },
     /// The images can't be opened.
-    #[error("failed to open the images in `{path}`")]
+    #[error("cannot open the image store in `{path}`")]
     Images {
         /// The folder.
         path: PathBuf,
@@ -92,7 +92,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     // Keys and secrets are in its memory. Programs that it starts are dumped as before: this ends with an exec, other than a
     // limit of the size, which containers would inherit.
     if let Err(error) = prctl::set_dumpable(false) {
-        warn!(%error, "a crash of this daemon may leave its memory, with all keys in it, in a file");
+        warn!(%error, "cannot disable core dumps; a crash may write the daemon's keys to disk");
     }
     for path in [&config.data_dir, &config.run_dir] {
         std::fs::create_dir_all(path).map_err(|source| DaemonError::Folder { path: path.clone(), source })?;
@@ -124,7 +124,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
             .map(|listener| docker_api::serve(listener, backend.clone(), stopping.cancelled())),
     );
     if let Err(error) = systemd::notify_ready() {
-        warn!(%error, "can't tell systemd that the daemon has started");
+        warn!(%error, "cannot notify systemd of readiness");
     }
     let serving = async {
         let serving = socket::serve(listener, switch.clone(), stopping.cancelled());
@@ -164,7 +164,7 @@ async fn take_part(node: Node) {
         } else {
             continue;
         };
-        warn!(reason, "taking up the place in the cluster anew, with all containers running");
+        warn!(reason, "rejoining the cluster; containers keep running");
         node.pause().await;
         resume(node.clone()).await;
         resumed = Instant::now();
@@ -192,13 +192,13 @@ async fn resume(node: Node) {
             }
             Err(error) => {
                 let reason = full_chain(&error);
-                error!(error = reason, "this node can't take up its place in the cluster");
+                error!(error = reason, "cannot rejoin the cluster");
                 node.set_trouble(Some(reason));
             }
         }
         tokio::time::sleep(pause).await;
         pause = (pause * 2).min(PAUSE_MAX);
-        warn!("trying again to take up the place in the cluster");
+        warn!("retrying cluster rejoin");
     }
 }
 

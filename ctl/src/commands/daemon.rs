@@ -95,7 +95,7 @@ pub fn start((config, logged): (DaemonConfig, EnvFilter), notes: &[String]) -> R
         tokio::spawn(async move {
             while hangup.recv().await.is_some() {
                 tracing::warn!(
-                    "settings are read when the daemon starts: restart it, which leaves containers alone"
+                    "configuration is read only at startup: restart the daemon to apply changes; containers keep running"
                 );
             }
         });
@@ -212,9 +212,9 @@ fn log_filter(text: &str) -> Result<EnvFilter, String> {
     let is_known = |part: &str| part.contains(['=', '[']) || part.parse::<LevelFilter>().is_ok();
     match text.split(',').find(|part| !is_known(part)) {
         Some(word) => Err(format!(
-            "`{word}` is not a level: use error, warn, info, debug or trace, or a filter such as info,openraft=debug"
+            "invalid log level `{word}`: expected error, warn, info, debug or trace, or a filter such as info,openraft=debug"
         )),
-        None => EnvFilter::try_new(text).map_err(|error| format!("`{text}` is not a filter: {error}")),
+        None => EnvFilter::try_new(text).map_err(|error| format!("invalid log filter `{text}`: {error}")),
     }
 }
 
@@ -247,11 +247,11 @@ fn disk_marks([high, low, pressure]: [Option<u8>; 3], problems: &mut Problems) -
         ("--disk-pressure-threshold", marks.refuse_above),
     ];
     for (option, percent) in options.into_iter().filter(|(_, percent)| !(1..=100).contains(percent)) {
-        problems.add(option, format!("`{percent}` is no share of a disk: use 1 to 100 percent"));
+        problems.add(option, format!("invalid percentage `{percent}`: expected 1 to 100"));
     }
     if marks.collect_to > marks.collect_above {
         let high = marks.collect_above;
-        problems.add("--image-gc-low-threshold", format!("must not be above the high one, which is {high}"));
+        problems.add("--image-gc-low-threshold", format!("must not exceed the high threshold, which is {high}"));
     }
     marks
 }
@@ -261,7 +261,7 @@ fn tls_files(files: [Option<PathBuf>; 3]) -> Result<Option<TlsFiles>, &'static s
     match files {
         [None, None, None] => Ok(None),
         [Some(ca), Some(cert), Some(key)] => Ok(Some(TlsFiles { ca, cert, key })),
-        _ => Err("TLS takes three files: --docker-tls-ca, --docker-tls-cert and --docker-tls-key"),
+        _ => Err("TLS requires all of --docker-tls-ca, --docker-tls-cert and --docker-tls-key"),
     }
 }
 
@@ -277,7 +277,7 @@ fn docker_host(text: &str, is_guarded: bool) -> Result<DockerHost, String> {
 fn pair(text: &str) -> Result<(String, String), String> {
     match text.split_once('=') {
         Some((key, value)) if !key.is_empty() => Ok((key.to_owned(), value.to_owned())),
-        _ => Err(format!("`{text}` is not a label: write KEY=VALUE")),
+        _ => Err(format!("invalid label `{text}`: expected KEY=VALUE")),
     }
 }
 
@@ -285,7 +285,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
 fn insecure_registry(text: String) -> Result<String, String> {
     if text.contains('/') && text.parse::<IpNet>().is_err() {
         return Err(format!(
-            "`{text}` is neither a registry nor a network: write HOST[:PORT], or a network such as 10.0.0.0/8"
+            "invalid registry `{text}`: expected HOST[:PORT], or a CIDR such as 10.0.0.0/8"
         ));
     }
     Ok(text)
@@ -295,10 +295,10 @@ fn insecure_registry(text: String) -> Result<String, String> {
 fn runtime(text: &str) -> Result<(String, PathBuf), String> {
     let (name, path) = text.split_once('=').unwrap_or((text, ""));
     let named = runtime_name(name).map_err(|error| error.to_string())?;
-    let name = named.ok_or_else(|| format!("`{name}` is the cluster's own runtime: choose another name"))?;
+    let name = named.ok_or_else(|| format!("`{name}` is reserved for the built-in runtime: choose another name"))?;
     match Path::new(path) {
         path if path.is_absolute() => Ok((name, path.into())),
-        _ => Err(format!("`{text}` names no program: write NAME=PATH, such as runc=/usr/sbin/runc")),
+        _ => Err(format!("invalid runtime `{text}`: expected NAME=PATH with an absolute path, such as runc=/usr/sbin/runc")),
     }
 }
 
@@ -333,7 +333,7 @@ mod tests {
         }
         for (text, word) in [("debgu", "debgu"), ("info,openraft", "openraft")] {
             let refused = read(text).unwrap_err().to_string();
-            assert!(refused.contains(&format!("--log-level: `{word}` is not a level")), "{refused}");
+            assert!(refused.contains(&format!("--log-level: invalid log level `{word}`")), "{refused}");
         }
     }
 
@@ -366,7 +366,7 @@ mod tests {
     fn a_port_for_dockers_clients_needs_all_of_tls_unless_it_is_on_loopback() {
         let open = "docker-hosts = [\"tcp://0.0.0.0:2376\"]\n";
         let tls = "docker-tls-ca = \"/ca\"\ndocker-tls-cert = \"/cert\"\n";
-        for (text, says) in [(open.to_owned(), "root"), (format!("{open}{tls}"), "three files")] {
+        for (text, says) in [(open.to_owned(), "root"), (format!("{open}{tls}"), "requires all of")] {
             let refused = with_file(&text, DaemonArgs::default()).unwrap_err().to_string();
             assert!(refused.contains(says), "{refused}");
         }
@@ -382,7 +382,7 @@ mod tests {
         let (config, _) = with_file("runtimes = [\"runc=/usr/sbin/runc\"]", DaemonArgs::default()).unwrap();
         assert_eq!(config.runtimes, BTreeMap::from([("runc".to_owned(), "/usr/sbin/runc".into())]));
         for (text, says) in
-            [("runc", "write NAME=PATH"), ("shoal=/x", "cluster's own"), ("=/x", "cluster's own")]
+            [("runc", "expected NAME=PATH"), ("shoal=/x", "is reserved"), ("=/x", "is reserved")]
         {
             let args = DaemonArgs { runtimes: vec![text.into()], ..DaemonArgs::default() };
             let refused = with_file("", args).unwrap_err().to_string();
@@ -433,7 +433,7 @@ log-opts = [\"gelf-address=udp://logs:12201\", \"max-file=7\"]";
         let given = marks("image-gc-high-threshold = 70\ndisk-pressure-threshold = 100").unwrap();
         assert_eq!(given, DiskMarks { collect_above: 70, collect_to: 70, refuse_above: 100 });
         for (text, says) in [
-            ("image-gc-high-threshold = 70\nimage-gc-low-threshold = 71", "above the high one, which is 70"),
+            ("image-gc-high-threshold = 70\nimage-gc-low-threshold = 71", "the high threshold, which is 70"),
             ("disk-pressure-threshold = 101", "--disk-pressure-threshold: `101`"),
         ] {
             let refused = marks(text).unwrap_err().to_string();

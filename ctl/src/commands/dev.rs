@@ -31,7 +31,7 @@ pub async fn up(session: &Session, args: UpArgs) -> Result<(), CliError> {
         session.printer.note(&format!("note: {note}"));
     }
     if !up.changed {
-        session.printer.note(&format!("cluster `{}` is up already", up.cluster.name()));
+        session.printer.note(&format!("cluster `{}` is already up", up.cluster.name()));
     }
     for node in up.cluster.nodes() {
         session.printer.line(&format!(
@@ -52,7 +52,7 @@ pub async fn up(session: &Session, args: UpArgs) -> Result<(), CliError> {
 /// How other commands are told to go to a daemon, if they would go elsewhere.
 fn way_to(socket: &Path, usual: &[PathBuf]) -> Option<String> {
     let is_usual = usual.iter().any(|usual| usual == socket);
-    let hint = || format!("other commands go there after: export SHOAL_HOST=unix://{}", socket.display());
+    let hint = || format!("to use this cluster, run: export SHOAL_HOST=unix://{}", socket.display());
     (!is_usual).then(hint)
 }
 
@@ -61,7 +61,7 @@ pub async fn down(session: &Session, args: DownArgs) -> Result<(), CliError> {
     let options = DownOptions { keep_data: args.keep_data, ..DownOptions::new(&args.name) };
     match dev_cluster::down(options, &|line| session.printer.note(line)).await.map_err(Box::new)? {
         Down::Removed => session.printer.note(&format!("cluster `{}` is down", args.name)),
-        Down::Nothing => session.printer.note(&format!("there is no cluster `{}`", args.name)),
+        Down::Nothing => session.printer.note(&format!("cluster `{}` not found", args.name)),
     }
     Ok(())
 }

@@ -48,7 +48,7 @@ pub async fn run(session: &Session, args: EventsArgs) -> Result<(), CliError> {
         }
         for moment in moments {
             if moment.missed {
-                session.printer.note("shoal: the cluster forgot some events before they could be shown");
+                session.printer.note("shoal: some events were discarded before they could be shown");
             }
             for event in moment.events.into_iter().filter(is_wanted) {
                 session.printer.line(&style.line(event, moment.at)?)?;
@@ -78,7 +78,7 @@ impl Watch<'_> {
                 Err(status) if self.has_begun && is_lost(&status) => {
                     if nth == 1 {
                         let reason = quote::one_line(status.message());
-                        let note = format!("shoal: lost the managers, trying to reach them again: {reason}");
+                        let note = format!("shoal: lost the connection to the managers; reconnecting: {reason}");
                         self.session.printer.note(&note);
                     }
                     self.events = None;
@@ -120,7 +120,7 @@ impl Watch<'_> {
             Ok(answer) => Some(answer.into_inner()),
             Err(status) if node.is_some() && status.code() == Code::FailedPrecondition => {
                 let note =
-                    format!("shoal: only containers that were run here are shown: {}", status.message());
+                    format!("shoal: showing only events of this node's standalone containers: {}", status.message());
                 self.session.printer.note(&note);
                 None
             }

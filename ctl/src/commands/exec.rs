@@ -17,10 +17,10 @@ use std::io::{self, IsTerminal};
 #[derive(Debug, thiserror::Error)]
 pub enum ExecFailed {
     /// There is no terminal to hand on.
-    #[error("standard input is not a terminal: leave out -t, or -i")]
+    #[error("standard input is not a terminal: omit -t or -i")]
     NoTerminal,
     /// The terminal can't be used.
-    #[error("the terminal can't be used")]
+    #[error("cannot use the terminal")]
     Terminal(#[source] io::Error),
     /// It could not be started.
     #[error("{reason}")]
@@ -31,13 +31,13 @@ pub enum ExecFailed {
         code: u8,
     },
     /// Nobody knows how it ended.
-    #[error("the connection to the container's node was lost; the command may still run")]
+    #[error("the connection to the container's node was lost; the command may still be running")]
     Lost,
     /// It was interrupted in vain.
-    #[error("the command has not ended by the signals, and may run on in its container")]
+    #[error("the command did not exit after the signals and may still be running in its container")]
     Unheeded,
     /// It ended with this code, of which nothing is to be said.
-    #[error("the command ended with code {0}")]
+    #[error("the command exited with code {0}")]
     Ended(u8),
 }
 

@@ -65,17 +65,17 @@ async fn run_job(session: &Session, mut args: RunArgs) -> Result<(), CliError> {
 fn check(args: &RunArgs) -> Result<(), Problems> {
     let mut problems = Problems::default();
     if args.rm && !args.waits() {
-        problems.add("--rm", "the job is removed once its end was waited for: add --wait");
+        problems.add("--rm", "removes the job after waiting for it to finish: add --wait");
     }
     if args.waits() && args.create.task.job_ttl.is_some() {
         problems
-            .add("--job-ttl", "with --wait the job could be gone before it is looked at: use --rm instead");
+            .add("--job-ttl", "conflicts with --wait, as the job could be removed before its result is read: use --rm instead");
     }
     if args.waits() && args.create.task.schedule.schedule.is_some() {
-        problems.add("--schedule", "a job on a schedule has no end to wait for: leave --wait out");
+        problems.add("--schedule", "cannot wait for a scheduled job: omit --wait");
     }
     if args.wait && args.create.wait.is_detached() {
-        problems.add("--detach", "says the opposite of --wait: leave one of them out");
+        problems.add("--detach", "conflicts with --wait: omit one of them");
     }
     problems.finish(())
 }

@@ -27,7 +27,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 
 /// Says why a port of this machine can't be listened on.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot listen on {address}: choose another port, as in 8081:80, or ':80' for any free one")]
+#[error("cannot listen on {address}: choose another port, as in 8081:80, or ':80' for any free port")]
 pub struct ListenError {
     /// Where.
     pub address: SocketAddr,
@@ -76,7 +76,7 @@ pub async fn run(session: &Session, args: PortForwardArgs) -> Result<(), CliErro
 
 /// Says why a text names no ports.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` names no ports: write LOCAL:REMOTE, such as 8080:80, or one number for both")]
+#[error("invalid port mapping `{0}`: expected LOCAL:REMOTE, such as 8080:80, or one port for both")]
 struct PortsError(String);
 
 fn parse(text: &str) -> Result<Ports, PortsError> {
@@ -107,7 +107,7 @@ async fn accept(listener: TcpListener, way: ForwardTarget, troubles: mpsc::Sende
                 });
             }
             Err(error) => {
-                let _ = troubles.send(format!("a connection can't be accepted: {error}")).await;
+                let _ = troubles.send(format!("cannot accept a connection: {error}")).await;
                 sleep(PAUSE).await;
             }
         }

@@ -38,7 +38,7 @@ async fn login(session: &Session, args: LoginArgs) -> Result<(), CliError> {
         // Nodes may reach a registry that this one does not.
         Err(status) => {
             let said = status.message();
-            session.printer.note(&format!("shoal: warning: the login could not be tried out: {said}"));
+            session.printer.note(&format!("shoal: warning: cannot verify the credentials: {said}"));
         }
         Ok(_) => {}
     }
@@ -61,7 +61,7 @@ fn wanted(session: &Session, args: LoginArgs) -> Result<RegistryLogin, CliError>
         return Ok(RegistryLogin { registry, username, password });
     }
     let known = docker_config::login(&registry)?.ok_or_else(|| {
-        format!("docker has no login for registry {registry} on this machine: give one, or run 'docker login' first")
+        format!("no Docker credentials for registry {registry} on this host: specify credentials, or run 'docker login' first")
     });
     let mut problems = Problems::default();
     let login = problems.take("--username", known).unwrap_or_default();

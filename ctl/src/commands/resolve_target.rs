@@ -44,7 +44,7 @@ pub async fn by(client: &Client, name: &str) -> Result<ResolvedTarget, CliError>
                 Ok(task) => return Ok(ResolvedTarget::Task(Box::new(task.into_inner()))),
                 Err(status) if status.code() == Code::NotFound => {
                     CliError::cluster(Status::not_found(format!(
-                        "there is no service, slot or task `{name}`: see 'shoal service ls' and 'shoal service ps'"
+                        "service, slot or task `{name}` not found: see 'shoal service ls' and 'shoal service ps'"
                     )))
                 }
                 Err(status) => return Err(CliError::cluster(status)),
@@ -104,7 +104,7 @@ pub async fn all_running(client: &Client) -> Result<Vec<Task>, CliError> {
 /// The one task whose container is meant: of a service the first one that runs, else the last one that did, as of a job that is done.
 pub async fn one(client: &Client, name: &str) -> Result<Task, CliError> {
     let none_runs = || {
-        let reason = format!("no task of service {name} runs: see 'shoal service ps {name}'");
+        let reason = format!("service {name} has no running task: see 'shoal service ps {name}'");
         ExecFailed::Refused { reason, code: 1 }.into()
     };
     match by(client, name).await? {

@@ -121,7 +121,7 @@ fn spec_of(args: &RunArgs) -> Result<(Fetch, ServiceSpec), Problems> {
         "always" => Ok(Fetch::Always),
         "missing" => Ok(Fetch::Missing),
         "never" => Ok(Fetch::Never),
-        other => Err(format!("`{other}` is not one of the choices: use always, missing or never")),
+        other => Err(format!("invalid value `{other}`: expected always, missing or never")),
     };
     let when = problems.take("--pull", when);
     // A relative path without a folder to begin in is refused by the node.
@@ -143,7 +143,7 @@ async fn fetch(session: &Session, client: &Client, when: Fetch, args: &RunArgs) 
     if when != Fetch::Always {
         match client.node().inspect_image(InspectImageRequest { image: image.clone() }).await {
             Err(status) if status.code() == Code::NotFound && when == Fetch::Missing => {
-                session.printer.note(&format!("image {image} is not on this node: downloading it"));
+                session.printer.note(&format!("image {image} not found on this node; pulling it"));
             }
             Err(status) => return Err(CliError::node(status)),
             Ok(_) => return Ok(()),

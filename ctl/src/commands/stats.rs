@@ -101,7 +101,7 @@ impl Watch {
         }
         if tasks.len() > CONTAINERS_MAX {
             let reason = format!(
-                "{} containers are running, and at most {CONTAINERS_MAX} can be followed at once: name services with fewer, or tasks as SERVICE.SLOT",
+                "{} running containers exceed the limit of {CONTAINERS_MAX} per command: specify smaller services, or tasks as SERVICE.SLOT",
                 tasks.len()
             );
             return Err(ExecFailed::Refused { reason, code: 1 }.into());

@@ -90,12 +90,12 @@ async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
         let names: Vec<&str> = spared.iter().map(|volume| volume.name.as_str()).collect();
         session
             .printer
-            .note(&format!("volumes with names stay, unless --all is given: {}", names.join(", ")));
+            .note(&format!("named volumes are kept unless --all is set: {}", names.join(", ")));
     }
     if !args.force {
         let names: Vec<&str> = found.iter().map(|volume| volume.name.as_str()).collect();
         let question = format!(
-            "WARNING! This will remove these volumes of this node with all that is in them: {}\n\
+            "WARNING! This will remove these volumes and all their data from this node: {}\n\
              Are you sure you want to continue?",
             if names.is_empty() { "none".to_owned() } else { names.join(", ") }
         );

@@ -17,7 +17,7 @@ pub fn read(text: &str) -> Result<Result<Given, Problems>, serde_json::Error> {
             Some(opt) => {
                 given.insert(opt.name, texts(value));
             }
-            None => problems.add(&key, "docker's daemon has no such key in its configuration file"),
+            None => problems.add(&key, "unknown key in the dockerd configuration file"),
         }
     }
     Ok(problems.finish(given))

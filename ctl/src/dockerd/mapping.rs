@@ -47,7 +47,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
             Some(all) if name == "add-runtime" => all.append(&mut values),
             Some(_) => problems.add(
                 format!("--{name}"),
-                "is given both as a flag and in the configuration file: leave one out",
+                "is set both as a flag and in the configuration file: remove one",
             ),
         }
     }
@@ -55,7 +55,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         let Some(values) = given.get(opt.name) else { continue };
         match opt.fate {
             Fate::Honoured(_) => {}
-            Fate::PassedOver(reason) => notes.push(format!("--{} changes nothing: {reason}", opt.name)),
+            Fate::PassedOver(reason) => notes.push(format!("--{} is ignored: {reason}", opt.name)),
             Fate::Refused(harmless, instead) => {
                 if values.iter().any(|value| !harmless.contains(&value.as_str())) {
                     problems.add(format!("--{}", opt.name), instead);
@@ -75,7 +75,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     if (tls && !verify) || lets_all_in {
         problems.add(
             "--tls",
-            "everybody who reaches the port would be root: have clients show certificates, by --tlsverify",
+            "anyone who can reach the port would have root access: require client certificates with --tlsverify",
         );
     }
     let mut certificate = |name: &str, usual: &PathBuf| {
@@ -153,13 +153,13 @@ fn runtime(text: &str, machine: &Machine) -> Result<String, String> {
     let (name, program) = text.split_once('=').unwrap_or((text, ""));
     if program.starts_with('{') {
         return Err(format!(
-            "runtime `{name}` is more than a program: write a script that calls it with its arguments, and name that as its path"
+            "runtime `{name}` supports only a path: write a wrapper script that passes the arguments, and use it as the path"
         ));
     }
     if program.is_empty() || program.contains('/') {
         return Ok(text.to_owned());
     }
     let found =
-        (machine.program)(program).ok_or_else(|| format!("there is no program `{program}` in PATH"))?;
+        (machine.program)(program).ok_or_else(|| format!("executable `{program}` not found in PATH"))?;
     Ok(format!("{name}={}", found.display()))
 }

@@ -73,8 +73,8 @@ pub fn command() -> Command {
     });
     Command::new("dockerd")
         .version(env!("CARGO_PKG_VERSION"))
-        .about("Runs this node's daemon with the options of docker's")
-        .after_help("The configuration file has the keys of docker's daemon.json.")
+        .about("Run the Shoal daemon with dockerd's options")
+        .after_help("The configuration file uses the keys of Docker's daemon.json.")
         .max_term_width(100)
         .args_override_self(true)
         .disable_version_flag(true)
@@ -85,8 +85,8 @@ pub fn command() -> Command {
 fn help(fate: Fate) -> String {
     match fate {
         Fate::Honoured(what) => what.to_owned(),
-        Fate::PassedOver(reason) => format!("Changes nothing: {reason}"),
-        Fate::Refused(_, instead) => format!("Refused: {instead}"),
+        Fate::PassedOver(reason) => format!("Ignored: {reason}"),
+        Fate::Refused(_, instead) => format!("Not supported: {instead}"),
     }
 }
 

@@ -11,7 +11,7 @@ use std::{
 pub enum PidFileError {
     /// It belongs to another one.
     #[error(
-        "process {pid} runs, which `{path}` names as docker's daemon: stop it, or give this one a file, a data root, an exec root and a host of its own (--pidfile, --data-root, --exec-root, --host). Remove the file if that process is something else"
+        "process {pid} from PID file `{path}` is still running: stop it, or give this daemon its own --pidfile, --data-root, --exec-root and --host. Remove the file if that process is not a Docker daemon"
     )]
     Running {
         /// Its number.
@@ -20,7 +20,7 @@ pub enum PidFileError {
         path: PathBuf,
     },
     /// It can't be written.
-    #[error("failed to write the daemon's process number to `{path}`")]
+    #[error("cannot write PID file `{path}`")]
     Write {
         /// The file.
         path: PathBuf,

@@ -113,21 +113,21 @@ fn options_mean_what_they_mean_to_dockers_daemon() {
 #[test]
 fn what_someone_relies_on_is_refused_with_what_to_do() {
     for (line, json, says) in [
-        ("--icc=false", "", "--icc: containers of one network reach each other"),
+        ("--icc=false", "", "--icc: containers on the same network can always reach each other"),
         ("", r#"{"icc": false}"#, "--icc"),
-        ("--authorization-plugin opa", "", "every call would be allowed"),
+        ("--authorization-plugin opa", "", "every request would be allowed"),
         ("--ip 127.0.0.1", "", "--publish 127.0.0.1"),
         ("", r#"{"no-new-privileges": true}"#, "--security-opt no-new-privileges"),
         ("--default-runtime runsc", "", "--runtime"),
         ("--tls", "", "--tlsverify"),
         ("--label a=b", r#"{"labels": ["c=d"]}"#, "both as a flag and in the configuration file"),
-        ("", r#"{"lables": []}"#, "lables: docker's daemon has no such key"),
+        ("", r#"{"lables": []}"#, "lables: unknown key"),
         (
             "",
             r#"{"runtimes": {"runsc": {"path": "/runsc", "runtimeArgs": ["--x"]}}}"#,
-            "a script that calls it",
+            "write a wrapper script",
         ),
-        ("--add-runtime a=nosuch", "", "no program `nosuch` in PATH"),
+        ("--add-runtime a=nosuch", "", "executable `nosuch` not found in PATH"),
         ("--no-such-option", "", "unexpected argument"),
     ] {
         let refused = asked(line, json).unwrap_err();
@@ -160,7 +160,7 @@ fn what_changes_nothing_is_noted_with_the_reason() {
     let debians = "-H fd:// --containerd=/run/containerd/containerd.sock --live-restore --exec-opt native.cgroupdriver=systemd";
     let notes = asked(debians, r#"{"log-format": "json", "storage-driver": "overlay2"}"#).unwrap().notes;
     for says in [
-        "--containerd changes nothing: no containerd",
+        "--containerd is ignored: containerd is not used",
         "--live-restore",
         "--exec-opt",
         "--log-format",

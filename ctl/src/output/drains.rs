@@ -30,7 +30,7 @@ pub fn are_stopping(left: &[Task]) -> bool {
 /// Why a node that is down is waited for no longer.
 pub fn out_of_reach(node: &str) -> String {
     format!(
-        "{node} is down: what may still run there is stopped when it is back, and the cluster does without it"
+        "{node} is down: any tasks still running there are stopped when it returns; the cluster continues without it"
     )
 }
 
@@ -44,7 +44,7 @@ pub fn reasons(left: &[Task], all: &[Task]) -> String {
     if left.len() > TASKS_TOLD {
         lines.push(format!("  and {} more", left.len() - TASKS_TOLD));
     }
-    lines.push("The drain goes on without this command; --deadline bounds it.".into());
+    lines.push("The drain continues in the background; --deadline limits its duration.".into());
     lines.join("\n")
 }
 
@@ -63,9 +63,9 @@ fn reason(task: &Task, all: &[Task]) -> String {
     match all.iter().filter(is_heir).max_by_key(|other| other.created_at) {
         Some(heir) => {
             let status = tasks::status(heir);
-            format!("stays until its replacement runs, which says: {}", status.message)
+            format!("stays until its replacement is running; replacement status: {}", status.message)
         }
-        None => "waits until more tasks of its service run (--min-available, --update-parallelism)".into(),
+        None => "is waiting for more tasks of its service to run (--min-available, --update-parallelism)".into(),
     }
 }
 
@@ -104,9 +104,9 @@ mod tests {
         let said = reasons(&left, &[&left[..], &[heir]].concat());
         assert_eq!(
             said,
-            "  web.1 is being stopped\n  web.2 stays until its replacement runs, which says: no suitable node\n  \
-             web.3 waits until more tasks of its service run (--min-available, --update-parallelism)\n\
-             The drain goes on without this command; --deadline bounds it."
+            "  web.1 is being stopped\n  web.2 stays until its replacement is running; replacement status: no suitable node\n  \
+             web.3 is waiting for more tasks of its service to run (--min-available, --update-parallelism)\n\
+             The drain continues in the background; --deadline limits its duration."
         );
     }
 }

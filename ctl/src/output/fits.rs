@@ -28,7 +28,7 @@ pub const FILTERS: &[&str] = &["fits", "node"];
 /// Notes values of filters that can't match anything.
 pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     for word in filters.values("fits").iter().filter(|word| !["true", "false"].contains(&word.as_str())) {
-        problems.add("--filter fits", format!("`{word}` is neither true nor false"));
+        problems.add("--filter fits", format!("invalid value `{word}`: expected true or false"));
     }
 }
 
@@ -46,11 +46,11 @@ fn row(fit: &NodeFit) -> Row {
     let name = if fit.hostname.is_empty() { &fit.node_id } else { &fit.hostname };
     let mut reasons = fit.reasons.clone();
     if fit.avoided {
-        reasons.push("avoided, as tasks like it failed there".to_owned());
+        reasons.push("avoided because similar tasks failed there".to_owned());
     }
     reasons.extend(fit.regrets.iter().map(|regret| format!("not preferred: {regret}")));
     if !fit.makes_room.is_empty() {
-        reasons.push(format!("gets the next task, for which {} would be stopped", fit.makes_room.join(", ")));
+        reasons.push(format!("gets the next task, which would preempt {}", fit.makes_room.join(", ")));
     }
     if fit.next {
         reasons.push("gets the next task".to_owned());

@@ -38,7 +38,7 @@ const NONE: &str = "<none>";
 pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     for word in filters.values("dangling") {
         if !["true", "false", "1", "0"].contains(&word.as_str()) {
-            problems.add("--filter dangling", format!("`{word}` is neither true nor false"));
+            problems.add("--filter dangling", format!("invalid value `{word}`: expected true or false"));
         }
     }
 }

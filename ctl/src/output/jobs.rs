@@ -66,7 +66,7 @@ fn row(service: &Service, now_ms: i64) -> Row {
     let ago = |at| times::ago(at, now_ms).to_lowercase();
     let last = service.job.as_ref().map(|run| match run.ended_at {
         Some(at) => format!("{} {}", ended(run), ago(at)),
-        None => format!("running, begun {}", ago(run.started_at)),
+        None => format!("running, started {}", ago(run.started_at)),
     });
     Row::from([
         ("ID", Value::from(quote::id(&service.id, true))),
@@ -104,7 +104,7 @@ fn run_row(entry: &CronRun, present: Option<&JobStatus>) -> Row {
     let due = match (entry.due_at, entry.last_due_at) {
         (Some(first), Some(last)) => format!("{} to {}", rfc3339(first), rfc3339(last)),
         (Some(at), None) => rfc3339(at),
-        (None, _) => "by hand".to_owned(),
+        (None, _) => "manual".to_owned(),
     };
     Row::from([
         ("Run", Value::from(run.map(|run| run.iteration.to_string()).unwrap_or_default())),

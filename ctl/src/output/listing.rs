@@ -116,6 +116,6 @@ mod tests {
     fn an_unknown_field_is_refused_even_without_rows() {
         let format = Format::choose(&THINGS, Some("table {{.Nope}}"), false);
         let error = render(&THINGS, &format, vec![]).unwrap_err().to_string();
-        assert_eq!(error, "--format: there is no field `Nope`: at the top there are DesiredState, ID");
+        assert_eq!(error, "--format: unknown field `Nope`; available at the top level: DesiredState, ID");
     }
 }

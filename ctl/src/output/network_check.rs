@@ -46,7 +46,7 @@ impl fmt::Display for NetworksDiffer {
             1 => Some("1 difference was found".to_owned()),
             more => Some(format!("{more} differences were found")),
         };
-        let silent = (self.silent > 0).then(|| format!("{} could not be asked", count(self.silent, "node")));
+        let silent = (self.silent > 0).then(|| format!("{} did not respond", count(self.silent, "node")));
         let parts: Vec<String> = found.into_iter().chain(silent).collect();
         f.write_str(&parts.join(", and "))
     }
@@ -81,7 +81,7 @@ pub fn differ(nodes: &[CheckedNode]) -> Option<NetworksDiffer> {
 /// the network that was asked about, empty for all.
 pub fn text(nodes: &[CheckedNode], asked: &str, now_ms: i64) -> String {
     if nodes.is_empty() && !asked.is_empty() {
-        return format!("no node takes part in {}\n", quote::one_line(asked));
+        return format!("no node is attached to {}\n", quote::one_line(asked));
     }
     let mut lines = Vec::new();
     for node in nodes {
@@ -95,7 +95,7 @@ pub fn text(nodes: &[CheckedNode], asked: &str, now_ms: i64) -> String {
             lines.extend(told.map(|said| format!("node {name}: {network}: {said}")));
             if let Some(at) = found.last_repair {
                 let (times, ago) = (count_times(found.repairs), times::ago(at, now_ms));
-                lines.push(format!("node {name}: {network}: put back {times} what was lost, last {ago}"));
+                lines.push(format!("node {name}: {network}: drift repaired {times}, last {ago}"));
             }
         }
     }
@@ -106,7 +106,7 @@ pub fn text(nodes: &[CheckedNode], asked: &str, now_ms: i64) -> String {
             .map(|found| (found.network_id.as_str(), found.name.as_str()))
             .collect();
         let (networks, nodes) = (count(ids.len(), "network"), count(nodes.len(), "node"));
-        let said = if ids.len() == 1 { "is as it should be" } else { "are as they should be" };
+        let said = if ids.len() == 1 { "is in sync" } else { "are in sync" };
         lines.push(format!("{networks} {said} on {nodes}"));
     }
     lines.into_iter().map(|line| line + "\n").collect()
@@ -118,7 +118,7 @@ fn name(node: &CheckedNode) -> &str {
 
 fn title(found: &NetworkFinding) -> String {
     match (found.name.as_str(), found.network_id.as_str()) {
-        ("", "") => "the node's own network".to_owned(),
+        ("", "") => "the node's local network".to_owned(),
         ("", id) => format!("network {id}"),
         (name, _) => format!("network {name}"),
     }
@@ -150,15 +150,15 @@ mod tests {
     #[test]
     fn what_was_put_back_is_told_and_is_no_difference() {
         let nodes = [node(&[], 2), node(&[], 0)];
-        let expected = "node w1: network front: put back 2 times what was lost, last 5 seconds ago\n\
-                        1 network is as it should be on 2 nodes\n";
+        let expected = "node w1: network front: drift repaired 2 times, last 5 seconds ago\n\
+                        1 network is in sync on 2 nodes\n";
         assert_eq!(text(&nodes, "front", 1_005_000), expected);
         assert_eq!(differ(&nodes), None);
     }
 
     #[test]
     fn a_network_without_nodes_is_said_to_have_none() {
-        assert_eq!(text(&[], "front", 0), "no node takes part in front\n");
+        assert_eq!(text(&[], "front", 0), "no node is attached to front\n");
         assert_eq!(differ(&[]), None);
     }
 
@@ -167,8 +167,8 @@ mod tests {
         let silent = CheckedNode { silence: "it is late".into(), ..node(&[], 0) };
         let said = |nodes: &[CheckedNode]| differ(nodes).map(|differ| differ.to_string()).unwrap_or_default();
         assert_eq!(said(&[node(&["a", "b"], 0)]), "2 differences were found");
-        assert_eq!(said(&[silent.clone(), silent.clone()]), "2 nodes could not be asked");
-        assert_eq!(said(&[node(&["a"], 0), silent]), "1 difference was found, and 1 node could not be asked");
+        assert_eq!(said(&[silent.clone(), silent.clone()]), "2 nodes did not respond");
+        assert_eq!(said(&[node(&["a"], 0), silent]), "1 difference was found, and 1 node did not respond");
     }
 
     #[test]

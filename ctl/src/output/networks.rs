@@ -45,7 +45,7 @@ const WORDS: [(&str, &[&str]); 3] = [
 pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     for (key, words) in WORDS {
         for word in filters.values(key).iter().filter(|word| !words.contains(&word.as_str())) {
-            let message = format!("`{word}` is not one of the choices: use {}", words.join(", "));
+            let message = format!("invalid value `{word}`: expected one of {}", words.join(", "));
             problems.add(format!("--filter {key}"), message);
         }
     }

@@ -48,7 +48,7 @@ pub fn changes(before: Option<&Step>, step: &Step) -> Vec<String> {
     lines
 }
 
-const WATCHING: &str = "verify: watching for a moment that the tasks stay up";
+const WATCHING: &str = "verify: checking that the tasks stay up";
 
 fn overall(step: &Step) -> String {
     format!("overall progress: {} out of {} tasks", step.arrived, step.wanted)

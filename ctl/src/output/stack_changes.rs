@@ -88,7 +88,7 @@ fn task_line(nth: usize, task: &PlannedTask, hostnames: &BTreeMap<String, String
     let verb = if task.replaces.is_empty() { "start" } else { "replace" };
     let at = match (hostnames.get(&task.node_id), task.node_id.as_str()) {
         (Some(hostname), _) => format!("on {hostname}"),
-        (None, "") => "nowhere yet".to_owned(),
+        (None, "") => "on no node yet".to_owned(),
         (None, id) => format!("on {}", quote::id(id, true)),
     };
     let why = if task.message.is_empty() {
@@ -191,7 +191,7 @@ mod tests {
     ~ TaskTemplate.ContainerSpec.Env.C: \"3\" -> \"4\"
     ~ TaskTemplate.ContainerSpec.Image: \"app:1\" -> \"app:2\"
     1. replace shop_web.1 on node-1
-    2. start shop_web.2 nowhere yet (no suitable node)
+    2. start shop_web.2 on no node yet (no suitable node)
 - service shop_db
 ";
         assert_eq!(planned(&changes, &hostnames).unwrap(), expected);

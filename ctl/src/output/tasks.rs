@@ -47,7 +47,7 @@ pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     for word in filters.values("desired-state") {
         if !DESIRED_WORDS.contains(&word.as_str()) {
             let choices = DESIRED_WORDS.join(", ");
-            problems.add("--filter desired-state", format!("`{word}` is not a desired state: use {choices}"));
+            problems.add("--filter desired-state", format!("invalid desired state `{word}`: expected one of {choices}"));
         }
     }
 }
@@ -178,7 +178,7 @@ fn whole_reason(task: &Task, shorten: bool) -> String {
     let (reason, lines) = (reason(task), status(task).last_lines);
     match shorten || lines.is_empty() || reason.is_empty() {
         true => reason,
-        false => format!("{reason}; it wrote: {}", lines.join(" / ")),
+        false => format!("{reason}; output: {}", lines.join(" / ")),
     }
 }
 

@@ -7,10 +7,10 @@ use gotmpl::{MissingKey, Template, TemplateError, Value};
 #[derive(Debug, thiserror::Error)]
 pub enum FormatError {
     /// Not a template.
-    #[error("--format: {0}; see https://docs.docker.com/go/formatting/ for what a template may contain")]
+    #[error("--format: {0}; see https://docs.docker.com/go/formatting/ for the template syntax")]
     Parse(TemplateError),
     /// A field the object does not have.
-    #[error("--format: there is no field `{field}`: {place} there are {known}")]
+    #[error("--format: unknown field `{field}`; available {place}: {known}")]
     Field {
         /// What the template asked for.
         field: String,
@@ -51,7 +51,7 @@ pub fn parse(source: &str, target: Target) -> Result<Parsed, FormatError> {
 pub fn execute(Parsed { template, source }: &Parsed, object: &Value) -> Result<String, FormatError> {
     template.execute_to_string(object).map_err(|error| match error {
         TemplateError::MissingKey { key } => {
-            let (place, fields) = place_of(&key, source, object).unwrap_or(("at the top".to_owned(), object));
+            let (place, fields) = place_of(&key, source, object).unwrap_or(("at the top level".to_owned(), object));
             let known: Vec<&str> = match fields {
                 Value::Map(fields) => fields.keys().map(AsRef::as_ref).collect(),
                 _ => Vec::new(),
@@ -154,12 +154,12 @@ mod tests {
     #[test]
     fn an_unknown_field_is_refused_with_those_there_are() {
         let error = run("{{.Nope}}").unwrap_err().to_string();
-        assert_eq!(error, "--format: there is no field `Nope`: at the top there are ID, N, Spec");
+        assert_eq!(error, "--format: unknown field `Nope`; available at the top level: ID, N, Spec");
         for source in ["{{.Spec.Nope}}", "{{.ID}}: {{json .Spec.Nope.Deeper}}", "{{with .Spec.Nope}}x{{end}}"]
         {
             let error = run(source).unwrap_err().to_string();
             assert_eq!(
-                error, "--format: there is no field `Nope`: in .Spec there are Labels, Name",
+                error, "--format: unknown field `Nope`; available in .Spec: Labels, Name",
                 "{source}"
             );
         }

@@ -20,19 +20,19 @@ pub enum Connection {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AttachmentError {
     /// A quote is out of place.
-    #[error("`{0}` has a quote that is never closed or out of place")]
+    #[error("`{0}` has an unterminated or misplaced quote")]
     Quotes(String),
     /// No such option.
-    #[error("there is no option `{0}` of an attachment: use name and alias, such as name=front,alias=www")]
+    #[error("unknown network option `{0}`: expected name or alias, such as name=front,alias=www")]
     Unknown(String),
     /// Nothing says which network.
-    #[error("`{0}` names no network: add name=NETWORK")]
+    #[error("`{0}` has no network name: add name=NETWORK")]
     NoName(String),
     /// More than one network.
-    #[error("`{0}` names two networks: give each an option of its own")]
+    #[error("`{0}` names two networks: repeat the option for each")]
     TwoNames(String),
     /// Another name in a network that has none.
-    #[error("`{0}` answers no names: leave the alias out")]
+    #[error("`{0}` does not support aliases: omit the alias")]
     OwnAlias(String),
     /// A name that can't be one.
     #[error(transparent)]
@@ -116,8 +116,8 @@ mod tests {
             ("alias=www", "add name=NETWORK"),
             ("name=,alias=www", "add name=NETWORK"),
             ("name=front,name=back", "two networks"),
-            ("name=front,driver-opt=x", "no option `driver-opt`"),
-            ("name=host,alias=www", "leave the alias out"),
+            ("name=front,driver-opt=x", "unknown network option `driver-opt`"),
+            ("name=host,alias=www", "omit the alias"),
             ("name=\"front", "quote"),
         ] {
             let error = parse(bad).unwrap_err().to_string();

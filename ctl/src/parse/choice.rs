@@ -4,7 +4,7 @@ use proto::wire;
 
 /// Says that a text is not one of the words.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{text}` is not one of the choices: use {}", .choices.join(", "))]
+#[error("invalid value `{text}`: expected one of {}", .choices.join(", "))]
 pub struct ChoiceError {
     text: String,
     choices: Vec<&'static str>,
@@ -116,7 +116,7 @@ mod tests {
         assert_eq!(mode("global"), Ok(ModeWord::Global));
         assert_eq!(
             availability("drian").unwrap_err().to_string(),
-            "`drian` is not one of the choices: use active, pause, drain"
+            "invalid value `drian`: expected one of active, pause, drain"
         );
         assert!(rollback_failure_action("rollback").is_err());
     }

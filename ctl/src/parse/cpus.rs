@@ -4,10 +4,10 @@
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum CpusError {
     /// Not a decimal number.
-    #[error("`{0}` is not a number of processors: write a decimal number, such as 0.5 or 2")]
+    #[error("invalid CPU count `{0}`: expected a decimal number, such as 0.5 or 2")]
     Form(String),
     /// More than nine decimals.
-    #[error("`{0}` is too precise: at most nine decimals count")]
+    #[error("`{0}` is too precise: use at most nine decimal places")]
     TooPrecise(String),
 }
 

@@ -9,7 +9,7 @@ pub fn parse(kind: Kind, text: &str) -> Result<DeviceRate, String> {
     let Some((device, rate)) = text.rsplit_once(':').filter(|(device, _)| device.starts_with('/')) else {
         let shown: String = text.chars().take(40).collect();
         return Err(format!(
-            "`{shown}` is not a limit of a disk: write DISK:RATE, such as /dev/sda:{}",
+            "invalid device rate limit `{shown}`: expected DISK:RATE, such as /dev/sda:{}",
             example(kind)
         ));
     };

@@ -6,13 +6,13 @@ use std::time::Duration;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     /// Not numbers with units.
-    #[error("`{0}` is not a duration: write numbers with units, such as 1m30s, 1.5h or 500ms")]
+    #[error("invalid duration `{0}`: expected numbers with units, such as 1m30s, 1.5h or 500ms")]
     Form(String),
     /// A fraction of a millisecond.
     #[error("`{0}` is finer than a millisecond: use whole milliseconds, such as 5ms")]
     TooFine(String),
     /// More than can be counted.
-    #[error("`{0}` is too long a duration")]
+    #[error("duration `{0}` is too long")]
     TooLong(String),
 }
 

@@ -6,13 +6,13 @@ use std::{io, path::PathBuf};
 #[derive(Debug, thiserror::Error)]
 pub enum EnvError {
     /// No name before the `=`.
-    #[error("`{0}` has no name: write NAME=VALUE, or NAME to pass on its value from here")]
+    #[error("`{0}` has no name: expected NAME=VALUE, or NAME to use the value from the local environment")]
     NoName(String),
     /// White space in the name.
-    #[error("variable name `{0}` contains white space")]
+    #[error("variable name `{0}` contains whitespace")]
     Space(String),
     /// The file can't be read.
-    #[error("cannot read {}: {why}; give a file of NAME=VALUE lines", path.display())]
+    #[error("cannot read {}: {why}; specify a file of NAME=VALUE lines", path.display())]
     Read {
         /// The file.
         path: PathBuf,

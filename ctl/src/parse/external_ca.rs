@@ -6,25 +6,25 @@ use std::io;
 
 /// What stands for none at all.
 const NONE: &str = "none";
-const EXAMPLE: &str = "write protocol=cfssl,url=https://HOST:PORT/api/v1/cfssl/sign,cacert=FILE";
+const EXAMPLE: &str = "expected protocol=cfssl,url=https://HOST:PORT/api/v1/cfssl/sign,cacert=FILE";
 
 /// Says why a text describes no authority.
 #[derive(Debug, thiserror::Error)]
 pub enum ExternalCaError {
     /// A quote is out of place.
-    #[error("`{0}` has a quote that is never closed or out of place")]
+    #[error("`{0}` has an unterminated or misplaced quote")]
     Quotes(String),
     /// No such part.
-    #[error("there is no part `{0}` of an external authority: {EXAMPLE}")]
+    #[error("unknown external CA option `{0}`: {EXAMPLE}")]
     Unknown(String),
     /// A part that has to be there is not.
     #[error("{0}= is missing: {EXAMPLE}")]
     Missing(&'static str),
     /// Another protocol.
-    #[error("protocol `{0}` is not known: only cfssl is")]
+    #[error("protocol `{0}` is not supported: use cfssl")]
     Protocol(String),
     /// The certificate can't be read.
-    #[error("cacert: `{path}` can't be read")]
+    #[error("cacert: cannot read `{path}`")]
     File {
         /// The file.
         path: String,
@@ -95,10 +95,10 @@ mod tests {
         for (text, reason) in [
             ("url=https://a", "protocol= is missing"),
             ("protocol=cfssl", "url= is missing"),
-            ("protocol=acme,url=https://a", "only cfssl"),
-            ("protocol=cfssl,url=https://a,key=b", "no part `key`"),
-            ("protocol=cfssl,url=https://a,cacert=gone.pem", "`gone.pem` can't be read"),
-            ("none,", "no part `none`"),
+            ("protocol=acme,url=https://a", "use cfssl"),
+            ("protocol=cfssl,url=https://a,key=b", "unknown external CA option `key`"),
+            ("protocol=cfssl,url=https://a,cacert=gone.pem", "cannot read `gone.pem`"),
+            ("none,", "unknown external CA option `none`"),
             ("\"url", "quote"),
         ] {
             let refused = all(&[text]).unwrap_err();

@@ -7,10 +7,10 @@ use proto::model::Problems;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum FilterError {
     /// No `=`.
-    #[error("invalid filter `{0}`: write KEY=VALUE")]
+    #[error("invalid filter `{0}`: expected KEY=VALUE")]
     Form(String),
     /// A key this list does not know.
-    #[error("invalid filter `{key}`: this list knows {}", .known.join(", "))]
+    #[error("invalid filter `{key}`: expected one of {}", .known.join(", "))]
     Key {
         /// What was given.
         key: String,
@@ -54,9 +54,9 @@ mod tests {
         let read = parse(&["nmae=web".into(), "web".into(), " NAME=db".into()], &["name", "label"]);
         assert_eq!(
             read[0].as_ref().unwrap_err().to_string(),
-            "invalid filter `nmae`: this list knows name, label"
+            "invalid filter `nmae`: expected one of name, label"
         );
-        assert_eq!(read[1].as_ref().unwrap_err().to_string(), "invalid filter `web`: write KEY=VALUE");
+        assert_eq!(read[1].as_ref().unwrap_err().to_string(), "invalid filter `web`: expected KEY=VALUE");
         assert_eq!(read[2], Ok(("name".to_owned(), "db".to_owned())));
     }
 }

@@ -13,18 +13,18 @@ use proto::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MountTextError {
     /// A quote is out of place.
-    #[error("`{0}` has a quote that is never closed or out of place")]
+    #[error("`{0}` has an unterminated or misplaced quote")]
     Quotes(String),
     /// No such option.
     #[error(
-        "there is no mount option `{0}`: use type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size or tmpfs-mode"
+        "unknown mount option `{0}`: expected type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size or tmpfs-mode"
     )]
     Unknown(String),
     /// An option that needs a value.
-    #[error("mount option `{0}` needs a value: write {0}=VALUE")]
+    #[error("mount option `{0}` requires a value: use {0}=VALUE")]
     NoValue(String),
     /// Not true or false.
-    #[error("mount option `{key}` is `{value}`: use true or false")]
+    #[error("invalid value `{value}` for mount option `{key}`: expected true or false")]
     Flag {
         /// The option.
         key: String,
@@ -35,13 +35,13 @@ pub enum MountTextError {
     #[error("tmpfs-size: {0}")]
     Size(bytes::SizeError),
     /// A mode that is none.
-    #[error("tmpfs-mode `{0}` is not an octal number such as 1777")]
+    #[error("invalid tmpfs-mode `{0}`: expected an octal number such as 1777")]
     Mode(String),
     /// Nothing says where it goes.
     #[error("`{0}` has no target: add target=/PATH")]
     NoTarget(String),
     /// A bind mount of nothing.
-    #[error("`{0}` has no source: add source=/PATH of the node")]
+    #[error("`{0}` has no source: add source=/PATH, a path on the node")]
     NoSource(String),
     /// Parts that don't go together.
     #[error(transparent)]
@@ -209,9 +209,9 @@ mod tests {
             ("dst=/b,volume-driver=netapp", "needs a name: add source=NAME"),
             ("src=v,dst=/b,volume-subpath=../x", "must be a path within the volume"),
             ("src=v,dst=/b,volume-opt=type=nfs", "needs both volume-opt=type=TYPE and volume-opt=device"),
-            ("src=v,dst=/b,volume-size=1", "no mount option `volume-size`"),
-            ("src=v,dst", "needs a value"),
-            ("src=v,dst=/b,ro=maybe", "use true or false"),
+            ("src=v,dst=/b,volume-size=1", "unknown mount option `volume-size`"),
+            ("src=v,dst", "requires a value"),
+            ("src=v,dst=/b,ro=maybe", "expected true or false"),
             ("dst=/a/../b", "without `..`"),
             ("type=tmpfs,dst=/b,tmpfs-mode=9", "octal"),
         ] {

@@ -10,16 +10,16 @@ use std::net::IpAddr;
 pub enum ScopeError {
     /// Less far than all networks of the driver.
     #[error(
-        "`{0}` networks span all nodes: leave --scope out, or make a bridge, which each node has for itself"
+        "`{0}` networks span all nodes: omit --scope, or use the bridge driver for a node-local network"
     )]
     Spans(String),
     /// Further than any network of the driver.
     #[error(
-        "`{0}` networks are of each node for itself: leave --scope out, or make an overlay, which spans all nodes"
+        "`{0}` networks are node-local: omit --scope, or use the overlay driver to span all nodes"
     )]
     Local(String),
     /// No such scope.
-    #[error("there is no scope `{0}`: use swarm, or local with --driver bridge")]
+    #[error("invalid scope `{0}`: expected swarm, or local with --driver bridge")]
     Unknown(String),
 }
 
@@ -28,8 +28,8 @@ pub enum ScopeError {
 pub enum OptionError {
     /// Encryption, which must not be thought to be there.
     #[error(
-        "traffic between nodes can't be encrypted yet, it goes over the wire in plain: \
-         leave `encrypted` out if the wire can be trusted"
+        "encryption of traffic between nodes is not supported yet: omit `encrypted` if the underlying network is \
+         trusted with plaintext"
     )]
     Encrypted,
     /// A size that is none.
@@ -37,7 +37,7 @@ pub enum OptionError {
     Mtu(NumberError),
     /// No such option.
     #[error(
-        "there is no driver option `{0}`: use mtu=BYTES, and for macvlan parent=LINK and macvlan_mode=MODE"
+        "unknown driver option `{0}`: expected mtu=BYTES, or for macvlan parent=LINK and macvlan_mode=MODE"
     )]
     Unknown(String),
 }
@@ -46,10 +46,10 @@ pub enum OptionError {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum AddressError {
     /// Not a range.
-    #[error("`{0}` is not a subnet: write ADDRESS/PREFIX, such as 10.0.9.0/24")]
+    #[error("invalid subnet `{0}`: expected ADDRESS/PREFIX, such as 10.0.9.0/24")]
     Subnet(String),
     /// Not a single one.
-    #[error("`{0}` is not an address: write one such as 10.0.9.1 or fd00:9::1")]
+    #[error("invalid address `{0}`: expected an IP address such as 10.0.9.1 or fd00:9::1")]
     Address(String),
 }
 
@@ -106,10 +106,10 @@ mod tests {
             assert_eq!(check_scope(scope, driver), Ok(()), "{scope} {driver}");
         }
         for (scope, driver, says) in [
-            ("local", "overlay", "make a bridge"),
+            ("local", "overlay", "use the bridge driver"),
             ("local", "macvlan", "`macvlan` networks span all nodes"),
-            ("swarm", "bridge", "make an overlay"),
-            ("galaxy", "overlay", "use swarm"),
+            ("swarm", "bridge", "use the overlay driver"),
+            ("galaxy", "overlay", "expected swarm"),
         ] {
             let error = check_scope(scope, driver).unwrap_err().to_string();
             assert!(error.contains(says), "{scope} {driver}: {error}");
@@ -127,9 +127,9 @@ mod tests {
         assert_eq!(applied("encrypted=false"), Ok(None));
         for (bad, says) in [
             ("mtu", "mtu: `` is not a count"),
-            ("encrypted", "in plain"),
-            ("encrypted=true", "in plain"),
-            ("com.docker.network.driver.overlay.vxlanid_list=5000", "use mtu=BYTES"),
+            ("encrypted", "plaintext"),
+            ("encrypted=true", "plaintext"),
+            ("com.docker.network.driver.overlay.vxlanid_list=5000", "expected mtu=BYTES"),
         ] {
             let error = applied(bad).unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");

@@ -2,7 +2,7 @@
 
 /// Says why a text is not a pair.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{0}` has no key: write KEY=VALUE, or KEY alone for an empty value")]
+#[error("`{0}` has no key: expected KEY=VALUE, or KEY alone for an empty value")]
 pub struct PairError(String);
 
 /// Reads a label; without `=` its value is empty.

@@ -7,22 +7,22 @@ use proto::wire::PayloadUse;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PayloadUseError {
     /// A quote is out of place.
-    #[error("`{0}` has a quote that is never closed or out of place")]
+    #[error("`{0}` has an unterminated or misplaced quote")]
     Quotes(String),
     /// No such option.
     #[error(
-        "there is no option `{0}`: use source, target, uid, gid and mode, such as source=key,target=tls.key,mode=0400"
+        "unknown option `{0}`: expected source, target, uid, gid or mode, such as source=key,target=tls.key,mode=0400"
     )]
     Unknown(String),
     /// An option that needs a value.
-    #[error("option `{0}` needs a value: write {0}=VALUE")]
+    #[error("option `{0}` requires a value: use {0}=VALUE")]
     NoValue(String),
     /// Nothing says which.
-    #[error("`{0}` names none: add source=NAME")]
+    #[error("`{0}` has no source: add source=NAME")]
     NoSource(String),
     /// Not the number of a user or group.
     #[error(
-        "{key} `{value}` is not a number: names are not known outside of the image, so give the number that it has there"
+        "invalid {key} `{value}`: names cannot be resolved outside the image, so use the numeric ID"
     )]
     Number {
         /// The option.
@@ -31,7 +31,7 @@ pub enum PayloadUseError {
         value: String,
     },
     /// Not permission bits.
-    #[error("mode `{0}` is not an octal number such as 0400")]
+    #[error("invalid mode `{0}`: expected an octal number such as 0400")]
     Mode(String),
 }
 
@@ -106,12 +106,12 @@ mod tests {
         for (bad, says) in [
             ("", "add source=NAME"),
             ("target=x", "add source=NAME"),
-            ("source=", "needs a value"),
-            ("source=key,target", "needs a value"),
-            ("source=key,mode=", "needs a value"),
+            ("source=", "requires a value"),
+            ("source=key,target", "requires a value"),
+            ("source=key,mode=", "requires a value"),
             ("source=key,mode=9", "octal"),
-            ("source=key,uid=www", "give the number"),
-            ("source=key,readonly", "there is no option `readonly`"),
+            ("source=key,uid=www", "use the numeric ID"),
+            ("source=key,readonly", "unknown option `readonly`"),
             ("source=\"key", "quote"),
         ] {
             let error = parse(bad).unwrap_err().to_string();

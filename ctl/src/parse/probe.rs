@@ -10,22 +10,22 @@ use proto::wire::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ProbeError {
     /// A quote is out of place.
-    #[error("`{0}` has a quote that is never closed or out of place")]
+    #[error("`{0}` has an unterminated or misplaced quote")]
     Quotes(String),
     /// No such part.
     #[error(
-        "there is no part `{0}` of a probe: use one of http, https, tcp, grpc and cmd, and interval, timeout, retries, \
-         start-period, start-interval, such as http=8080/ready,interval=2s"
+        "unknown probe option `{0}`: expected one of http, https, tcp, grpc or cmd, and optionally interval, timeout, \
+         retries, start-period and start-interval, such as http=8080/ready,interval=2s"
     )]
     Unknown(String),
     /// Nothing says what is done.
-    #[error("`{0}` does not say what is done: begin with one of http=, https=, tcp=, grpc= and cmd=")]
+    #[error("`{0}` has no probe type: start with http=, https=, tcp=, grpc= or cmd=")]
     NoKind(String),
     /// Two things are to be done.
-    #[error("`{0}` says two things to do: a probe does one")]
+    #[error("`{0}` has two probe types: specify only one")]
     TwoKinds(String),
     /// Not a port.
-    #[error("`{0}` is not a port: must be from 1 to 65535")]
+    #[error("invalid port `{0}`: expected a number from 1 to 65535")]
     Port(String),
     /// A part has a value that it can't have.
     #[error("{part}: {reason}")]
@@ -128,13 +128,13 @@ mod tests {
     #[test]
     fn what_is_none_is_refused_with_what_to_write() {
         for (text, says) in [
-            ("", "no part ``"),
-            ("interval=2s", "does not say what is done"),
-            ("http", "`` is not a port"),
-            ("http=0/x", "`0` is not a port"),
-            ("tcp=80/x", "`80/x` is not a port"),
-            ("tcp=80,http=80", "two things"),
-            ("tcp=80,every=2s", "no part `every`"),
+            ("", "unknown probe option ``"),
+            ("interval=2s", "has no probe type"),
+            ("http", "invalid port ``"),
+            ("http=0/x", "invalid port `0`"),
+            ("tcp=80/x", "invalid port `80/x`"),
+            ("tcp=80,http=80", "two probe types"),
+            ("tcp=80,every=2s", "unknown probe option `every`"),
             ("tcp=80,interval=2", "interval: "),
             ("tcp=80,retries=0", "retries: must be at least 1"),
             ("\"cmd=x", "quote"),

@@ -13,33 +13,33 @@ use proto::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PublishError {
     /// Not a port.
-    #[error("`{0}` is not a port: use a number from 1 to 65535")]
+    #[error("invalid port `{0}`: expected a number from 1 to 65535")]
     Port(String),
     /// Not a range.
-    #[error("`{0}` is not a range of ports: write FIRST-LAST, such as 8080-8089")]
+    #[error("invalid port range `{0}`: expected FIRST-LAST, such as 8080-8089")]
     Range(String),
     /// Two ranges that don't match.
-    #[error("`{0}` has ranges of different lengths: as many ports must be published as targets named")]
+    #[error("`{0}` has ranges of different lengths: the published and target ranges must be the same size")]
     Lengths(String),
     /// A protocol that can't be published.
-    #[error("protocol `{0}` can't be published: use tcp, udp or sctp")]
+    #[error("invalid protocol `{0}`: expected tcp, udp or sctp")]
     Protocol(String),
     /// Nothing can be published at the address.
     #[error(transparent)]
     HostIp(#[from] HostIpError),
     /// An IPv6 address, or too many colons.
     #[error(
-        "`{0}` is not [HOST-IP:][PUBLISHED:]TARGET: an IPv6 address takes brackets, as in [fd00::5]:8080:80"
+        "invalid port mapping `{0}`: expected [HOST-IP:][PUBLISHED:]TARGET, with an IPv6 address in brackets, as in [fd00::5]:8080:80"
     )]
     Form(String),
     /// No such key.
-    #[error("there is no publish option `{0}`: use published, target, protocol, mode, host-ip or traffic")]
+    #[error("unknown publish option `{0}`: expected published, target, protocol, mode, host-ip or traffic")]
     Unknown(String),
     /// No such choice of tasks.
-    #[error("traffic `{0}` is not known: use cluster, or local-first (a node's own tasks while it has any)")]
+    #[error("invalid traffic policy `{0}`: expected cluster, or local-first (prefer tasks on the receiving node)")]
     Traffic(String),
     /// No such mode.
-    #[error("publish mode `{0}` is not known: use host or ingress")]
+    #[error("invalid publish mode `{0}`: expected host or ingress")]
     Mode(String),
     /// Nothing to publish.
     #[error("`{0}` has no target: add target=PORT")]
@@ -227,16 +227,16 @@ mod tests {
             ("65536", "from 1 to 65535"),
             ("+80", "from 1 to 65535"),
             ("eth0:80:80", "`eth0` is not an address of a node"),
-            ("fd00::5:80:80", "takes brackets"),
-            ("[fd00::5", "takes brackets"),
+            ("fd00::5:80:80", "in brackets"),
+            ("[fd00::5", "in brackets"),
             ("[::1]:80:80", "use 127.0.0.1"),
-            ("target=80,traffic=near", "use cluster, or local-first"),
+            ("target=80,traffic=near", "expected cluster, or local-first"),
             ("80-70", "FIRST-LAST"),
             ("80-81:90-95", "different lengths"),
-            ("80/dccp", "use tcp, udp or sctp"),
-            ("target=80,mode=mesh", "use host or ingress"),
+            ("80/dccp", "expected tcp, udp or sctp"),
+            ("target=80,mode=mesh", "expected host or ingress"),
             ("published=80", "add target=PORT"),
-            ("target=80,ip=1.2.3.4", "no publish option `ip`"),
+            ("target=80,ip=1.2.3.4", "unknown publish option `ip`"),
         ] {
             let error = parse(bad).unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");

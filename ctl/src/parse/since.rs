@@ -5,7 +5,7 @@ use super::duration;
 /// Says why a text is not a point in time.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a time: write one such as 2026-01-02T13:23:37Z, seconds since 1970, or how long ago, such as 42m"
+    "invalid time `{0}`: expected a timestamp such as 2026-01-02T13:23:37Z, Unix seconds, or a relative time such as 42m"
 )]
 pub struct SinceError(String);
 

@@ -24,13 +24,13 @@ pub fn connect(texts: &[String], task: &mut TaskSpec, problems: &mut Problems) {
         task.network = (*own).into();
     }
     if own.len() > 1 || !own.is_empty() && !cluster.is_empty() {
-        let message = "bridge, host and none stand alone: give one of them, or networks of the cluster";
+        let message = "bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks";
         problems.add("--network", message);
     }
     for attachment in cluster {
         if task.attachments.iter().any(|known| known.network == attachment.network) {
             let name = attachment.network;
-            let message = format!("network `{name}` is given twice: give its aliases together");
+            let message = format!("network `{name}` is specified twice: list its aliases in one option");
             problems.add("--network", message);
         } else {
             task.attachments.push(attachment);
@@ -45,7 +45,7 @@ pub fn edit(args: &UpdateArgs, ids: &NetworkIds, task: &mut TaskSpec, problems: 
         match connection {
             Connection::Own(TaskNetwork::Node) => problems.add(
                 REMOVE,
-                "containers have bridge unless they have host or none: give one of these to --network-add",
+                "containers use bridge unless they use host or none: pass one of those to --network-add",
             ),
             Connection::Own(own) if task.network() == own => task.network = TaskNetwork::Node.into(),
             Connection::Own(_) => {}
@@ -66,7 +66,7 @@ pub fn edit(args: &UpdateArgs, ids: &NetworkIds, task: &mut TaskSpec, problems: 
     let alone = !own.is_empty() || task.network() != TaskNetwork::Node;
     if own.len() > 1 || alone && !task.attachments.is_empty() {
         let message =
-            "bridge, host and none stand alone: take the service out of its other networks with --network-rm";
+            "bridge, host and none cannot be combined with other networks: remove the service's other networks with --network-rm";
         problems.add(ADD, message);
     }
 }
@@ -175,10 +175,10 @@ mod tests {
             ("--network-add host --network-add none", TaskSpec::default()),
         ] {
             let said = edited(line, task).unwrap_err();
-            assert!(said.starts_with("--network-add: bridge, host and none stand alone"), "{line}: {said}");
+            assert!(said.starts_with("--network-add: bridge, host and none cannot be combined"), "{line}: {said}");
         }
         let said = edited("--network-rm bridge", TaskSpec::default()).unwrap_err();
-        assert!(said.starts_with("--network-rm: containers have bridge"), "{said}");
+        assert!(said.starts_with("--network-rm: containers use bridge"), "{said}");
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub fn apply_line(line: &str, spec: &mut ServiceSpec, problems: &mut Problems) {
 fn options_of(line: &str) -> Result<AutoscaleOptions, String> {
     let form = || {
         format!(
-            "`{line}` is not understood: write KEY=VALUE with commas between, such as min=2,max=10,cpu=70, or off"
+            "invalid value `{line}`: expected comma-separated KEY=VALUE pairs, such as min=2,max=10,cpu=70, or off"
         )
     };
     let mut options = AutoscaleOptions::default();
@@ -52,15 +52,15 @@ fn options_of(line: &str) -> Result<AutoscaleOptions, String> {
             "idle" => &mut options.idle,
             "requests" => {
                 return Err(
-                    "nodes count no requests: use connections for new connections a second, or query, url and target for what Prometheus \
-                     tells of requests"
+                    "nodes do not count requests: use connections for new connections per second, or query, url and \
+                     target for a request metric from Prometheus"
                         .to_owned(),
                 );
             }
             _ => {
                 return Err(format!(
-                    "there is no `{key}`: use min, max, cpu, memory, connections, query, url, login, target, tolerance, up-window, \
-                     down-window, up-step, down-step and idle"
+                    "unknown key `{key}`: expected min, max, cpu, memory, connections, query, url, login, target, \
+                     tolerance, up-window, down-window, up-step, down-step or idle"
                 ));
             }
         };
@@ -93,7 +93,7 @@ pub fn apply(
         );
     }
     let value = |text: &str| {
-        text.parse().map_err(|_| format!("`{text}` is not a number: write one such as 100 or 0.5"))
+        text.parse().map_err(|_| format!("invalid number `{text}`: expected a value such as 100 or 0.5"))
     };
     set(problems, &option("connections"), &options.connections, value, |read| autoscale.connections = read);
     let tolerance = |text: &str| number::count(without_percent(text));
@@ -186,13 +186,13 @@ mod tests {
     fn what_is_wrong_with_a_line_is_said_with_what_would_be_right() {
         for (line, says) in [
             ("on", "such as min=2,max=10,cpu=70"),
-            ("replicas=3", "there is no `replicas`"),
-            ("max=9,requests=50", "use connections for new connections a second, or query"),
+            ("replicas=3", "unknown key `replicas`"),
+            ("max=9,requests=50", "use connections for new connections per second, or query"),
             ("max=many", "`many` is not a count"),
-            ("connections=many", "`many` is not a number"),
-            ("up-step=few", "no step"),
-            ("url=http://p,query=up,target=much", "`much` is not a number"),
-            ("down-window=5", "is not a duration"),
+            ("connections=many", "invalid number `many`"),
+            ("up-step=few", "invalid step"),
+            ("url=http://p,query=up,target=much", "invalid number `much`"),
+            ("down-window=5", "invalid duration"),
         ] {
             let refused = applied(&[line]).unwrap_err();
             assert!(refused.starts_with("--autoscale: ") && refused.contains(says), "{line}: {refused}");

@@ -25,8 +25,8 @@ pub fn apply(lines: &[String], option: &str, known: &mut Option<Autoscale>, prob
 fn schedule_of(line: &str) -> Result<ScheduledBounds, String> {
     let form = || {
         format!(
-            "`{line}` is not understood: write a cron expression and KEY=VALUE after it with commas between, such as \
-             0 8 * * 1-5,for=10h,min=5"
+            "invalid schedule `{line}`: expected a cron expression followed by comma-separated KEY=VALUE pairs, such \
+             as 0 8 * * 1-5,for=10h,min=5"
         )
     };
     let fields = csv::split(line).ok_or_else(form)?;
@@ -43,7 +43,7 @@ fn schedule_of(line: &str) -> Result<ScheduledBounds, String> {
             "min" => schedule.min = number::count(value).map_err(|error| error.to_string())?,
             "max" => schedule.max = number::count(value).map_err(|error| error.to_string())?,
             "time-zone" => value.clone_into(&mut schedule.time_zone),
-            _ => return Err(format!("there is no `{key}`: use for, min, max and time-zone")),
+            _ => return Err(format!("unknown key `{key}`: expected for, min, max or time-zone")),
         }
     }
     Ok(schedule)
@@ -88,9 +88,9 @@ mod tests {
     fn what_is_wrong_with_a_schedule_is_said_with_what_would_be_right() {
         for (line, says) in [
             ("\"@daily", "0 8 * * 1-5,for=10h,min=5"),
-            ("@daily,for=long", "is not a duration"),
+            ("@daily,for=long", "invalid duration"),
             ("@daily,min=many", "`many` is not a count"),
-            ("@daily,replicas=3", "there is no `replicas`"),
+            ("@daily,replicas=3", "unknown key `replicas`"),
         ] {
             let refused = applied(&mut None, &[line]).unwrap_err();
             assert!(refused.starts_with("--schedule: ") && refused.contains(says), "{line}: {refused}");

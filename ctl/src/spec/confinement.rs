@@ -89,7 +89,7 @@ pub fn read_profiles(
         let profile = match is_profile {
             true => Ok(value.to_owned()),
             false => read_file(value).map_err(|error| {
-                format!("cannot read {value}: {error}; give unconfined or the file of a profile in docker's JSON format")
+                format!("cannot read {value}: {error}; specify unconfined, or a profile file in Docker's JSON format")
             }),
         };
         let profile = profile.and_then(|profile| {

@@ -166,22 +166,22 @@ mod tests {
         )
         .unwrap_err();
         let expected = "\
---mode: `globl` is not one of the choices: use replicated, global, replicated-job, global-job
+--mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job
 --replicas: `x` is not a count: write a whole number from 0 to 4294967295
---endpoint-mode: `rr` is not one of the choices: use vip, dnsrr
---update-delay: `5` is not a duration: write numbers with units, such as 1m30s, 1.5h or 500ms
+--endpoint-mode: invalid value `rr`: expected one of vip, dnsrr
+--update-delay: invalid duration `5`: expected numbers with units, such as 1m30s, 1.5h or 500ms
 --stop-signal: `NOPE` is not a signal: use a name such as SIGTERM or QUIT, or a number from 1 to 64
 --limit-memory: `64x` is not a size: write a number with b, k, m, g or t, such as 64m or 1.5g
---restart-condition: `always` is not one of the choices: use none, on-failure, any
+--restart-condition: invalid value `always`: expected one of none, on-failure, any
 --log-opt: `a` is not a log option: write NAME=VALUE, such as max-size=10m
 --name: `-web-` is not a valid name: use letters, digits, `-` and `_`, beginning and ending with a letter or digit, at most 63 characters
---label: `=x` has no key: write KEY=VALUE, or KEY alone for an empty value
---publish: protocol `dccp` can't be published: use tcp, udp or sctp
+--label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
+--publish: invalid protocol `dccp`: expected tcp, udp or sctp
 --constraint: constraint `node.role=manager` has no operator: write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >
---network: bridge, host and none stand alone: give one of them, or networks of the cluster
+--network: bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks
 IMAGE: image name `Nginx` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
---env-file: cannot read gone.env: entity not found; give a file of NAME=VALUE lines
---env: `=x` has no name: write NAME=VALUE, or NAME to pass on its value from here
+--env-file: cannot read gone.env: entity not found; specify a file of NAME=VALUE lines
+--env: `=x` has no name: expected NAME=VALUE, or NAME to use the value from the local environment
 --mount: `src=v` has no target: add target=/PATH";
         assert_eq!(problems.to_string(), expected);
     }

@@ -21,7 +21,7 @@ pub fn apply(args: &ImageArgs, updates: &mut Option<wire::ImageUpdates>, problem
 pub fn check_image(args: &ImageArgs, image: &str, problems: &mut Problems) {
     if args.follow_image.is_some() && read(image).is_ok() {
         problems
-            .add("--follow-image", format!("`{image}` is taken for the image: write --follow-image={image}"));
+            .add("--follow-image", format!("`{image}` was parsed as the image: use --follow-image={image}"));
     }
 }
 
@@ -35,12 +35,12 @@ fn read(text: &str) -> Result<wire::ImageUpdates, String> {
     // The managers take nothing for the default.
     if interval_ms == Some(0) {
         return Err(
-            "0s leaves no time between two questions to the registry: use 5m, or leave the value out".into(),
+            "the polling interval must be greater than 0s: use 5m, or omit the value".into(),
         );
     }
     if !tags.is_empty() {
         let wrong =
-            |error: TagRangeError| format!("{error}, or how often the registry is asked, such as 10m");
+            |error: TagRangeError| format!("{error}, or a polling interval such as 10m");
         tags.parse::<TagRange>().map_err(wrong)?;
     }
     Ok(wire::ImageUpdates { interval_ms: interval_ms.unwrap_or_default(), tags: tags.to_owned() })
@@ -91,8 +91,8 @@ mod tests {
         }
         assert_eq!(applied("--no-follow-image"), Ok(None));
         for (option, says) in [
-            ("--follow-image=0", "--follow-image: 0s leaves no time"),
-            ("--follow-image=1.x,0", "--follow-image: 0s leaves no time"),
+            ("--follow-image=0", "--follow-image: the polling interval must be greater than 0s"),
+            ("--follow-image=1.x,0", "--follow-image: the polling interval must be greater than 0s"),
             ("--follow-image=often", "`often` is not a range of versions"),
         ] {
             let refused = applied(option).unwrap_err();

@@ -53,7 +53,7 @@ fn swap_bytes(text: &str) -> Result<i64, String> {
         NONE => Ok(-1),
         _ => {
             let bytes = bytes::parse(text).map_err(|error| format!("{error}, or -1 for no limit"))?;
-            i64::try_from(bytes).map_err(|_| format!("`{text}` is too large: write -1 for no limit"))
+            i64::try_from(bytes).map_err(|_| format!("`{text}` is too large: use -1 for no limit"))
         }
     }
 }
@@ -64,7 +64,7 @@ fn swappiness(text: &str) -> Result<Option<u32>, String> {
         NONE => Ok(None),
         _ => known().map(|number| Some(number.into())).ok_or_else(|| {
             let shown: String = text.chars().take(40).collect();
-            format!("`{shown}` is not a swappiness: write a number from 0 to 100, or -1 for that of the node")
+            format!("invalid swappiness `{shown}`: expected a number from 0 to 100, or -1 for the node's setting")
         }),
     }
 }

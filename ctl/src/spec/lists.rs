@@ -89,7 +89,7 @@ impl Capabilities<'_> {
         let normal = |texts: &[String]| texts.iter().map(|text| normal_capability(text)).collect::<Vec<_>>();
         let (add, drop) = (normal(add), normal(drop));
         for both in add.iter().filter(|name| drop.contains(name)) {
-            problems.add("--cap-drop", format!("{both} is also in --cap-add: give it to one of them"));
+            problems.add("--cap-drop", format!("{both} is also in --cap-add: remove it from one of them"));
         }
         self.add.retain(|name| !drop.contains(name));
         self.drop.retain(|name| !add.contains(name));

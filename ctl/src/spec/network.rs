@@ -18,7 +18,7 @@ pub fn create_network(args: &CreateArgs) -> Result<wire::NetworkSpec, Problems> 
         problems.take("--scope", network::check_scope(scope, &args.driver));
     }
     if !args.ipv4 {
-        let message = "every network has IPv4: leave it on, and add --ipv6 for IPv6 beside it";
+        let message = "IPv4 cannot be disabled: add --ipv6 for a dual-stack network";
         problems.add("--ipv4", message);
     }
     let mut spec = wire::NetworkSpec {
@@ -59,11 +59,11 @@ fn pools(args: &CreateArgs, problems: &mut Problems) -> Vec<IpamPool> {
 /// Says why an address or a range belongs to no subnet.
 #[derive(Debug, thiserror::Error)]
 enum PlaceError {
-    #[error("{0} needs the subnet it lies in: add --subnet")]
+    #[error("{0} requires a subnet: add --subnet")]
     NoSubnet(String),
-    #[error("{text} lies in none of the subnets: give one that lies in {subnets}")]
+    #[error("{text} is outside every subnet: it must be within {subnets}")]
     Outside { text: String, subnets: String },
-    #[error("{text} is the second one in {subnet}, after {first}: give one")]
+    #[error("{text} conflicts with {first} in subnet {subnet}: specify only one")]
     Second { text: String, subnet: IpNet, first: String },
 }
 
@@ -157,14 +157,14 @@ mod tests {
         .unwrap_err();
         let expected = "\
 NETWORK: `front_` is not a valid name: use letters, digits, `-` and `_`, beginning and ending with a letter or digit, at most 63 characters
---scope: `macvlan` networks span all nodes: leave --scope out, or make a bridge, which each node has for itself
---ipv4: every network has IPv4: leave it on, and add --ipv6 for IPv6 beside it
---gateway: `first` is not an address: write one such as 10.0.9.1 or fd00:9::1
---gateway: 10.7.0.1 lies in none of the subnets: give one that lies in 10.5.0.0/24 or 10.6.0.1/24
---ip-range: 10.5.0.0/16 lies in none of the subnets: give one that lies in 10.5.0.0/24 or 10.6.0.1/24
---opt: traffic between nodes can't be encrypted yet, it goes over the wire in plain: leave `encrypted` out if the wire can be trusted
+--scope: `macvlan` networks span all nodes: omit --scope, or use the bridge driver for a node-local network
+--ipv4: IPv4 cannot be disabled: add --ipv6 for a dual-stack network
+--gateway: invalid address `first`: expected an IP address such as 10.0.9.1 or fd00:9::1
+--gateway: 10.7.0.1 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
+--ip-range: 10.5.0.0/16 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
+--opt: encryption of traffic between nodes is not supported yet: omit `encrypted` if the underlying network is trusted with plaintext
 --opt: mtu: `big` is not a count: write a whole number from 0 to 4294967295
---label: `=x` has no key: write KEY=VALUE, or KEY alone for an empty value
+--label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
 --subnet: 10.6.0.1/24 has bits set beyond its prefix: use 10.6.0.0/24
 --opt mtu: 60 is out of range: use 68 to 65465, or 1280 at least with IPv6
 --opt parent: a macvlan network is on a link of the nodes: name it, such as parent=eth1";
@@ -176,11 +176,11 @@ NETWORK: `front_` is not a valid name: use letters, digits, `-` and `_`, beginni
         let said = |line: &str| created(line).unwrap_err().to_string();
         assert_eq!(
             said("--gateway 10.5.0.1 front"),
-            "--gateway: 10.5.0.1 needs the subnet it lies in: add --subnet"
+            "--gateway: 10.5.0.1 requires a subnet: add --subnet"
         );
         assert_eq!(
             said("--subnet 10.5.0.0/24 --gateway 10.5.0.1 --gateway 10.5.0.2 front"),
-            "--gateway: 10.5.0.2 is the second one in 10.5.0.0/24, after 10.5.0.1: give one"
+            "--gateway: 10.5.0.2 conflicts with 10.5.0.1 in subnet 10.5.0.0/24: specify only one"
         );
     }
 

@@ -59,11 +59,11 @@ pub fn new_content(kind: PayloadKind, args: &UpdateArgs, read: ReadContent) -> R
     if args.file.is_none() && args.label_add.is_empty() && args.label_rm.is_empty() {
         problems.add(
             "FILE",
-            "there is nothing to change: give a file with a new content, or - for standard input",
+            "nothing to change: specify a file with the new content, or - for standard input",
         );
     }
     if args.file.is_none() && roll != Roll::Restart {
-        problems.add("--roll", "is for a new content: give a file with it, or leave the option out");
+        problems.add("--roll", "requires new content: specify a file, or omit this option");
     }
     let file = args.file.as_ref();
     let content = file.and_then(|file| content(kind, file, read, &mut problems));
@@ -98,7 +98,7 @@ fn roll(text: &str, problems: &mut Problems) -> (Roll, String) {
         }
         _ => {
             let shown: String = text.chars().take(40).collect();
-            let message = format!("`{shown}` is not one of the choices: use restart, signal[=SIGNAL], file");
+            let message = format!("invalid value `{shown}`: expected restart, signal[=SIGNAL] or file");
             problems.add("--roll", message);
             (Roll::Restart, String::new())
         }
@@ -202,10 +202,10 @@ mod tests {
         assert_eq!(how("--roll signal"), (Roll::Signal, "SIGHUP".into()));
         assert_eq!(how("--roll signal=usr1"), (Roll::Signal, "SIGUSR1".into()));
         for (bad, says) in [
-            ("secret update --roll restart=1 key key.pem", "use restart, signal[=SIGNAL], file"),
+            ("secret update --roll restart=1 key key.pem", "expected restart, signal[=SIGNAL] or file"),
             ("secret update --roll signal=NOPE key key.pem", "`NOPE` is not a signal"),
-            ("secret update key", "there is nothing to change"),
-            ("secret update --roll file --label-add a=b key", "is for a new content"),
+            ("secret update key", "nothing to change"),
+            ("secret update --roll file --label-add a=b key", "requires new content"),
         ] {
             let refused = updated(bad).unwrap_err();
             assert!(refused.contains(says), "{bad}: {refused}");

@@ -52,7 +52,7 @@ pub fn edit_devices(
 
 /// Reads `KIND=COUNT`. A service asks for a number of things; which ones a task has is for the cluster to say.
 fn generic(text: &str) -> Result<(String, u64), String> {
-    let wrong = || format!("`{text}` is not a number of a kind: write KIND=COUNT, such as gpu=1");
+    let wrong = || format!("invalid generic resource `{text}`: expected KIND=COUNT, such as gpu=1");
     let (kind, count) = text.split_once('=').ok_or_else(wrong)?;
     check_generic_name(kind).map_err(|error| error.to_string())?;
     match number::large_count(count) {

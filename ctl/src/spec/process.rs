@@ -9,11 +9,11 @@ pub fn apply(args: &ProcessArgs, container: &mut wire::ContainerSpec, problems: 
     container.tty = args.tty.unwrap_or(container.tty);
     container.stdin_open = args.interactive.unwrap_or(container.stdin_open);
     if args.credential_spec.is_some() {
-        problems.add("--credential-spec", "is for Windows containers, and nodes run Linux: leave it out");
+        problems.add("--credential-spec", "applies only to Windows containers, which are not supported: omit it");
     }
     // Docker's name for what Linux has anyway.
     if args.isolation.as_ref().is_some_and(|isolation| !matches!(isolation.as_str(), "" | "default")) {
-        problems.add("--isolation", "is for Windows containers, and nodes run Linux: leave it out");
+        problems.add("--isolation", "applies only to Windows containers, which are not supported: omit it");
     }
 }
 
@@ -36,6 +36,6 @@ mod tests {
         };
         apply(&windows, &mut container, &mut problems);
         assert!(!container.init && container.tty);
-        assert!(problems.0.len() == 2 && problems.to_string().contains("nodes run Linux"), "{problems}");
+        assert!(problems.0.len() == 2 && problems.to_string().contains("only to Windows containers"), "{problems}");
     }
 }

@@ -63,7 +63,7 @@ pub fn run(args: &RunArgs, folder: &Path, surroundings: &Surroundings) -> Result
 /// What docker has and this has not yet.
 fn refuse_missing(args: &RunArgs, problems: &mut Problems) {
     if args.restart.as_deref().is_some_and(|policy| policy != "no") {
-        problems.add("--restart", "what is to run for ever is a service: use 'shoal service create'");
+        problems.add("--restart", "standalone containers are not restarted: use 'shoal service create'");
     }
 }
 
@@ -74,7 +74,7 @@ fn name(names: &[String], task: &mut TaskSpec, problems: &mut Problems) {
         Some(first) => first.aliases.extend(names.iter().map(Alias::to_string)),
         None if names.is_empty() => {}
         None => {
-            problems.add("--network-alias", "only networks of the cluster have names: add --network NETWORK")
+            problems.add("--network-alias", "aliases require a cluster network: add --network NETWORK")
         }
     }
 }

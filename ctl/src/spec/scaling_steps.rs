@@ -19,8 +19,9 @@ pub(super) fn read(text: &str) -> Result<ScalingPace, String> {
 fn step_of(text: &str) -> Result<ScalingStep, String> {
     let wrong = || {
         format!(
-            "`{text}` is no step: use a number of tasks such as 4, or a share such as 50%, with /1m after it if it is not for 15s; \
-             write `or` between several of which the largest counts, and `and` if all are to be kept"
+            "invalid step `{text}`: expected a task count such as 4 or a percentage such as 50%, with an optional \
+             period such as /1m (default 15s); join several with `or` to apply the largest, or with `and` to apply the \
+             smallest"
         )
     };
     let (size, period_ms) = match text.split_once('/') {
@@ -59,7 +60,7 @@ mod tests {
     #[test]
     fn what_is_no_step_is_refused_with_what_would_be_one() {
         for text in ["", "0%", "-1", "4/0", "4/often", "0 or 4", "4 or 5 and 6", "4,5"] {
-            assert!(read(text).is_err_and(|error| error.contains("is no step: use a number")), "{text}");
+            assert!(read(text).is_err_and(|error| error.contains(": expected a task count")), "{text}");
         }
     }
 }

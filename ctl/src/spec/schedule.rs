@@ -29,7 +29,7 @@ pub fn apply(args: &ScheduleArgs, schedule: &mut Option<wire::Schedule>, problem
     if expression == Some(None) {
         *schedule = None;
         if is_beside {
-            problems.add("--schedule", "none takes all of the schedule away: leave its other options out");
+            problems.add("--schedule", "none removes the whole schedule: omit the other schedule options");
         }
     }
     if expression.is_none() && !is_beside || expression == Some(None) {
@@ -75,7 +75,7 @@ pub fn check_labels(args: &TaskArgs, labels: &HashMap<String, String>, problems:
         ("--no-follow-image", image.no_follow_image && queries == Some(true), QUERY_REGISTRY),
     ] {
         if is_in_vain {
-            let message = format!("label {label} decides that: change the label, or remove label {ENABLE}");
+            let message = format!("is controlled by label {label}: change that label, or remove label {ENABLE}");
             problems.add(option, message);
         }
     }

@@ -56,7 +56,7 @@ fn replicas(args: &TaskArgs, mode: &mut Option<Mode>, problems: &mut Problems) {
     let is_unknown = mode.is_none();
     match (&mut *mode, wanted) {
         (Some(Mode::Global(_) | Mode::GlobalJob(_)), Some(_)) => {
-            problems.add("--replicas", "a global service has one task on each node: leave the number out");
+            problems.add("--replicas", "a global service runs one task per node: omit the replica count");
         }
         (Some(Mode::ReplicatedJob(job)), Some(total)) => set_total(job, total),
         (mode, Some(replicas)) => *mode = Some(Mode::Replicated(wire::service_spec::Replicated { replicas })),
@@ -65,7 +65,7 @@ fn replicas(args: &TaskArgs, mode: &mut Option<Mode>, problems: &mut Problems) {
     match (mode, at_once) {
         (Some(Mode::ReplicatedJob(job)), Some(at_once)) => job.max_concurrent = at_once,
         (_, Some(_)) if !is_unknown => {
-            problems.add("--max-concurrent", "is for jobs: use --mode replicated-job, or leave it out");
+            problems.add("--max-concurrent", "applies only to jobs: use --mode replicated-job, or omit it");
         }
         (_, Some(_) | None) => {}
     }
@@ -210,7 +210,7 @@ fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut P
     if log.driver() == wire::LogDriver::None && !args.log_opt.is_empty() {
         problems.add(
             "--log-opt",
-            "says how output is kept, and with log driver none it is not: leave one of them out",
+            "conflicts with log driver none, which stores no output: omit one of them",
         );
     }
     for option in &args.log_opt {

@@ -54,8 +54,8 @@ pub fn edit(
     if spec.image_updates.is_some() && args.image.as_ref().is_some_and(|image| image.contains('@')) {
         problems.add(
             "--image",
-            "names one image for good, and the service follows its tag, which would soon replace it: add --no-follow-image, \
-             or leave the digest out",
+            "a digest pins the image, but the service follows its tag and would soon replace it: add \
+             --no-follow-image, or omit the digest",
         );
     }
     problems.finish(())

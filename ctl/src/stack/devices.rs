@@ -25,7 +25,7 @@ fn set_one(request: &DeviceRequest, options: &mut Options) -> Result<(), String>
     let by_name = |name: &str| format!("{kind}={name}");
     match count {
         Some(_) if !ids.is_empty() => {
-            return Err("there are both count and device_ids: leave one of them out".to_owned());
+            return Err("count conflicts with device_ids: remove one of them".to_owned());
         }
         Some(count) if count.value != ALL_DEVICES => {
             options.set("--generic-resource", by_name(&count.value), count);
@@ -75,8 +75,8 @@ mod tests {
         }
         for (device, says) in [
             ("capabilities: [tpu]", "no driver is known for devices that can `tpu`"),
-            ("count: 1, device_ids: ['0'], capabilities: [gpu]", "leave one of them out"),
-            ("count: many, capabilities: [gpu]", "devices[0].count: `nvidia.com/gpu=many` is not a number"),
+            ("count: 1, device_ids: ['0'], capabilities: [gpu]", "remove one of them"),
+            ("count: many, capabilities: [gpu]", "devices[0].count: invalid generic resource `nvidia.com/gpu=many`"),
         ] {
             let refused = asked(&reserved(device)).unwrap_err();
             assert!(refused.contains(says), "{refused}");

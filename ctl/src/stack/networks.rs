@@ -127,7 +127,7 @@ fn network_spec(network: &Network, stack: &str, report: &Report) -> Option<wire:
             report.warn(
                 &address.place,
                 &address.path,
-                "not honoured: keep others' addresses out with ip_range",
+                "ignored: use ip_range to keep addresses from being allocated",
             );
         }
     }

@@ -47,7 +47,7 @@ fn payload_spec(kind: PayloadKind, object: &FileObject, stack: &str, report: &Re
     if kind == PayloadKind::Secret
         && let Some(content) = &object.content
     {
-        let message = "a secret's content does not belong into the file: write file: or environment: instead";
+        let message = "inline content is not allowed for a secret: use file: or environment: instead";
         report.error(&content.place, &content.path, message);
     }
     for problem in PayloadSpec::try_from(spec.clone()).err().into_iter().flat_map(|problems| problems.0) {
@@ -88,7 +88,7 @@ fn bytes(
         return Some(file.with(read(kind, file)));
     }
     if let Some(name) = &object.environment {
-        let unset = || format!("variable {} is not set: set it, or write it into .env", name.value);
+        let unset = || format!("variable {} is not set: export it, or add it to .env", name.value);
         return Some(name.with(values.get(name).map(|value| value.as_bytes().to_vec()).ok_or_else(unset)));
     }
     let content = object.content.as_ref()?;
@@ -98,7 +98,7 @@ fn bytes(
 /// Checks a content as the managers do, so that it is said where it comes from.
 fn check(kind: PayloadKind, spec: &wire::PayloadSpec, data: Vec<u8>) -> Result<Content, String> {
     if data.is_empty() {
-        return Err(format!("there is nothing in it, and a {kind} has one byte at least"));
+        return Err(format!("the content is empty: a {kind} must have at least one byte"));
     }
     let content = Content { data };
     // What is wrong with the spec itself is an error already.

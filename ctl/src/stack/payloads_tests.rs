@@ -92,7 +92,7 @@ fn an_included_project_has_its_own_variables() {
     assert_eq!(contents[0].data, b"inner");
     assert_eq!(
         errors,
-        ["f.yml:3:32: secrets.outer.environment: variable WORD is not set: set it, or write it into .env"]
+        ["f.yml:3:32: secrets.outer.environment: variable WORD is not set: export it, or add it to .env"]
     );
 }
 
@@ -155,12 +155,12 @@ configs:
     let Shop { errors, .. } = shop(&[("f.yml", file), ("empty", "")]);
     let begins = [
         "f.yml:4:12: services.web.image: image name `Nginx` is not valid",
-        "f.yml:5:24: services.web.secrets[0].source: uid `www` is not a number: names are not known outside",
+        "f.yml:5:24: services.web.secrets[0].source: invalid uid `www`: names cannot be resolved outside",
         "f.yml:8:15: secrets.key.file: cannot read gone.pem: ",
         "f.yml:9:24: secrets.token.environment: variable NOPE is not set",
-        "f.yml:10:19: secrets.said.content: a secret's content does not belong into the file",
+        "f.yml:10:19: secrets.said.content: inline content is not allowed for a secret",
         "f.yml:12:19: configs.site.content: line 2 has an expression that is not known",
-        "f.yml:13:17: configs.empty.file: there is nothing in it, and a config has one byte at least",
+        "f.yml:13:17: configs.empty.file: the content is empty: a config must have at least one byte",
         "f.yml:14:38: configs.odd.template_driver: `jinja` is not known: use golang",
         "f.yml:15:3: configs.a b: `shop_a b` is not a valid name",
     ];

@@ -32,7 +32,7 @@ pub fn service_spec(
     report: &Report,
 ) -> Option<wire::ServiceSpec> {
     let Some(image) = &service.image else {
-        let message = "no image is named: add image: NAME (the cluster builds none)";
+        let message = "an image is required: add image: NAME (building images is not supported)";
         report.error(&service.key.place, &service.key.path, message);
         return None;
     };
@@ -223,8 +223,8 @@ fn restart(word: &At<String>, options: &mut Options, report: &Report) {
         ("always" | "unless-stopped", "") => ("any", ""),
         ("on-failure", attempts) => ("on-failure", attempts),
         _ => {
-            let choices = "use no, always, on-failure, on-failure:ATTEMPTS or unless-stopped";
-            let message = format!("`{}` is not one of the choices: {choices}", word.value);
+            let choices = "expected no, always, on-failure, on-failure:ATTEMPTS or unless-stopped";
+            let message = format!("invalid value `{}`: {choices}", word.value);
             return report.error(&word.place, &word.path, message);
         }
     };
@@ -312,7 +312,7 @@ fn logging(service: &Service, options: &mut Options, report: &Report) {
     let Some(logging) = &service.logging else { return };
     if let Some(driver) = &logging.driver {
         if let Err(error) = log_driver::parse(&driver.value) {
-            report.warn(&driver.place, &driver.path, format!("not honoured: driver {error}"));
+            report.warn(&driver.place, &driver.path, format!("ignored: driver {error}"));
             return;
         }
         options.set("--log-driver", driver.value.clone(), driver);
@@ -326,7 +326,7 @@ fn logging(service: &Service, options: &mut Options, report: &Report) {
 fn not_yet(service: &Service, report: &Report) {
     for dependency in service.depends_on.iter().filter(|dependency| dependency.restart) {
         let name = &dependency.service;
-        let message = "restart is not honoured: a change of it leaves this service alone";
+        let message = "restart is ignored: updating the dependency does not restart this service";
         report.warn(&name.place, &name.path, message);
     }
 }

@@ -293,7 +293,7 @@ fn composes_own_restart_is_one_of_ours() {
     assert_eq!(
         errors,
         [
-            "f.yml:4:14: services.web.restart: `sometimes` is not one of the choices: use no, always, on-failure, on-failure:ATTEMPTS or unless-stopped"
+            "f.yml:4:14: services.web.restart: invalid value `sometimes`: expected no, always, on-failure, on-failure:ATTEMPTS or unless-stopped"
         ]
     );
 }
@@ -331,13 +331,13 @@ networks:
             "f.yml:5:24: services.web.stop_grace_period: this must be a text, and is a number: put it in quotes",
             "f.yml:6:26: services.web.cap_add[1]: `NO SUCH` is not a capability: use a name such as NET_ADMIN or SYS_TIME, or ALL",
             "f.yml:7:18: services.web.working_dir: `srv` must be an absolute path, such as /app",
-            "f.yml:8:24: services.web.ports[1]: `99999` is not a port: use a number from 1 to 65535",
-            "f.yml:10:13: services.web.deploy.mode: `globl` is not one of the choices: use replicated, global, replicated-job, global-job",
+            "f.yml:8:24: services.web.ports[1]: invalid port `99999`: expected a number from 1 to 65535",
+            "f.yml:10:13: services.web.deploy.mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job",
             "f.yml:11:52: services.web.deploy.placement.constraints[1]: constraint `node.role=manager` has no operator: write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >",
             "f.yml:12:36: services.web.deploy.resources.limits.memory: `64x` is not a size: write a number with b, k, m, g or t, such as 64m or 1.5g",
-            "f.yml:13:39: services.web.deploy.update_config.failure_action: `panic` is not one of the choices: use pause, continue, rollback",
-            "f.yml:14:3: services.noimage: no image is named: add image: NAME (the cluster builds none)",
-            "f.yml:17:38: networks.default.ipam.config[0].subnet: `10.0.0.0` is not a subnet: write ADDRESS/PREFIX, such as 10.0.9.0/24",
+            "f.yml:13:39: services.web.deploy.update_config.failure_action: invalid value `panic`: expected one of pause, continue, rollback",
+            "f.yml:14:3: services.noimage: an image is required: add image: NAME (building images is not supported)",
+            "f.yml:17:38: networks.default.ipam.config[0].subnet: invalid subnet `10.0.0.0`: expected ADDRESS/PREFIX, such as 10.0.9.0/24",
         ]
     );
 }

@@ -72,9 +72,9 @@ async fn wrong_options_are_all_told_and_nothing_is_sent() {
     let fake = Fake::start(script());
     let ran = fake.shoal(&["service", "update", "--limit-cpu", "half", "--replicas", "x", "web"]).await;
     let expected = "\
-shoal: error: 2 options are wrong:
+shoal: error: 2 options are invalid:
   --replicas: `x` is not a count: write a whole number from 0 to 4294967295
-  --limit-cpu: `half` is not a number of processors: write a decimal number, such as 0.5 or 2
+  --limit-cpu: invalid CPU count `half`: expected a decimal number, such as 0.5 or 2
 ";
     assert_eq!(ran, failed(expected, 2));
     assert!(fake.script().calls.is_empty());
@@ -85,8 +85,8 @@ async fn another_machine_is_not_checked_from_here() {
     let fake = Fake::start(script());
     let ran = fake.shoal(&["--host", "ssh://root@far", "system", "check"]).await;
     let expected = "\
-shoal: error: this checks the machine that it runs on, and ssh://far is another one: run it there, or say \
---host unix:///run/shoal/shoal.sock to check this one
+shoal: error: this command checks the local host, but ssh://far is remote: run it there, or pass \
+--host unix:///run/shoal/shoal.sock to check this host
 ";
     assert_eq!(ran, failed(expected, 2));
 }
@@ -109,7 +109,7 @@ async fn an_update_that_changes_nothing_says_so() {
     service.spec.as_mut().unwrap().task = Some(task);
     let fake = Fake::start(Script { service, ..script() });
     let ran = fake.shoal(&["service", "update", "-d", "--env-rm", "B", "web"]).await;
-    let warning = "shoal: warning: nothing was changed: service web is so already\n";
+    let warning = "shoal: warning: nothing was changed: service web already has these settings\n";
     assert_eq!(ran, Ran { stdout: "web\n".into(), stderr: warning.into(), status: 0 });
     let ran = fake.shoal(&["service", "update", "-d", "--env-rm", "A", "web"]).await;
     assert_eq!(ran, Ran { stdout: "web\n".into(), stderr: String::new(), status: 0 });
@@ -133,7 +133,7 @@ overall progress: 0 out of 1 tasks
 web.1: preparing
 web.1: running
 overall progress: 1 out of 1 tasks
-verify: watching for a moment that the tasks stay up
+verify: checking that the tasks stay up
 verify: Service web converged
 ";
     assert_eq!(ran, Ran { stdout: "serviceweb000000000000000\n".into(), stderr: progress.into(), status: 0 });
@@ -203,8 +203,8 @@ async fn a_service_that_is_rejected_again_and_again_fails_with_its_log() {
     let fake = Fake::start(Script { views: [view(rejected)].into(), log: vec!["boom".into()], ..script() });
     let ran = fake.shoal(&["service", "create", "-q", "--name", "web", "ngnix"]).await;
     let error = "\
-shoal: error: service web is not as asked for: web.1 was rejected 3 times: no such image: ngnix
-the end of the task's log:
+shoal: error: service web did not converge: web.1 was rejected 3 times: no such image: ngnix
+last lines of the task's log:
     boom
 see 'shoal service ps --no-trunc web' for every task
 ";
@@ -234,9 +234,9 @@ async fn a_script_is_told_how_a_rollout_went_that_others_began() {
     };
     assert_eq!(status(RolloutState::Completed).await, failed("", 0));
     let error = "\
-shoal: error: service web is not as asked for: web.1 failed
+shoal: error: service web did not converge: web.1 failed
 see 'shoal service ps --no-trunc web' for every task
-the update waits: 'shoal service rollback web' takes it back, 'shoal service rollout resume web' goes on
+the update is paused: undo it with 'shoal service rollback web', or continue with 'shoal service rollout resume web'
 ";
     assert_eq!(status(RolloutState::Paused).await, failed(error, 1));
 }
@@ -271,7 +271,7 @@ async fn ctrl_c_stops_the_wait_and_not_the_service() {
     let last = tokio::time::timeout(DEADLINE, talk).await.unwrap();
     assert_eq!(
         last,
-        "shoal: stopped waiting; the cluster goes on with service web. Look at it with: shoal service ps web"
+        "shoal: stopped waiting; service web continues to converge in the background. Check it with: shoal service ps web"
     );
     assert!(child.wait().await.unwrap().success());
 }
@@ -295,7 +295,7 @@ async fn what_the_managers_refuse_is_told_line_by_line() {
     let refusal = Some(Status::invalid_argument("--hostname: too long\n--workdir: not absolute"));
     let fake = Fake::start(Script { refusal, ..script() });
     let expected =
-        "shoal: error: the managers refuse this:\n  --hostname: too long\n  --workdir: not absolute\n";
+        "shoal: error: the managers rejected the request:\n  --hostname: too long\n  --workdir: not absolute\n";
     assert_eq!(fake.shoal(&["service", "create", "nginx"]).await, failed(expected, 1));
 }
 
@@ -333,7 +333,7 @@ async fn without_a_daemon_the_socket_is_named_and_our_version_still_told() {
         fake.command(&["-H", "unix:///nowhere/shoal.sock", "version"]).output().await.unwrap().into();
     assert!(ran.stdout.starts_with("Client:\n Version: "), "{ran:?}");
     assert!(
-        ran.stderr.starts_with("shoal: error: no daemon answers at /nowhere/shoal.sock: start it with"),
+        ran.stderr.starts_with("shoal: error: no daemon is listening at /nowhere/shoal.sock: start it with"),
         "{ran:?}"
     );
     assert_eq!(ran.status, 1);
@@ -346,7 +346,7 @@ async fn a_daemons_settings_are_checked_without_starting_it() {
     let ran = fake.shoal(&checked).await;
     assert_eq!(ran, Ran { stdout: String::new(), stderr: String::new(), status: 0 });
     let ran = fake.shoal(&[&checked[..], &["--log-level=loud"]].concat()).await;
-    assert!(ran.stderr.contains("--log-level: `loud` is not a level"), "{ran:?}");
+    assert!(ran.stderr.contains("--log-level: invalid log level `loud`"), "{ran:?}");
     assert_ne!(ran.status, 0);
 }
 

@@ -61,8 +61,8 @@ async fn wrong_options_are_all_told_and_nothing_is_created() {
     let fake = Fake::start(Script::default());
     let ran = fake.shoal(&["network", "create", "-d", "weave", "--gateway", "10.0.9.1", "front"]).await;
     let expected = "\
-shoal: error: 2 options are wrong:
-  --gateway: 10.0.9.1 needs the subnet it lies in: add --subnet
+shoal: error: 2 options are invalid:
+  --gateway: 10.0.9.1 requires a subnet: add --subnet
   --driver: there is no driver `weave`: use overlay, bridge or macvlan
 ";
     assert_eq!(ran, printed("", expected, 2));
@@ -133,11 +133,11 @@ async fn a_service_is_connected_and_disconnected_by_name() {
     let added = NetworkAttachment { network: network("back", &[]).id, aliases: vec!["shop".into()] };
     assert_eq!(attachments(&fake), [in_front(&["www"]), vec![added.clone()]].concat());
     let twice = fake.shoal(&["network", "connect", "-d", "back", "web"]).await;
-    assert!(twice.status != 0 && twice.stderr.contains("is in network `back` already"), "{twice:?}");
+    assert!(twice.status != 0 && twice.stderr.contains("is already connected to network `back`"), "{twice:?}");
     assert_eq!(fake.shoal(&["network", "disconnect", "-d", "front", "web"]).await, printed("", "", 0));
     assert_eq!(attachments(&fake), [added]);
     let ran = fake.shoal(&["network", "disconnect", "-d", "front", "web"]).await;
-    assert!(ran.status != 0 && ran.stderr.contains("`web` is not in network `front`"), "{ran:?}");
+    assert!(ran.status != 0 && ran.stderr.contains("`web` is not connected to network `front`"), "{ran:?}");
 }
 
 #[tokio::test]
@@ -160,14 +160,14 @@ async fn a_check_says_what_differs_on_which_node_and_ends_with_1() {
     let whole = node("m1", vec![finding("", &[]), finding("front", &[])]);
     let fake = Fake::start(Script { checked: vec![whole.clone()], ..script() });
     let ran = fake.shoal(&["network", "check"]).await;
-    assert_eq!(ran, printed("2 networks are as they should be on 1 node\n", "", 0));
+    assert_eq!(ran, printed("2 networks are in sync on 1 node\n", "", 0));
 
     let lacking = node("w1", vec![finding("front", &["the route to 10.0.1.32/28 is missing"])]);
     let silent = CheckedNode { silence: "it has no session with the leader".into(), ..node("w2", vec![]) };
     fake.script().checked = vec![whole, lacking, silent];
     let stdout = "node w1: network front: the route to 10.0.1.32/28 is missing\n\
                   node w2: not checked: it has no session with the leader\n";
-    let stderr = "shoal: error: 1 difference was found, and 1 node could not be asked\n";
+    let stderr = "shoal: error: 1 difference was found, and 1 node did not respond\n";
     assert_eq!(fake.shoal(&["network", "check", "front"]).await, printed(stdout, stderr, 1));
     let ran = fake.shoal(&["network", "check", "--format", "{{.Node}} {{len .Networks}}"]).await;
     assert_eq!(ran, printed("m1 2\nw1 1\nw2 0\n", stderr, 1));

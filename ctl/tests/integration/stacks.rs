@@ -85,7 +85,7 @@ services:
     let nowhere = tempfile::tempdir().unwrap();
     let output = fake.command(&["stack", "deploy", "x"]).current_dir(nowhere.path()).output().await.unwrap();
     assert_eq!(output.status.code(), Some(2));
-    assert!(String::from_utf8(output.stderr).unwrap().contains("name the file with -c FILE"));
+    assert!(String::from_utf8(output.stderr).unwrap().contains("specify the file with -c FILE"));
 }
 
 #[tokio::test]
@@ -137,11 +137,11 @@ async fn everything_that_is_wrong_is_told_and_nothing_is_sent() {
     let said = stderr.replace(&folder.path().display().to_string(), "");
     let expected = "\
 shoal: error: the Compose files have 5 errors:
-  /a.yml:2:3: services.web: no image is named: add image: NAME (the cluster builds none)
+  /a.yml:2:3: services.web: an image is required: add image: NAME (building images is not supported)
   /a.yml:2:9: services.web.imge: there is no such key: did you mean image?
   /a.yml:3:15: services.db.image: image name `DB` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
-  /a.yml:3:28: services.db.restart: `maybe` is not one of the choices: use no, always, on-failure, on-failure:ATTEMPTS or unless-stopped
-  STACK: the stack has no name: give one, or write name: in the file
+  /a.yml:3:28: services.db.restart: invalid value `maybe`: expected no, always, on-failure, on-failure:ATTEMPTS or unless-stopped
+  STACK: a stack name is required: pass one, or set name: in the Compose file
 ";
     assert_eq!(said, expected);
     assert_eq!((stdout.as_str(), status, fake.script().calls.len()), ("", 2, 0));
@@ -191,7 +191,7 @@ async fn a_deployment_waits_and_tells_which_service_failed() {
     let (status, said) = deploy(vec![failed]).await;
     assert_eq!(status, Some(1), "{said}");
     for part in [
-        "stack shop is not as asked for:\nservice shop_web is not as asked for:",
+        "stack shop did not converge:\nservice shop_web did not converge:",
         "non-zero exit (3)",
         "no licence",
     ] {

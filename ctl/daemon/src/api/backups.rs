@@ -28,7 +28,7 @@ impl node_backups_server::NodeBackups for LocalBackups {
         let path = folder.path().display().to_string();
         let listed = tokio::task::spawn_blocking(move || folder.list()).await;
         let listed = listed.map_err(|error| Status::internal(error.to_string()))?;
-        let listed = listed.map_err(|error| Status::internal(format!("failed to read {path}: {error}")))?;
+        let listed = listed.map_err(|error| Status::internal(format!("cannot read {path}: {error}")))?;
         Ok(Response::new(ListBackupsResponse { folder: path, backups: listed.iter().map(stored).collect() }))
     }
 
@@ -42,7 +42,7 @@ impl node_backups_server::NodeBackups for LocalBackups {
             options = options.or(message.options);
             file.extend(message.data);
         }
-        let options = options.ok_or_else(|| Status::invalid_argument("the first message has the options"))?;
+        let options = options.ok_or_else(|| Status::invalid_argument("the first message must contain the options"))?;
         let node = self.node.clone();
         Ok(Response::new(made(to_its_end(async move { node.restore(file, options).await }).await?)))
     }

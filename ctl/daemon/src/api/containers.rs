@@ -32,7 +32,7 @@ pub fn open(
     guest: Option<RemoteClient>,
     inputs: Streaming<ContainerInput>,
 ) -> Result<Outputs, Status> {
-    let containers = of(node).ok_or_else(|| Status::failed_precondition("this node is in no cluster"))?;
+    let containers = of(node).ok_or_else(|| Status::failed_precondition("this node is not part of a cluster"))?;
     // A caller that is gone says no more.
     let inputs = inputs.take_while(|input| ready(input.is_ok())).filter_map(|input| ready(input.ok()));
     Ok(told(containers.open(inputs.inspect(move |input| log_deed(guest.as_ref(), input)))))
@@ -45,7 +45,7 @@ fn log_deed(guest: Option<&RemoteClient>, input: &ContainerInput) {
     let certificate = guest.and_then(|guest| guest.certificate.as_deref());
     info!(
         container = request.task,
-        did, from, certificate, "somebody did something to a container of this node"
+        did, from, certificate, "container action requested"
     );
 }
 

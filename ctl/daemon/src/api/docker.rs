@@ -27,10 +27,10 @@ pub enum DockerError {
     #[error(transparent)]
     Socket(#[from] SocketError),
     /// There is no such group.
-    #[error("there is no group `{0}` to give docker's socket to: make it with groupadd, or name another one")]
+    #[error("group `{0}` for the Docker socket not found: create it with groupadd, or specify another group")]
     Group(String),
     /// A port can't be had.
-    #[error("failed to listen for docker's clients at {addr}")]
+    #[error("cannot listen for Docker clients on {addr}")]
     Port {
         /// The address.
         addr: SocketAddr,
@@ -42,11 +42,11 @@ pub enum DockerError {
     #[error(transparent)]
     Tls(#[from] TlsError),
     /// What systemd hands over can't be used.
-    #[error("the sockets that systemd hands over can't be used: they have to be unix sockets")]
+    #[error("cannot use the sockets passed by systemd: they must be Unix sockets")]
     Inherited(#[source] io::Error),
     /// Systemd hands nothing over.
     #[error(
-        "fd:// stands for sockets that systemd opens, and it has opened none: start the service by its socket unit, or listen at unix:///run/docker.sock"
+        "fd:// requires systemd socket activation, but no socket was passed: start the service through its socket unit, or listen on unix:///run/docker.sock"
     )]
     NothingInherited,
 }
@@ -66,8 +66,8 @@ pub async fn bind(config: &DockerConfig) -> Result<Vec<Listener>, DockerError> {
                 listeners.push(match &tls {
                     Some(tls) => Listener::Tls(listener, tls.clone()),
                     None => {
-                        let who = if ip.is_loopback() { "on this machine" } else { "that reaches it" };
-                        warn!(%addr, "docker's clients need no certificate at this port: every program {who} can be root by it");
+                        let who = if ip.is_loopback() { "on this host" } else { "that can reach it" };
+                        warn!(%addr, "Docker API port requires no client certificate: any process {who} can gain root access");
                         Listener::Tcp(listener)
                     }
                 });

@@ -172,7 +172,7 @@ impl LocalService {
             && let Err(status) = self.let_go(&holder, &image.id.to_string()).await
         {
             let reason = status.message();
-            warn!(image = %image.id, reason, "image of a plugin that was not installed is kept");
+            warn!(image = %image.id, reason, "cannot remove the image of a plugin that was not installed");
         }
         added
     }
@@ -244,7 +244,7 @@ fn check_granted(name: &str, config: &PluginConfig, granted: &[PluginPrivilege])
     if lacking.is_empty() {
         return Ok(());
     }
-    let text = format!("plugin {name} asks for more than was granted: {}", lacking.join(", "));
+    let text = format!("plugin {name} requires privileges that were not granted: {}", lacking.join(", "));
     Err(Status::failed_precondition(text))
 }
 
@@ -254,7 +254,7 @@ fn name_of(text: &str) -> Result<String, Status> {
     let familiar = reference.familiar();
     let name = familiar.split('@').next().unwrap_or_default();
     if driver_name(name) == LOCAL_DRIVER {
-        let why = "volumes of the driver `local` are the node's own: choose another name with --alias";
+        let why = "the name `local` is reserved for the built-in volume driver: choose another name with --alias";
         return Err(Status::invalid_argument(why));
     }
     Ok(if reference.tag().is_some() { name.to_owned() } else { format!("{name}:latest") })
@@ -263,7 +263,7 @@ fn name_of(text: &str) -> Result<String, Status> {
 fn random_id() -> Result<String, Status> {
     let mut bytes = [0; 6];
     getrandom::fill(&mut bytes)
-        .map_err(|error| Status::internal(format!("no random id can be had: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
     Ok(bytes.iter().map(|byte| format!("{byte:02x}")).collect())
 }
 
@@ -280,7 +280,7 @@ fn describe(plugin: InstalledPlugin) -> wire::InstalledPlugin {
 
 fn unusable(reference: &Reference, error: &PluginConfigError) -> Status {
     Status::failed_precondition(format!(
-        "plugin {} can't be used: {}",
+        "cannot use plugin {}: {}",
         reference.familiar(),
         full_chain(error)
     ))

@@ -41,14 +41,14 @@ const OF_NODE: [&str; 3] = ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/
 pub enum SocketError {
     /// A daemon listens there.
     #[error(
-        "another daemon listens on `{path}`: stop it, or give this one a socket of its own with --socket"
+        "another daemon is listening on `{path}`: stop it, or choose another socket with --socket"
     )]
     InUse {
         /// The socket.
         path: PathBuf,
     },
     /// The socket can't be made.
-    #[error("failed to listen on `{path}`")]
+    #[error("cannot listen on `{path}`")]
     Bind {
         /// The socket.
         path: PathBuf,
@@ -148,22 +148,22 @@ impl Service<Request<Body>> for Switch {
             let unavailable = |text: &str| Ok(Status::unavailable(text).into_http());
             let gate = match node.settled().await {
                 Standing::Outside => return Ok(Status::failed_precondition(
-                    "this node is not part of a cluster: run `shoal swarm init` to make one, or `shoal swarm join` to join one",
+                    "this node is not part of a cluster: run `shoal swarm init` to create one, or `shoal swarm join` to join one",
                 )
                 .into_http()),
                 Standing::Changing => {
-                    return unavailable("this node is on its way into a cluster or out of one: try again in a moment");
+                    return unavailable("this node is joining or leaving a cluster: try again shortly");
                 }
                 Standing::Locked(reason) => return Ok(Status::failed_precondition(reason).into_http()),
                 Standing::Trouble(reason) => {
-                    return unavailable(&format!("this node can't take up its place in the cluster: {reason}"));
+                    return unavailable(&format!("this node cannot rejoin the cluster: {reason}"));
                 }
                 Standing::Active(snapshot) => {
                     if let Some(trouble) = &snapshot.trouble {
                         return unavailable(trouble);
                     }
                     if snapshot.manager.is_none() && snapshot.membership.role == Role::Manager {
-                        return unavailable("this node's manager is about to start: try again in a moment");
+                        return unavailable("this node's manager is starting: try again shortly");
                     }
                     snapshot.manager.map(|manager| manager.gate())
                 }
@@ -171,8 +171,8 @@ impl Service<Request<Body>> for Switch {
             Ok(match gate {
                 Some(gate) => gate.call_as(caller, request).await,
                 None => Status::failed_precondition(
-                    "this node is a worker, and only managers know the cluster: run this on a manager, or promote this \
-                     node there with `shoal node promote`",
+                    "this node is a worker, and only managers have the cluster state: run this on a manager, or \
+                     promote this node from a manager with `shoal node promote`",
                 )
                 .into_http(),
             })

@@ -38,7 +38,7 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
         ContainerStdin::Once => Stdin::Once,
         ContainerStdin::Kept => Stdin::Kept,
     };
-    let mut spec = request.spec.ok_or_else(|| Status::invalid_argument("the container has no spec"))?;
+    let mut spec = request.spec.ok_or_else(|| Status::invalid_argument("a container spec is required"))?;
     let joins = joins(&mut spec).map_err(|problems| Status::invalid_argument(problems.to_string()))?;
     let spec =
         ServiceSpec::try_from(spec).map_err(|problems| Status::invalid_argument(problems.to_string()))?;
@@ -48,7 +48,7 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
     }
     let mut bits = [0; 16];
     getrandom::fill(&mut bits)
-        .map_err(|error| Status::internal(format!("no random id can be had: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
     let id = TaskId::from_bits(u128::from_ne_bytes(bits));
     let own = OwnTask { remove_when_ended: request.remove_when_ended, stdin };
     snapshot.agent.own().create(id, spec, joins, own, now()).await.map_err(refused)?;
@@ -145,15 +145,15 @@ pub async fn place(node: &Node) -> Result<Box<Snapshot>, Status> {
     match node.settled().await {
         Standing::Active(snapshot) => Ok(snapshot),
         Standing::Outside => Err(Status::failed_precondition(
-            "this node runs no containers yet, as it is in no cluster: run `shoal swarm init` first, which makes one of this \
-             node alone, or `shoal swarm join`",
+            "this node cannot run containers until it is part of a cluster: run `shoal swarm init` to create a \
+             single-node cluster, or `shoal swarm join` to join one",
         )),
         Standing::Changing => Err(Status::unavailable(
-            "this node is on its way into a cluster or out of one: try again in a moment",
+            "this node is joining or leaving a cluster: try again shortly",
         )),
         Standing::Locked(reason) => Err(Status::failed_precondition(reason)),
         Standing::Trouble(reason) => Err(Status::unavailable(format!(
-            "this node can't take up its place in the cluster, and runs no new containers before: {reason}"
+            "this node cannot run new containers until it rejoins the cluster: {reason}"
         ))),
     }
 }

@@ -91,8 +91,8 @@ fn of(node: &Node) -> NamedVolumes {
 }
 
 /// Why nothing is removed from a node that is in a cluster and has no place there.
-const UNKNOWN: &str = "this node has not taken up its place in its cluster, so nobody knows which of its containers have it: \
-    see `shoal info`";
+const UNKNOWN: &str = "this node has not rejoined its cluster, so it cannot check which containers use the volume: see \
+    `shoal info`";
 
 /// Who may need volumes of a node.
 enum Needs {
@@ -174,7 +174,7 @@ fn why_not(users: &[String], knows_services: bool, force: bool) -> Option<String
         return Some(format!("it is in use by {}", users.join(", ")));
     }
     let unknown =
-        "only managers know which services may need it here again; if none does, use `volume rm --force`";
+        "only a manager can check whether a service still needs it on this node; if none does, use `volume rm --force`";
     (!knows_services && !force).then(|| unknown.to_owned())
 }
 

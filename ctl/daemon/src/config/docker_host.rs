@@ -40,7 +40,7 @@ pub enum DockerHost {
 /// Says why there is nothing to listen at.
 #[derive(Debug, thiserror::Error)]
 #[error(
-    "`{0}` is no place to listen at: write unix:///PATH, tcp://ADDRESS:PORT with an IP address of this machine, or fd:// for the sockets that systemd opens"
+    "invalid listen address `{0}`: expected unix:///PATH, tcp://ADDRESS:PORT with an IP address of this host, or fd:// for systemd socket activation"
 )]
 pub struct DockerHostError(String);
 
@@ -81,7 +81,7 @@ impl DockerHost {
     pub fn danger(&self, is_guarded: bool) -> Option<String> {
         match self {
             DockerHost::Tcp { ip, .. } if !is_guarded && !ip.is_loopback() => Some(format!(
-                "whoever reaches {ip} would be root on this machine: have clients show certificates (--tlsverify with --tlscacert, --tlscert and --tlskey of dockerd; --docker-tls-ca, --docker-tls-cert and --docker-tls-key of shoal daemon), listen at 127.0.0.1, or leave the port out and use DOCKER_HOST=ssh://USER@HOST. If only trusted programs reach it, say so by --tls=false (--docker-without-tls)"
+                "anyone who can reach {ip} would have root access to this host: require client certificates (dockerd: --tlsverify with --tlscacert, --tlscert and --tlskey; shoal daemon: --docker-tls-ca, --docker-tls-cert and --docker-tls-key), listen on 127.0.0.1, or drop the TCP listener and use DOCKER_HOST=ssh://USER@HOST. If only trusted clients can reach it, pass --tls=false (--docker-without-tls)"
             )),
             _ => None,
         }

@@ -10,27 +10,27 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 pub enum AddressError {
     /// Neither an address nor an interface.
     #[error(
-        "`{0}` is neither an address nor an interface of this machine: write IP[:PORT] or INTERFACE[:PORT]"
+        "`{0}` is neither an address nor an interface of this host: expected IP[:PORT] or INTERFACE[:PORT]"
     )]
     Unknown(String),
     /// Not a port.
-    #[error("`{0}` has no valid port: a port is a number from 1 to 65535")]
+    #[error("invalid port in `{0}`: expected a number from 1 to 65535")]
     Port(String),
     /// Nothing to choose from.
     #[error(
-        "this machine has no address but loopback: connect it to a network, or give one with --advertise-addr"
+        "this host has only loopback addresses: connect it to a network, or specify an address with --advertise-addr"
     )]
     None,
     /// Too much to choose from.
     #[error(
-        "this machine has several addresses ({0}): say with --advertise-addr which one the other nodes reach it by"
+        "this host has several addresses ({0}): use --advertise-addr to choose the one that other nodes connect to"
     )]
     Several(String),
     /// Others can't call it.
-    #[error("`{0}` is no address that other nodes can call: give one of this machine's own")]
+    #[error("other nodes cannot connect to `{0}`: specify an address of this host")]
     Unspecified(String),
     /// The kernel does not tell.
-    #[error("failed to list the machine's interfaces")]
+    #[error("cannot list the host's network interfaces")]
     List(#[source] nix::Error),
 }
 
@@ -168,7 +168,7 @@ pub fn manager_addr(given: &str) -> Result<String, String> {
     match pki::transport::check_addr(&with_port) {
         Ok(()) => Ok(with_port),
         Err(_) => Err(format!(
-            "`{given}` is not an address: write HOST[:PORT], such as 10.0.0.5 or managers.example.com"
+            "invalid address `{given}`: expected HOST[:PORT], such as 10.0.0.5 or managers.example.com"
         )),
     }
 }
@@ -211,7 +211,7 @@ mod tests {
             assert_eq!(manager_addr(given).unwrap(), read);
         }
         for wrong in ["", "a b", "host:0", "host:x", "http://host"] {
-            assert!(manager_addr(wrong).unwrap_err().contains("write HOST[:PORT]"), "{wrong}");
+            assert!(manager_addr(wrong).unwrap_err().contains("expected HOST[:PORT]"), "{wrong}");
         }
     }
 

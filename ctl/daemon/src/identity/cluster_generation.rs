@@ -26,8 +26,9 @@ pub struct ClusterGeneration {
 /// Says why a manager is not followed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "it belongs to generation {theirs} of the cluster, which was founded anew since: this node follows generation {ours}. \
-     Run `shoal swarm leave --force` on that manager if it does not become a worker by itself, then join it again"
+    "it belongs to cluster generation {theirs}, but this node follows generation {ours} after a restore or \
+     --force-new-cluster. If that manager does not become a worker automatically, run `shoal swarm leave --force` on \
+     it and join it again"
 )]
 pub struct Outdated {
     ours: u64,

@@ -23,8 +23,8 @@ pub enum EnrolError {
     Address(#[from] transport::DialError),
     /// Nobody answers there.
     #[error(
-        "manager {addr} can't be reached ({reason}): check the address, that the manager is running, and that no \
-         firewall between the machines closes this port"
+        "cannot reach manager {addr} ({reason}): check the address, that the manager is running, and that no firewall \
+         blocks this port"
     )]
     Unreachable {
         /// Where.
@@ -34,8 +34,8 @@ pub enum EnrolError {
     },
     /// What answers there is not the cluster of the token.
     #[error(
-        "the manager at {addr} belongs to another cluster than the join token, or the token is older than the cluster's root \
-         certificate: run `shoal swarm join-token` on a manager of the cluster you want, and check the address"
+        "the join token does not match the manager at {addr}: it is for another cluster, or predates a root CA \
+         rotation; run `shoal swarm join-token` on a manager of the cluster to join, and check the address"
     )]
     OtherCluster {
         /// Where.
@@ -45,13 +45,13 @@ pub enum EnrolError {
     #[error("{0}")]
     Refused(String),
     /// The node's key can't be made.
-    #[error("failed to make this node's key")]
+    #[error("cannot generate this node's key")]
     Key(#[from] request::RequestError),
     /// The certificate that came is of no use.
-    #[error("the certificate that the manager sent can't be used")]
+    #[error("cannot use the certificate issued by the manager")]
     Material(#[from] MaterialError),
     /// The answer is not what it should be.
-    #[error("the manager's answer has no valid {0}")]
+    #[error("the manager's response has no valid {0}")]
     Answer(&'static str),
 }
 
@@ -100,8 +100,8 @@ pub async fn join(addr: &str, token: &str, application: Application) -> Result<E
     let manager = transport::channel_to_root(addr, &root_pem)?;
     let answer = within(addr, CaClient::new(manager).join(request)).await?;
     Ok(Enrolled {
-        node: answer.node_id.parse().map_err(|_| EnrolError::Answer("node id"))?,
-        cluster: answer.cluster_id.parse().map_err(|_| EnrolError::Answer("cluster id"))?,
+        node: answer.node_id.parse().map_err(|_| EnrolError::Answer("node ID"))?,
+        cluster: answer.cluster_id.parse().map_err(|_| EnrolError::Answer("cluster ID"))?,
         role: role(answer.role())?,
         material: Material { cert_pem: answer.certificate_pem, key_pem: key.key_pem, root_pem },
     })
@@ -126,7 +126,7 @@ async fn within<T>(
         Ok(Ok(answer)) => Ok(answer.into_inner()),
         Ok(Err(status)) if is_connection_lost(&status) => Err(unreachable(reason(&status))),
         Ok(Err(status)) => Err(EnrolError::Refused(status.message().to_owned())),
-        Err(_) => Err(unreachable("no answer in time".to_owned())),
+        Err(_) => Err(unreachable("timed out".to_owned())),
     }
 }
 

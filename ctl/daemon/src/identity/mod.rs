@@ -69,7 +69,7 @@ pub struct IdentityStore {
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// A file can't be read.
-    #[error("failed to read `{path}`")]
+    #[error("cannot read `{path}`")]
     Read {
         /// The file.
         path: PathBuf,
@@ -78,7 +78,7 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// A file can't be written.
-    #[error("failed to write `{path}`")]
+    #[error("cannot write `{path}`")]
     Write {
         /// The file.
         path: PathBuf,
@@ -87,7 +87,7 @@ pub enum IdentityError {
         source: io::Error,
     },
     /// The file is not what was written.
-    #[error("`{path}` is damaged: run `shoal swarm leave --force` on this node and join it again")]
+    #[error("`{path}` is corrupt: run `shoal swarm leave --force` on this node and join it again")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -97,7 +97,7 @@ pub enum IdentityError {
     },
     /// The private key is not what was written, or was encrypted with another key.
     #[error(
-        "the private key in `{path}` can't be decrypted: run `shoal swarm leave --force` on this node and join it again"
+        "cannot decrypt the private key in `{path}`: run `shoal swarm leave --force` on this node and join it again"
     )]
     Key {
         /// The file.

@@ -56,7 +56,7 @@ impl Write for Leaving {
 
     fn flush(&mut self) -> io::Result<()> {
         let data = std::mem::take(&mut self.piece);
-        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the reader has gone");
+        let gone = |_| io::Error::new(io::ErrorKind::BrokenPipe, "the client disconnected");
         if data.is_empty() {
             Ok(())
         } else {
@@ -73,7 +73,7 @@ pub async fn tag(store: &ImageStore, request: TagImageRequest) -> Result<TagImag
         .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
     if name.digest().is_some() {
         let message =
-            format!("`{}` ends in a digest, which no image can be given: leave it out", request.reference);
+            format!("cannot use `{}` as a tag: remove the digest", request.reference);
         return Err(Status::invalid_argument(message));
     }
     store.tag(&request.image, &name).await.map_err(|error| match error {

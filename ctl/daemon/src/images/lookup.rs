@@ -32,7 +32,7 @@ impl LookUp for ImageLookup {
             Ok(look) => look,
             Err(_) => {
                 let seconds = PATIENCE.as_secs();
-                Err(format!("registry {} took longer than {seconds} s", reference.registry()))
+                Err(format!("registry {} timed out after {seconds} s", reference.registry()))
             }
         }
     }

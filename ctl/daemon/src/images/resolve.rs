@@ -37,10 +37,10 @@ pub async fn resolve(
     let reason = match timeout(PATIENCE, look_up(&reference, &options)).await {
         Ok(Ok(found)) => return Ok(answer(&found)),
         Ok(Err(error)) => full_chain(&error),
-        Err(_) => format!("registry {} took longer than {} s", reference.registry(), PATIENCE.as_secs()),
+        Err(_) => format!("registry {} timed out after {} s", reference.registry(), PATIENCE.as_secs()),
     };
     let warning = format!(
-        "image {asked} could not be looked up, so nodes may run different versions of it: each takes what it has or finds under that name ({reason})"
+        "cannot resolve image {asked} to a digest, so nodes may run different versions of it: each uses its local image or pulls that name ({reason})"
     );
     Ok(ResolveImageResponse { reference: asked, warning, ..Default::default() })
 }
@@ -61,7 +61,7 @@ pub async fn check_login(
             _ => Status::failed_precondition(full_chain(&error)),
         }),
         Err(_) => {
-            let message = format!("registry {registry} took longer than {} s", LOGIN_PATIENCE.as_secs());
+            let message = format!("registry {registry} timed out after {} s", LOGIN_PATIENCE.as_secs());
             Err(Status::deadline_exceeded(message))
         }
     }

@@ -143,7 +143,7 @@ impl Managers {
     }
 
     fn dial_next(&self, addrs: &[String]) -> Result<Channel, ConnectError> {
-        let addr = self.turns().next(addrs).ok_or("this node knows no manager to call: join it again")?;
+        let addr = self.turns().next(addrs).ok_or("this node has no manager address: join it to the cluster again")?;
         let period = *self.inner.heartbeat_period.lock().unwrap_or_else(PoisonError::into_inner);
         let is_own = addr == self.lock().advertise_addr;
         let period = if is_own { period.max(OWN_PROBE_PERIOD) } else { period };
@@ -175,13 +175,14 @@ impl Managers {
         let addrs = self.addrs();
         self.silence().is_from_all(addrs.len()).then(|| {
             let reason = match &self.refusals().session {
-                Some(refusal) => format!("one says: {refusal}"),
-                None => "the daemon's log says why".to_owned(),
+                Some(refusal) => format!("one responded: {refusal}"),
+                None => "see the daemon log for the cause".to_owned(),
             };
             format!(
-                "no manager that this node knows takes it in ({}; {reason}), and it goes on trying. If others have taken \
-                 their place, they find this node within a quarter of an hour where they reach its port {DEFAULT_PORT}. Else say where one is: add \
-                 `manager-addrs = [\"HOST:{DEFAULT_PORT}\"]` to /etc/shoal/config.toml and run `systemctl restart shoal`",
+                "no known manager accepts this node ({}; {reason}); retrying. If the managers were replaced, the new \
+                 ones find this node within 15 minutes if they can reach its port {DEFAULT_PORT}. Otherwise add \
+                 `manager-addrs = [\"HOST:{DEFAULT_PORT}\"]` to /etc/shoal/config.toml and run `systemctl restart \
+                 shoal`",
                 addrs.join(", ")
             )
         })
@@ -195,7 +196,7 @@ impl Managers {
     /// Why this node is no manager yet though it is to be one. Calls may find the leader through it all the same.
     pub fn left_out(&self) -> Option<String> {
         let refusal = self.refusals().place.clone().filter(|_| self.lock().role == Role::Manager)?;
-        Some(format!("this node's manager is not in the managers' group yet, and goes on trying: {refusal}"))
+        Some(format!("this node's manager is not a Raft member yet and is retrying: {refusal}"))
     }
 
     /// Waits until this node has called everybody it knows in vain, for so long that others may have taken their place.
@@ -349,7 +350,7 @@ impl Connector for Managers {
         if !addrs.is_empty()
             && let Err(error) = self.change(|membership| remember(membership, addrs))
         {
-            warn!(%error, "cannot remember the managers");
+            warn!(%error, "cannot save the manager addresses");
         }
         if self.membership().role == Role::Manager {
             // What was dialled last works; the next time the own listener is the first again.
@@ -357,7 +358,7 @@ impl Connector for Managers {
         }
         let told = DesiredNodeState { role, in_group };
         if self.inner.told.send_replace(Some(told)) != Some(told) {
-            info!(%role, in_group, "the managers say what this node is to be");
+            info!(%role, in_group, "desired role received from the managers");
         }
     }
 }

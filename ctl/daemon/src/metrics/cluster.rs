@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 pub fn tell_node(figures: &mut Figures, membership: &Membership) {
     let (cluster, node) = (membership.cluster.to_string(), membership.node.to_string());
     let who = labels([("swarm_id", &cluster), ("node_id", &node)]);
-    figures.gauge("swarm_node_info", "Which node of which cluster this is", &who, 1.0);
+    figures.gauge("swarm_node_info", "Node ID and cluster ID of this node", &who, 1.0);
     let is_manager = f64::from(u8::from(membership.role == Role::Manager));
     figures.gauge("swarm_node_manager", "Whether this node is a manager", &Labels::new(), is_manager);
 }
@@ -18,7 +18,7 @@ pub fn tell_node(figures: &mut Figures, membership: &Membership) {
 /// Tells how much there is of everything, as this manager knows it.
 pub fn tell(figures: &mut Figures, state: &State, leads: bool) {
     let leads = f64::from(u8::from(leads));
-    figures.gauge("swarm_manager_leader", "Whether this manager leads the others", &Labels::new(), leads);
+    figures.gauge("swarm_manager_leader", "Whether this manager is the Raft leader", &Labels::new(), leads);
     for (word, node_state) in
         [("unknown", NodeState::Unknown), ("down", NodeState::Down), ("ready", NodeState::Ready)]
     {

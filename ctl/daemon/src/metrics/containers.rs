@@ -23,28 +23,28 @@ const SECOND: f64 = 1e9;
 
 /// Nanoseconds, told in seconds.
 const TIMES: [Figure<ContainerUsage>; 3] = [
-    ("container_cpu_usage_seconds", "Processor time", |used| used.cpu_ns),
-    ("container_cpu_user_seconds", "Processor time in programs", |used| used.cpu_user_ns),
-    ("container_cpu_system_seconds", "Processor time in the kernel", |used| used.cpu_system_ns),
+    ("container_cpu_usage_seconds", "Total CPU time, in seconds", |used| used.cpu_ns),
+    ("container_cpu_user_seconds", "CPU time in user mode, in seconds", |used| used.cpu_user_ns),
+    ("container_cpu_system_seconds", "CPU time in kernel mode, in seconds", |used| used.cpu_system_ns),
 ];
 
 const SUMS: [Figure<ContainerUsage>; 5] = [
-    ("container_cpu_cfs_periods", "Periods in which it ran, if processors are limited", |used| {
+    ("container_cpu_cfs_periods", "CFS periods in which the container ran under a CPU limit", |used| {
         used.cpu_periods
     }),
-    ("container_cpu_cfs_throttled_periods", "Those in which it used up its limit", |used| {
+    ("container_cpu_cfs_throttled_periods", "CFS periods in which the container was throttled", |used| {
         used.cpu_throttled_periods
     }),
     ("container_fs_reads_bytes", "Bytes read from disks", |used| used.read_bytes),
     ("container_fs_writes_bytes", "Bytes written to disks", |used| used.written_bytes),
-    ("container_oom_events", "Processes killed because memory was used up", |used| used.oom_kills),
+    ("container_oom_events", "Processes killed by the OOM killer", |used| used.oom_kills),
 ];
 
 const LEVELS: [Figure<ContainerUsage>; 5] = [
-    ("container_memory_rss", "Memory that is not of files", |used| used.memory_anonymous_bytes),
-    ("container_memory_cache", "Memory that has parts of files", |used| used.memory_cached_bytes),
-    ("container_memory_usage_bytes", "Memory, with files that are cached for it", |used| used.memory_bytes),
-    ("container_memory_working_set_bytes", "Memory that can't be given back at once", |used| {
+    ("container_memory_rss", "Anonymous memory, in bytes", |used| used.memory_anonymous_bytes),
+    ("container_memory_cache", "Page cache memory, in bytes", |used| used.memory_cached_bytes),
+    ("container_memory_usage_bytes", "Memory usage including page cache, in bytes", |used| used.memory_bytes),
+    ("container_memory_working_set_bytes", "Memory usage minus inactive page cache, in bytes", |used| {
         used.memory_bytes.saturating_sub(used.memory_inactive_file_bytes)
     }),
     ("container_processes", "Processes", |used| used.processes.into()),
@@ -53,12 +53,12 @@ const LEVELS: [Figure<ContainerUsage>; 5] = [
 const TRAFFIC: [Figure<InterfaceUsage>; 8] = [
     ("container_network_receive_bytes", "Bytes received", |used| used.received_bytes),
     ("container_network_receive_packets", "Packets received", |used| used.received_packets),
-    ("container_network_receive_errors", "Packets that arrived damaged", |used| used.received_errors),
-    ("container_network_receive_packets_dropped", "Packets dropped on arrival", |used| used.received_dropped),
+    ("container_network_receive_errors", "Receive errors", |used| used.received_errors),
+    ("container_network_receive_packets_dropped", "Inbound packets dropped", |used| used.received_dropped),
     ("container_network_transmit_bytes", "Bytes sent", |used| used.sent_bytes),
     ("container_network_transmit_packets", "Packets sent", |used| used.sent_packets),
-    ("container_network_transmit_errors", "Packets that could not be sent", |used| used.sent_errors),
-    ("container_network_transmit_packets_dropped", "Packets dropped before they were sent", |used| {
+    ("container_network_transmit_errors", "Transmit errors", |used| used.sent_errors),
+    ("container_network_transmit_packets_dropped", "Outbound packets dropped", |used| {
         used.sent_dropped
     }),
 ];
@@ -74,7 +74,7 @@ const CPU_PERIOD: f64 = 1e5;
 pub async fn tell(figures: &mut Figures, containers: &Containers) {
     let listed = match containers.list().await {
         Ok(listed) => listed.containers,
-        Err(error) => return debug!(%error, "no figures of containers"),
+        Err(error) => return debug!(%error, "cannot collect container metrics"),
     };
     let sizes = containers.sizes();
     let mut states = BTreeMap::from([("running", 0), ("paused", 0), ("stopped", 0)]);
@@ -87,7 +87,7 @@ pub async fn tell(figures: &mut Figures, containers: &Containers) {
             tell_states(figures, &task, &containers.doings(&task.id).await);
         }
     }
-    let help = "Files of containers' logs that were removed before they were sent elsewhere";
+    let help = "Container log files removed before they were forwarded";
     figures.counter("shoal_lost_log_files", help, &Labels::default(), containers.lost_log_files() as f64);
     for (state, count) in states {
         let help = "Containers by state";
@@ -111,14 +111,14 @@ fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Opt
         figures.counter(name, help, &with("cpu", "total"), read(used) as f64 / SECOND);
     }
     let throttled = used.cpu_throttled_ns as f64 / SECOND;
-    figures.counter("container_cpu_cfs_throttled_seconds", "Time for which it had to wait", &who, throttled);
+    figures.counter("container_cpu_cfs_throttled_seconds", "Time the container was throttled, in seconds", &who, throttled);
     let seconds = |at_ms: i64| at_ms as f64 / 1e3;
-    figures.gauge("container_last_seen", "When this was told, since 1970", &who, seconds(used.at));
+    figures.gauge("container_last_seen", "Unix time of this sample, in seconds", &who, seconds(used.at));
     if let Some(began) = task.status.as_ref().and_then(|status| status.running_at) {
-        figures.gauge("container_start_time_seconds", "When it began, since 1970", &who, seconds(began));
+        figures.gauge("container_start_time_seconds", "Unix time at which the container started, in seconds", &who, seconds(began));
     }
     if let Some(size) = size {
-        let help = "What its files and logs take of the disk, as it was a minute ago or so";
+        let help = "Disk space used by the container's files and logs, in bytes; refreshed about once a minute";
         figures.gauge("container_fs_usage_bytes", help, &who, size as f64);
     }
     for (name, help, read) in SUMS {
@@ -129,13 +129,13 @@ fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Opt
     }
     let limits = task.spec.as_ref().and_then(|spec| spec.task.as_ref()?.limits.as_ref());
     let limit = |read: fn(&Resources) -> u64| limits.map_or(0, read) as f64;
-    let help = "The most memory it may have; 0 if there is no limit";
+    let help = "Memory limit in bytes; 0 if unlimited";
     figures.gauge("container_spec_memory_limit_bytes", help, &who, limit(|limits| limits.memory_bytes));
-    let help = "The span in which its processor time is limited, in microseconds";
+    let help = "CFS period of the CPU limit, in microseconds";
     figures.gauge("container_spec_cpu_period", help, &who, CPU_PERIOD);
     let quota = limit(|limits| limits.nano_cpus) * CPU_PERIOD / SECOND;
     if quota > 0.0 {
-        let help = "The most processor time that it may have in such a span, in microseconds";
+        let help = "CPU time allowed per CFS period, in microseconds";
         figures.gauge("container_spec_cpu_quota", help, &who, quota);
     }
     for interface in &used.interfaces {
@@ -150,7 +150,7 @@ fn tell_states(figures: &mut Figures, task: &Task, doings: &[char]) {
     for (state, letters) in STATES {
         who.insert("state".to_owned(), state.to_owned());
         let count = doings.iter().filter(|&&doing| letters.contains(doing)).count();
-        figures.gauge("container_tasks_state", "Processes by what they do", &who, count as f64);
+        figures.gauge("container_tasks_state", "Processes by state", &who, count as f64);
     }
 }
 

@@ -14,27 +14,27 @@ pub fn tell(figures: &mut Figures, version: &str) {
         ("kernel", &kernel_version()),
         ("os_type", std::env::consts::OS),
     ]);
-    figures.gauge("engine_daemon_engine_info", "What this daemon is, and what it runs on", &what, 1.0);
+    figures.gauge("engine_daemon_engine_info", "Daemon version and host platform", &what, 1.0);
     let processors = available_parallelism().map_or(1, usize::from);
-    figures.gauge("machine_cpu_cores", "Processors", &Labels::new(), processors as f64);
+    figures.gauge("machine_cpu_cores", "Number of CPUs", &Labels::new(), processors as f64);
     if let Err(error) = tell_process(figures) {
-        debug!(%error, "no figures of the daemon's process");
+        debug!(%error, "cannot collect daemon process metrics");
     }
 }
 
 fn tell_process(figures: &mut Figures) -> ProcResult<()> {
     let memory = Meminfo::current()?.mem_total;
-    figures.gauge("machine_memory_bytes", "Memory", &Labels::new(), memory as f64);
+    figures.gauge("machine_memory_bytes", "Total memory, in bytes", &Labels::new(), memory as f64);
     let process = Process::myself()?;
     let stat = process.stat()?;
     let time = (stat.utime + stat.stime) as f64 / ticks_per_second() as f64;
-    figures.counter("process_cpu_seconds", "Processor time of the daemon", &Labels::new(), time);
+    figures.counter("process_cpu_seconds", "CPU time of the daemon, in seconds", &Labels::new(), time);
     for (name, help, value) in [
-        ("process_resident_memory_bytes", "Memory of the daemon", stat.rss_bytes().get() as f64),
-        ("process_virtual_memory_bytes", "Address space of the daemon", stat.vsize as f64),
-        ("process_open_fds", "Files that the daemon has open", process.fd_count()? as f64),
+        ("process_resident_memory_bytes", "Resident memory of the daemon, in bytes", stat.rss_bytes().get() as f64),
+        ("process_virtual_memory_bytes", "Virtual memory of the daemon, in bytes", stat.vsize as f64),
+        ("process_open_fds", "Open file descriptors of the daemon", process.fd_count()? as f64),
         ("process_threads", "Threads of the daemon", stat.num_threads as f64),
-        ("process_start_time_seconds", "When the daemon started, since 1970", started_at(stat.starttime)?),
+        ("process_start_time_seconds", "Unix time at which the daemon started, in seconds", started_at(stat.starttime)?),
     ] {
         figures.gauge(name, help, &Labels::new(), value);
     }

@@ -42,7 +42,7 @@ const PAUSE: Duration = Duration::from_millis(100);
 #[derive(Debug, thiserror::Error)]
 pub enum MetricsError {
     /// The port can't be had.
-    #[error("failed to listen for Prometheus at {addr}")]
+    #[error("cannot listen for metrics requests on {addr}")]
     Port {
         /// The address.
         addr: SocketAddr,
@@ -60,7 +60,7 @@ pub enum MetricsError {
 pub fn metrics_addr(text: &str) -> Result<SocketAddr, String> {
     text.parse().or_else(|_| text.parse::<IpAddr>().map(|ip| (ip, PORT).into())).map_err(|_| {
         format!(
-            "`{text}` is no place to listen at: write ADDRESS[:PORT] with an IP address of this machine, such as 127.0.0.1:{PORT}"
+            "invalid listen address `{text}`: expected ADDRESS[:PORT] with an IP address of this host, such as 127.0.0.1:{PORT}"
         )
     })
 }
@@ -81,13 +81,13 @@ pub async fn serve(listener: TcpListener, node: Node) {
                 let node = node.clone();
                 tokio::spawn(async move {
                     if timeout(ANSWERING_TIME_MAX, answer(stream, node)).await.is_err() {
-                        debug!("somebody who asked for figures took too long");
+                        debug!("metrics request timed out");
                     }
                     drop(place);
                 });
             }
             Err(error) => {
-                warn!(%error, "can't take a connection that asks for figures");
+                warn!(%error, "cannot accept a metrics connection");
                 sleep(PAUSE).await;
             }
         }
@@ -101,7 +101,7 @@ async fn answer(stream: TcpStream, node: Node) {
     });
     let connection = http1::Builder::new().keep_alive(false).serve_connection(TokioIo::new(stream), service);
     if let Err(error) = connection.await {
-        debug!(%error, "a connection that asked for figures broke");
+        debug!(%error, "metrics connection failed");
     }
 }
 
@@ -109,9 +109,9 @@ async fn page(method: &Method, path: &str, node: Node) -> Response<String> {
     let (status, text) = match (method, path) {
         (&Method::GET | &Method::HEAD, "/metrics") => (StatusCode::OK, all(&node).await),
         (&Method::GET | &Method::HEAD, _) => {
-            (StatusCode::NOT_FOUND, "the figures are at /metrics\n".to_owned())
+            (StatusCode::NOT_FOUND, "metrics are served at /metrics\n".to_owned())
         }
-        _ => (StatusCode::METHOD_NOT_ALLOWED, "figures can only be read\n".to_owned()),
+        _ => (StatusCode::METHOD_NOT_ALLOWED, "only GET and HEAD are supported\n".to_owned()),
     };
     let mut response = Response::new(text);
     *response.status_mut() = status;
@@ -144,7 +144,7 @@ mod tests {
         assert_eq!(metrics_addr("::1").unwrap().to_string(), "[::1]:9323");
         assert_eq!(metrics_addr("0.0.0.0:80").unwrap().to_string(), "0.0.0.0:80");
         for wrong in ["", ":9323", "localhost:9323", "http://127.0.0.1:9323"] {
-            assert!(metrics_addr(wrong).unwrap_err().contains("write ADDRESS[:PORT]"), "{wrong}");
+            assert!(metrics_addr(wrong).unwrap_err().contains("expected ADDRESS[:PORT]"), "{wrong}");
         }
     }
 }

@@ -27,18 +27,18 @@ const STOP_TIME_MAX: Duration = Duration::from_secs(5);
 #[derive(Debug, thiserror::Error)]
 pub enum AgentError {
     /// The images can't be opened.
-    #[error("failed to open this node's images")]
+    #[error("cannot open this node's image store")]
     Images(#[source] StoreError),
     /// The worker can't be opened.
-    #[error("failed to start this node's agent")]
+    #[error("cannot start this node's agent")]
     Worker(#[source] WorkerError),
     /// Its containers can't be removed.
     #[error(
-        "failed to end all containers of this node: it has not left its cluster, and may be told to do so again"
+        "cannot stop all containers on this node: it has not left the cluster; try leaving again"
     )]
     Clear(#[source] WorkerError),
     /// The users of containers.
-    #[error("failed to find out whom users of containers are on this machine")]
+    #[error("cannot determine the user namespace mapping for containers")]
     Users(#[source] RemapError),
 }
 
@@ -96,7 +96,7 @@ impl Agent {
         let stopped = stop.clone();
         let running = tokio::spawn(async move {
             if let Err(error) = worker.run(Box::pin(stopped.cancelled_owned())).await {
-                error!(error = full_chain(&error), "the agent ended; this node's tasks run on without it");
+                error!(error = full_chain(&error), "agent exited; this node's tasks keep running");
             }
         });
         Ok(Self { handle, images, stop, running: Arc::new(Mutex::new(Some(running))) })
@@ -125,7 +125,7 @@ impl Agent {
     /// What people are to know of the node.
     pub fn warning(&self) -> Option<String> {
         if self.has_failed() {
-            let text = "this node's agent has failed, as the daemon's log says: containers run on, and it is started again soon";
+            let text = "this node's agent failed and will restart shortly; containers keep running; see the daemon log";
             return Some(text.to_owned());
         }
         self.handle.warning()
@@ -181,7 +181,7 @@ pub async fn clear_machine(config: &DaemonConfig, node: NodeId) -> Result<(), Ag
 fn there(runtimes: &BTreeMap<String, PathBuf>) -> BTreeMap<String, PathBuf> {
     let is_there = |(name, path): &(&String, &PathBuf)| {
         if !path.is_file() {
-            warn!(runtime = name, path = %path.display(), "runtime is not offered: there is no such program");
+            warn!(runtime = name, path = %path.display(), "runtime disabled: binary not found");
         }
         path.is_file()
     };

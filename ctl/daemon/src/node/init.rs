@@ -84,7 +84,7 @@ impl Node {
             self.forget()?;
             return Err(error);
         }
-        info!(cluster = %membership.cluster, node = %membership.node, "cluster made");
+        info!(cluster = %membership.cluster, node = %membership.node, "cluster created");
         Ok(Initialized { membership, worker_token: tokens.0, manager_token: tokens.1 })
     }
 

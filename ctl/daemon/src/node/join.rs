@@ -66,7 +66,7 @@ impl Node {
                 if let Err(status) = say_goodbye(&managers, true).await {
                     warn!(
                         reason = status.message(),
-                        "the managers could not be told that this node does not join"
+                        "cannot notify the managers of the aborted join"
                     );
                 }
                 self.forget()?;

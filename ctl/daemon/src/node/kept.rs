@@ -74,7 +74,7 @@ impl Node {
         let failed = |source| NodeError::Remove { path: path.clone(), source };
         if let Err(error) = give_database_up(&path) {
             // On some file systems that needs room, and a full disk gets it only by the removal.
-            warn!(path = %path.display(), %error, "the key of the managers' database is removed, and could not be overwritten");
+            warn!(path = %path.display(), %error, "cannot overwrite the manager database key before removing it");
         }
         remove_dir(path.clone())?;
         File::open(&self.config.data_dir).and_then(|dir| dir.sync_all()).map_err(failed)

@@ -34,7 +34,7 @@ impl Node {
                 managers.set_leaving(false);
                 return Err(NodeError::Needed(refusal(&status)));
             }
-            warn!(reason = status.message(), "leaving though the managers could not be told");
+            warn!(reason = status.message(), "cannot notify the managers; leaving anyway");
         }
         // Only a daemon that stops ends a node's work without waiting for its turn.
         let Active { parts, manager, follower } = self.active().take().ok_or(NodeError::Stopping)?;
@@ -55,7 +55,7 @@ impl Node {
         match self.check_outside() {
             Ok(()) => Err(NodeError::Inactive),
             Err(_) if force => {
-                info!("forgetting the cluster, in which this node has no place that it could take up");
+                info!("discarding the state of a cluster that this node cannot rejoin");
                 self.clear_and_forget().await
             }
             Err(error) => Err(error),
@@ -87,11 +87,11 @@ pub(super) async fn say_goodbye(managers: &Managers, force: bool) -> Result<(), 
             }
         }
     });
-    leaving.await.map_err(|_| Status::unavailable("the managers do not answer"))?
+    leaving.await.map_err(|_| Status::unavailable("the managers did not respond"))?
 }
 
 async fn say_goodbye_once(managers: &Managers, force: bool) -> Result<(), Status> {
-    let mut left = Err(Status::unavailable("this node knows no manager"));
+    let mut left = Err(Status::unavailable("this node has no manager address"));
     for _ in managers.addrs() {
         let channel = managers.dial().map_err(|error| Status::unavailable(error.to_string()))?;
         left = MembershipClient::new(channel).leave(LeaveRequest { force }).await.map(drop);
@@ -107,7 +107,7 @@ async fn say_goodbye_once(managers: &Managers, force: bool) -> Result<(), Status
 fn refusal(status: &Status) -> String {
     match status.code() {
         Code::Unavailable | Code::DeadlineExceeded => {
-            format!("{}; leave with --force to leave without telling the managers", enrol::reason(status))
+            format!("{}; use --force to leave without notifying the managers", enrol::reason(status))
         }
         _ => status.message().to_owned(),
     }

@@ -39,13 +39,13 @@ pub(crate) async fn be_found(managers: &Managers, credentials: &Credentials) {
     let found = async { first_to_take_in(TcpListener::bind(&membership.listen_addr).await?, ask).await };
     match found.await {
         Ok(manager) => {
-            info!(%manager, "a manager that this node did not know has found it");
+            info!(%manager, "contacted by a previously unknown manager");
             if let Err(error) = managers.go_by(manager) {
-                warn!(error = full_chain(&error), "cannot remember the manager that has found this node");
+                warn!(error = full_chain(&error), "cannot save the address of the new manager");
             }
         }
         Err(error) => {
-            debug!(%error, "no manager can find this node, since it can't listen");
+            debug!(%error, "cannot listen for manager rediscovery");
             pending().await
         }
     }

@@ -192,7 +192,7 @@ impl Node {
         }
         let membership = Membership { incarnation: before.incarnation + 1, ..before };
         self.identity.save(&membership, material)?;
-        warn!("the managers' log is gone from this node: it asks the other managers for theirs");
+        warn!("Raft log missing on this node; recovering it from the other managers");
         Ok(membership)
     }
 
@@ -307,7 +307,7 @@ impl Node {
         match self.membership() {
             Ok(None) => Ok(()),
             Ok(Some(_)) => {
-                Err(NodeError::Unresumed(self.trouble().unwrap_or_else(|| "it is about to try".to_owned())))
+                Err(NodeError::Unresumed(self.trouble().unwrap_or_else(|| "the first attempt is pending".to_owned())))
             }
             Err(error) => Err(NodeError::Unresumed(full_chain(&error))),
         }
@@ -395,10 +395,10 @@ async fn listen(addr: &str) -> Result<TcpListener, NodeError> {
         addr: addr.to_owned(),
         reason: match error.kind() {
             io::ErrorKind::AddrInUse => {
-                "another program uses this port (see it with `ss -ltnp`); end it, or choose another port with --listen-addr"
+                "another process is using this port (find it with `ss -ltnp`); stop it, or choose another port with --listen-addr"
                     .to_owned()
             }
-            io::ErrorKind::AddrNotAvailable => "this machine has no such address".to_owned(),
+            io::ErrorKind::AddrNotAvailable => "this host has no such address".to_owned(),
             _ => error.to_string(),
         },
     })

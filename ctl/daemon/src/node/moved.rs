@@ -16,13 +16,13 @@ impl Node {
                     self.identity.save_membership(&now)?;
                 }
                 if address_change::has_moved(&kept, &now) {
-                    info!(from = kept.advertise_addr, to = now.advertise_addr, "this node has moved");
+                    info!(from = kept.advertise_addr, to = now.advertise_addr, "node address changed");
                 }
                 Ok(now)
             }
             // It may come later, as from DHCP: that is noticed.
             Err(problems) => {
-                warn!(%problems, "this node can't tell its present address and goes by the one that it had");
+                warn!(%problems, "cannot determine this node's current address; using the previous one");
                 Ok(kept)
             }
         }

@@ -175,7 +175,7 @@ pub(super) fn keep_number(managers: &Managers, manager: &Manager) {
     if let Err(error) = managers.change(|membership| membership.incarnation = manager.incarnation()) {
         warn!(
             error = full_chain(&error),
-            "cannot write down this manager's number: the next start tries again"
+            "cannot persist this manager's Raft ID; retrying at the next start"
         );
     }
 }

@@ -43,7 +43,7 @@ pub(crate) async fn run(node: Node, parts: Parts) {
             continue;
         }
         if let Err(error) = take(step, &node, &parts).await {
-            warn!(?step, error, "this node can't become what the managers want it to be; trying again");
+            warn!(?step, error, "cannot apply role or certificate change; retrying");
         }
         // Taken again at once, a step that does nothing, such as asking for a certificate that comes with
         // the old role, would be taken for ever.
@@ -203,7 +203,7 @@ async fn take(step: Step, node: &Node, parts: &Parts) -> Result<(), String> {
 fn trust(node: &Node, parts: &Parts) -> Result<(), NodeError> {
     let Some(root_pem) = parts.managers.roots().borrow().clone() else { return Ok(()) };
     node.renewed(parts, Material { root_pem, ..parts.credentials.material() })?;
-    info!("trusting the root certificates that the managers name");
+    info!("trusted root certificates updated");
     Ok(())
 }
 
@@ -219,7 +219,7 @@ async fn renew(node: &Node, parts: &Parts) -> Result<(), String> {
     info!(%role, "certificate renewed");
     if parts.credentials.identity().not_before > SystemTime::now() {
         warn!(
-            "the new certificate begins later by this node's clock: compare what `date` says here and on the managers"
+            "new certificate is not valid yet by this node's clock: compare `date` here and on the managers"
         );
     }
     Ok(())

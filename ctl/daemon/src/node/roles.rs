@@ -33,7 +33,7 @@ impl Node {
         match self.manager() {
             Some(manager) => {
                 let reason = manager.failure().await;
-                error!(reason, "this node's manager has stopped: it is started again once that is possible");
+                error!(reason, "manager stopped; restarting it when possible");
             }
             None => pending().await,
         }
@@ -68,7 +68,7 @@ impl Node {
         })?;
         let manager = self.start_manager(&promoted, &parts.credentials, listener).await?;
         self.set_manager(Some(manager)).await;
-        info!("promoted: this node runs a manager now");
+        info!("promoted to manager");
         Ok(())
     }
 
@@ -81,7 +81,7 @@ impl Node {
             Err(StartError::Join(status)) if status.code() == Code::Aborted => self.give_log_up(parts).await,
             joined => {
                 joined?;
-                info!("the group has taken this node's manager in");
+                info!("manager joined the Raft membership");
                 Ok(())
             }
         }
@@ -161,7 +161,7 @@ impl Node {
         self.set_manager(None).await;
         self.forget_manager()?;
         self.set_trouble(None);
-        info!("demoted: this node is a worker now");
+        info!("demoted to worker");
         Ok(())
     }
 
@@ -211,5 +211,5 @@ impl Node {
 
 /// What people are told while the manager does not do its work.
 fn stopped(reason: &str) -> String {
-    format!("this node's manager has stopped, and is started again by itself once that is possible: {reason}")
+    format!("this node's manager has stopped and will restart automatically when possible: {reason}")
 }

@@ -21,7 +21,7 @@ pub async fn run(session: &Session, contexts: &Contexts, args: CreateArgs) -> Re
     contexts.save(&context)?;
     let (name, user, role) = (&context.name, &context.user, &context.role);
     session.printer.note(&format!(
-        "You are {user} ({role}) there. Use it once with 'shoal --context {name}', or always with 'shoal context use {name}'."
+        "Authenticated as {user} ({role}). Use the context once with 'shoal --context {name}', or by default with 'shoal context use {name}'."
     ));
     Ok(session.printer.line(name.as_str())?)
 }

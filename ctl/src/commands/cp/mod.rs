@@ -22,26 +22,26 @@ use worker_files::{FilesError, Owners, Root};
 pub enum CopyFailed {
     /// No container is named.
     #[error(
-        "neither SOURCE nor TARGET is in a container: write one as CONTAINER:PATH, such as web.1:/etc/hosts"
+        "either SOURCE or TARGET must be in a container: use CONTAINER:PATH, such as web.1:/etc/hosts"
     )]
     NoContainer,
     /// Two containers.
-    #[error("files go from one container to another in two steps: copy them here first")]
+    #[error("copying between containers is not supported: copy to a local path first")]
     TwoContainers,
     /// Nothing is there.
-    #[error("there is no `{0}`")]
+    #[error("`{0}` not found")]
     Missing(String),
     /// A folder is needed.
-    #[error("`{0}` is not a folder")]
+    #[error("`{0}` is not a directory")]
     NoFolder(String),
     /// A folder can't take the place of a file.
-    #[error("`{0}` is a file: a folder can't be copied over it")]
+    #[error("cannot overwrite file `{0}` with a directory")]
     OverFile(String),
     /// Links that lead to each other.
-    #[error("`{0}` leads through too many links")]
+    #[error("too many levels of symbolic links in `{0}`")]
     Links(String),
     /// Nobody wants an archive on a terminal.
-    #[error("an archive is not for terminals: pipe it on, or name a folder")]
+    #[error("cannot write an archive to a terminal: redirect the output, or specify a directory")]
     Terminal,
     /// Files can't be read or written here.
     #[error(transparent)]
@@ -50,10 +50,10 @@ pub enum CopyFailed {
     #[error("cannot read standard input")]
     Input(#[source] io::Error),
     /// The folder that relative paths begin at.
-    #[error("the folder that this runs in can't be found")]
+    #[error("cannot determine the current directory")]
     Here(#[source] io::Error),
     /// Not all came.
-    #[error("the connection to the container's node was lost, and only a part was copied")]
+    #[error("the connection to the container's node was lost; the copy is incomplete")]
     Lost,
 }
 

@@ -58,7 +58,7 @@ pub async fn follow(
 /// The login that docker has for an image's registry. Without one, or if it can't be had, registries are asked as by anyone.
 pub fn login(session: &Session, image: &str) -> Option<RegistryLogin> {
     docker_config::login(registry_of(image)).unwrap_or_else(|error| {
-        session.printer.note(&format!("shoal: warning: {error}; asking without a login"));
+        session.printer.note(&format!("shoal: warning: {error}; continuing without credentials"));
         None
     })
 }

@@ -16,7 +16,7 @@ pub fn login(session: &Session, args: &ImageArgs, image: &str) -> Result<Option<
     let registry = registry_of(image);
     let login = docker_config::login(registry)?;
     if login.is_none() {
-        let text = "docker has no login for it, so nodes ask without one";
+        let text = "no Docker credentials found, so nodes pull anonymously";
         session.printer.note(&format!("shoal: warning: registry {registry}: {text} (see `docker login`)"));
     }
     Ok(login)
@@ -30,7 +30,7 @@ pub async fn resolve(client: &Client, image: &str, login: Option<&RegistryLogin>
         // The daemon is older.
         Err(status) if status.code() == Code::Unimplemented => String::new(),
         Err(status) => format!(
-            "image {image} could not be looked up, so each node takes what it has or finds under that name ({})",
+            "cannot resolve image {image} to a digest, so each node uses its local image or pulls that name ({})",
             status.message()
         ),
     };

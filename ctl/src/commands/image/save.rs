@@ -14,7 +14,7 @@ use tonic::Streaming;
 #[derive(Debug, thiserror::Error)]
 pub enum SaveError {
     /// Nobody wants it on a terminal.
-    #[error("an archive is not for terminals: name a file with --output FILE, or pipe it on")]
+    #[error("cannot write an archive to a terminal: use --output FILE, or redirect the output")]
     Terminal,
     /// The file can't be written.
     #[error("cannot write {}", path.display())]

@@ -11,10 +11,10 @@ use tokio::sync::mpsc;
 #[derive(Debug, thiserror::Error)]
 pub enum SourceError {
     /// Nothing was given.
-    #[error("nothing to load: name an archive with --input FILE, or pipe one in")]
+    #[error("nothing to load: specify an archive with --input FILE, or pipe one in")]
     Terminal,
     /// A folder that is no image.
-    #[error("{} is not an OCI layout: it has no file oci-layout; give the folder that has one, or an archive", path.display())]
+    #[error("{} is not an OCI layout: it has no oci-layout file; specify a directory that has one, or an archive", path.display())]
     NotALayout {
         /// The folder.
         path: PathBuf,

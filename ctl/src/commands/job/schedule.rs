@@ -40,7 +40,7 @@ fn unscheduled(spec: &ServiceSpec) -> Problems {
     let name = &spec.name;
     let message = match jobs::is_job(spec) {
         true => {
-            format!("has no schedule: give it one with `shoal service update --schedule '@daily' {name}`")
+            format!("has no schedule: add one with `shoal service update --schedule '@daily' {name}`")
         }
         false => "is not a job, so it has no schedule: `shoal job ls` lists jobs".to_owned(),
     };

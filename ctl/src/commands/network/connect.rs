@@ -49,8 +49,8 @@ fn attach(spec: &mut ServiceSpec, network: &Network, aliases: &[String]) -> Resu
     let task = spec.task.get_or_insert_default();
     if task.attachments.iter().any(|attachment| attachment.network == network.id) {
         let message = format!(
-            "service `{service}` is in network `{name}` already: change its aliases with `shoal service update \
-             --network-add name={name},alias=NAME {service}`"
+            "service `{service}` is already connected to network `{name}`: change its aliases with `shoal service \
+             update --network-add name={name},alias=NAME {service}`"
         );
         problems.add("NETWORK", message);
     }

@@ -46,13 +46,13 @@ pub async fn run(session: &Session, args: DisconnectArgs) -> Result<(), CliError
 fn detach(spec: &mut ServiceSpec, network: &Network, force: bool) -> Result<(), Problems> {
     let mut problems = Problems::default();
     if force {
-        problems.add("--force", "is for single tasks: leave it out, a service's tasks are replaced anyway");
+        problems.add("--force", "applies only to single tasks: omit it, as a service's tasks are replaced anyway");
     }
     let attachments = &mut spec.task.get_or_insert_default().attachments;
     let before = attachments.len();
     attachments.retain(|attachment| attachment.network != network.id);
     if attachments.len() == before {
-        let message = format!("service `{}` is not in network `{}`", spec.name, networks::name(network));
+        let message = format!("service `{}` is not connected to network `{}`", spec.name, networks::name(network));
         problems.add("NETWORK", message);
     }
     problems.finish(())
@@ -74,7 +74,7 @@ mod tests {
         assert!(spec.task.clone().unwrap().attachments.is_empty());
         let refused = detach(&mut spec, &network, true).unwrap_err().to_string();
         assert!(
-            refused.contains("--force: ") && refused.contains("`web` is not in network `front`"),
+            refused.contains("--force: ") && refused.contains("`web` is not connected to network `front`"),
             "{refused}"
         );
     }

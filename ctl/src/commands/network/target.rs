@@ -41,8 +41,8 @@ pub async fn find(client: &Client, name: &str) -> Result<Target, CliError> {
         Ok(task) => Ok(Target::Task(Box::new(task.into_inner()))),
         Err(status) if status.code() == Code::NotFound => {
             let message = format!(
-                "neither a service nor a task `{name}` was found: give a service's name, a task's id, or SERVICE.SLOT; or a \
-                 container's name on the node that runs it"
+                "service or task `{name}` not found: specify a service name, a task ID or SERVICE.SLOT, or a container \
+                 name on the node that runs it"
             );
             Err(CliError::cluster(Status::not_found(message)))
         }

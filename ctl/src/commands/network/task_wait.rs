@@ -55,14 +55,14 @@ pub async fn carried_out(
             view = watch.next() => view?,
             () = &mut long, if !long.is_elapsed() => {
                 note(format!(
-                    "shoal: still waiting for the node of task `{}`, which will do it when it can",
+                    "shoal: still waiting for the node of task `{}` to apply the change",
                     full_name(task)
                 ));
                 continue;
             }
             signal = &mut interrupted => {
                 signal.map_err(CliError::Signal)?;
-                session.printer.note("shoal: stopped waiting; the task's node goes on");
+                session.printer.note("shoal: stopped waiting; the task's node continues in the background");
                 return Ok(());
             }
         };
@@ -71,12 +71,12 @@ pub async fn carried_out(
             Progress::Ended if connection.leaving => return Ok(()),
             Progress::Ended => {
                 let (task, network) = (full_name(task), networks::name(network));
-                let message = format!("task `{task}` ended before it was connected to network `{network}`");
+                let message = format!("task `{task}` exited before it was connected to network `{network}`");
                 return Err(CliError::cluster(Status::new(Code::FailedPrecondition, message)));
             }
             Progress::Waiting(trouble) => {
                 if let Some(trouble) = trouble.as_ref().filter(|_| trouble != said) {
-                    note(format!("shoal: the task's node tries again: {trouble}"));
+                    note(format!("shoal: the task's node is retrying: {trouble}"));
                 }
                 said = trouble;
             }

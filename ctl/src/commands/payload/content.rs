@@ -13,7 +13,7 @@ pub fn read(kind: PayloadKind, path: &str) -> Result<Vec<u8>, String> {
         path => (path, File::open(path).and_then(|file| bounded(kind, file))),
     };
     let read = read.map_err(|why| {
-        format!("cannot read {from}: {why}; give a file with the content, or - for standard input")
+        format!("cannot read {from}: {why}; specify a file, or - for standard input")
     })?;
     check_size(kind, from, read)
 }
@@ -34,7 +34,7 @@ fn check_size(kind: PayloadKind, from: &str, bytes: Vec<u8>) -> Result<Vec<u8>, 
     let end = kind.content_bytes_end();
     match bytes.len() >= end {
         true => Err(format!(
-            "{from} has {end} bytes or more, and a {kind} has less: put what is larger into an image or a volume"
+            "{from} is too large: a {kind} must be smaller than {end} bytes; put larger data in an image or a volume"
         )),
         false => Ok(bytes),
     }
@@ -49,7 +49,7 @@ mod tests {
         let refused = read(PayloadKind::Secret, "/no/such/file").unwrap_err();
         assert!(refused.starts_with("cannot read /no/such/file: "), "{refused}");
         let refused = read(PayloadKind::Secret, "/dev/zero").unwrap_err();
-        assert!(refused.starts_with("/dev/zero has 512000 bytes or more"), "{refused}");
+        assert!(refused.starts_with("/dev/zero is too large: a secret must be smaller than 512000 bytes"), "{refused}");
         assert_eq!(read(PayloadKind::Config, "/dev/null"), Ok(Vec::new()));
     }
 }

@@ -51,7 +51,7 @@ fn no_driver(args: &SecretCreateArgs) -> Result<(), Problems> {
     if args.driver.is_some() {
         problems.add(
             "--driver",
-            "there are no secret drivers: the managers keep secrets themselves, so leave it out",
+            "secret drivers are not supported: the managers store secrets, so omit this option",
         );
     }
     problems.finish(())

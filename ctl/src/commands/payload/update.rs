@@ -47,7 +47,7 @@ pub async fn run(session: &Session, kind: PayloadKind, args: UpdateArgs) -> Resu
         let found = client.control().get_service(request).await.map_err(CliError::cluster)?.into_inner();
         if !args.wait.quiet {
             let name = found.spec.as_ref().map_or("", |spec| &spec.name);
-            session.printer.note(&format!("shoal: service {name} is updated, since it uses the {kind}"));
+            session.printer.note(&format!("shoal: updating service {name}, which uses the {kind}"));
         }
         converge::wait(session, client.clone(), &found, Goal::Spec, &args.wait).await?;
     }

@@ -14,8 +14,8 @@ pub async fn run(session: &Session, args: AutoscaleArgs) -> Result<(), CliError>
     let changes = args.options != AutoscaleOptions::default();
     if args.off == changes {
         let message = format!(
-            "say what the number of tasks is to follow, such as --max 10 --cpu 70, or else --off; 'shoal service explain {}' tells \
-             what it follows now",
+            "specify autoscaling options, such as --max 10 --cpu 70, or --off; 'shoal service explain {}' shows the \
+             current settings",
             args.service
         );
         return Err(Problems::one("service autoscale", message).into());

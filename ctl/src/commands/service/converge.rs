@@ -55,7 +55,7 @@ pub async fn wait(
             signal = &mut interrupted => {
                 signal.map_err(CliError::Signal)?;
                 session.printer.note(&format!(
-                    "shoal: stopped waiting; the cluster goes on with service {0}. Look at it with: shoal service ps {0}",
+                    "shoal: stopped waiting; service {0} continues to converge in the background. Check it with: shoal service ps {0}",
                     name(service)
                 ));
                 return Ok(());
@@ -119,7 +119,7 @@ fn left_out(service: &Service, nodes: &[Node]) -> Option<String> {
     };
     let name = name(service);
     Some(format!(
-        "shoal: {name} gets no task on {others}: no runtime {runtime} there, see `shoal daemon --add-runtime`"
+        "shoal: {name} gets no task on {others}: runtime {runtime} is not available there; see `shoal daemon --add-runtime`"
     ))
 }
 
@@ -163,7 +163,7 @@ impl<'a> Watch<'a> {
             match self.try_next().await {
                 Err(status) if is_lost(&status) => {
                     if nth == 0 {
-                        self.session.printer.note("shoal: lost the managers, trying to reach them again");
+                        self.session.printer.note("shoal: lost the connection to the managers; reconnecting");
                     }
                     self.stream = None;
                     tokio::time::sleep(WATCH_RETRY).await;
@@ -196,7 +196,7 @@ impl<'a> Watch<'a> {
             Err(status) if status.code() != Code::NotFound => Err(CliError::cluster(status)),
             Ok(None) | Err(_) => Err(NotConverged {
                 service: name(self.service).to_owned(),
-                reason: "it was removed meanwhile".into(),
+                reason: "it was removed while waiting".into(),
                 log: Vec::new(),
                 is_paused: false,
             }
@@ -266,7 +266,7 @@ mod tests {
         container.confinement = Some(Confinement { runtime: "runc".into(), ..Default::default() });
         let told = left_out(&service, &nodes).unwrap();
         assert!(
-            told.starts_with("shoal: agent gets no task on host-2, host-3: no runtime runc there"),
+            told.starts_with("shoal: agent gets no task on host-2, host-3: runtime runc is not available there"),
             "{told}"
         );
         assert_eq!(left_out(&service, &nodes[..1]), None);

@@ -21,10 +21,10 @@ pub async fn run(session: &Session, args: ExplainArgs) -> Result<(), CliError> {
         session.printer.note(found);
     }
     if !told.reason.is_empty() {
-        session.printer.note(&format!("no node can have another task: {}", told.reason));
+        session.printer.note(&format!("no node can run another task: {}", told.reason));
     }
     for (task, reason) in tasks::waiting(&listed.tasks) {
-        session.printer.note(&format!("{task} waits: {reason}"));
+        session.printer.note(&format!("{task} is waiting: {reason}"));
     }
     let format = listing::Format::choose(&fits::LISTING, args.list.format.as_deref(), args.list.quiet);
     Ok(session.printer.data(listing::render(&fits::LISTING, &format, fits::rows(told.nodes, &filters))?)?)

@@ -26,7 +26,7 @@ pub async fn run(session: &Session, args: HistoryArgs) -> Result<(), CliError> {
         let spec = found.and_then(|revision| revision.spec);
         let missing = || {
             format!(
-                "service {} has no revision {wanted}: `shoal service history` shows those it has",
+                "service {} has no revision {wanted}: `shoal service history` lists its revisions",
                 args.service
             )
         };

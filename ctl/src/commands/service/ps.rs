@@ -32,7 +32,7 @@ fn image_news(service: &Service, now_ms: i64) -> Option<String> {
     spec.image_updates.as_ref()?;
     let (name, watch) = (&spec.name, service.image_watch.as_ref()?);
     if !watch.waits.is_empty() {
-        return Some(format!("{name} does not follow its image: {}", watch.waits));
+        return Some(format!("{name} is not following its image: {}", watch.waits));
     }
     let last = watch.last.as_ref().filter(|last| last.revision == service.revision)?;
     Some(format!("{name} follows its image, which changed {}", times::ago(last.at, now_ms)))
@@ -57,6 +57,6 @@ mod tests {
         web.revision = 3;
         assert_eq!(image_news(&web, NOW_MS), None);
         web.image_watch.as_mut().unwrap().waits = "no answer".into();
-        assert_eq!(image_news(&web, NOW_MS).unwrap(), "web does not follow its image: no answer");
+        assert_eq!(image_news(&web, NOW_MS).unwrap(), "web is not following its image: no answer");
     }
 }

@@ -41,7 +41,7 @@ fn targets(texts: &[String]) -> Result<Vec<(String, u32)>, Problems> {
                 targets
                     .extend(problems.take(name, number::count(count)).map(|count| (name.to_owned(), count)));
             }
-            _ => problems.add(text, "write SERVICE=REPLICAS, such as web=3"),
+            _ => problems.add(text, "expected SERVICE=REPLICAS, such as web=3"),
         }
     }
     problems.finish(targets)
@@ -52,7 +52,7 @@ fn scale(spec: &mut ServiceSpec, replicas: u32) -> Result<(), Problems> {
     match spec.mode {
         Some(Mode::ReplicatedJob(ref mut job)) => set_total(job, replicas),
         Some(Mode::Global(_) | Mode::GlobalJob(_)) => {
-            problems.add(&*spec.name, "a global service has one task on each node and can't be scaled");
+            problems.add(&*spec.name, "cannot scale a global service: it runs one task per node");
         }
         _ => spec.mode = Some(Mode::Replicated(Replicated { replicas })),
     }
@@ -70,7 +70,7 @@ mod tests {
         assert_eq!(read(&["web=3", "db=0"]), Ok(vec![("web".into(), 3), ("db".into(), 0)]));
         let problems = read(&["web", "db=x", "=1"]).unwrap_err();
         assert_eq!(problems.0.len(), 3);
-        assert!(problems.to_string().starts_with("web: write SERVICE=REPLICAS"), "{problems}");
+        assert!(problems.to_string().starts_with("web: expected SERVICE=REPLICAS"), "{problems}");
     }
 
     #[test]

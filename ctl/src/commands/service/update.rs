@@ -51,7 +51,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
         // Whoever wanted to remove something may have misspelt it.
         session
             .printer
-            .note(&format!("shoal: warning: nothing was changed: service {} is so already", args.service));
+            .note(&format!("shoal: warning: nothing was changed: service {} already has these settings", args.service));
     }
     converge::wait(session, client, &service, Goal::Spec, &args.wait).await
 }
@@ -100,7 +100,7 @@ fn only_rollback(args: &UpdateArgs) -> Result<(), Problems> {
     ];
     let mut problems = Problems::default();
     if outcome.is_err() || edited != untouched || removes.iter().any(|list| !list.is_empty()) {
-        problems.add("--rollback", "can't be combined with other changes: roll back first, then update");
+        problems.add("--rollback", "cannot be combined with other changes: roll back first, then update");
     }
     problems.finish(())
 }

@@ -67,7 +67,7 @@ pub async fn wait(
             signal = &mut interrupted => {
                 signal.map_err(CliError::Signal)?;
                 session.printer.note(&format!(
-                    "shoal: stopped waiting; the cluster goes on with stack {stack}. Look at it with: shoal stack ps {stack}"
+                    "shoal: stopped waiting; stack {stack} continues to converge in the background. Check it with: shoal stack ps {stack}"
                 ));
                 return Ok(());
             }

@@ -80,8 +80,8 @@ impl Choice {
         let before = self.before(spec).filter(|before| is_rejected && !before.reference.ends_with(digest))?;
         let (name, image) = (&spec.name, image_of(spec));
         let warning = format!(
-            "service {name} keeps its image, as it has gone back from the newer {image}: to try that again, run \
-             `shoal service update --image {image} {name}`"
+            "service {name} keeps its image because it was rolled back from the newer {image}: to retry that image, \
+             run `shoal service update --image {image} {name}`"
         );
         Some(ResolveImageResponse { warning, ..before })
     }

@@ -18,7 +18,7 @@ pub async fn tell(session: &Session, client: &Client, applied: &ApplyStackRespon
     let names: Vec<&str> = left.map(|spec| spec.name.as_str()).collect();
     if !names.is_empty() {
         session.printer.note(&format!(
-            "shoal: warning: services that are not in the files, or not with these profiles, run on: {}; --prune removes them",
+            "shoal: warning: services that are not in the Compose files or the active profiles keep running: {}; --prune removes them",
             names.join(", ")
         ));
     }

@@ -114,7 +114,7 @@ impl Read {
     ) -> Result<(StackSpec, Vec<Content>), CliError> {
         if self.stack.is_empty() {
             let place = compose::SourceLocation::outside("STACK");
-            let message = "the stack has no name: give one, or write name: in the file";
+            let message = "a stack name is required: pass one, or set name: in the Compose file";
             self.report.error(&place, &compose::KeyPath::root(), message);
         }
         // Without a name there is still everything else to be said.

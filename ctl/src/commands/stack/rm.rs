@@ -52,8 +52,8 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
 fn left_words(stack: &Stack) -> String {
     let name = stack.spec.as_ref().map_or(stack.id.as_str(), |spec| &spec.name);
     format!(
-        "shoal: stack {name} still has {} services whose tasks are being stopped, and {} networks; waiting (Ctrl-C stops \
-         waiting, and the cluster goes on)",
+        "shoal: stack {name} still has {} services with stopping tasks and {} networks; waiting (Ctrl-C stops waiting; \
+         removal continues in the background)",
         stack.service_ids.len(),
         stack.network_ids.len()
     )

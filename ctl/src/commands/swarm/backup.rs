@@ -50,8 +50,8 @@ pub enum BackupFault {
     },
     /// There is none.
     #[error(
-        "the backup's key is missing: name the file that has it with --key-file, or set {KEY_VARIABLE}; 'shoal swarm backup key' \
-         prints it on a manager of the backup's cluster"
+        "the backup key is required: pass --key-file, or set {KEY_VARIABLE}; 'shoal swarm backup key' prints it on a \
+         manager of the backup's cluster"
     )]
     NoKey,
     /// It is none.
@@ -62,7 +62,7 @@ pub enum BackupFault {
     Verify(#[from] Box<VerifyError>),
     /// The manager has written none.
     #[error(
-        "the backup is begun, and this node has not written one within {WRITE_TIME_MAX:?}: see the log of its daemon, and \
+        "the backup was started, but this node did not write it within {WRITE_TIME_MAX:?}: see the daemon log and \
          'shoal swarm backup ls'"
     )]
     NotWritten,

@@ -34,7 +34,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
         let cluster = look(&client).await.map_err(CliError::cluster)?;
         if let Some(rotation) = &cluster.root_rotation {
             session.printer.note(&format!(
-                "shoal: this root certificate is being replaced: {}. Wait for it with: {COMMAND}",
+                "shoal: root CA rotation in progress: {}. Wait for it with: {COMMAND}",
                 root_rotation::line(rotation)
             ));
         }
@@ -67,7 +67,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
         cluster = wait(session, client, args.quiet) => cluster?,
         signal = &mut interrupted => {
             signal.map_err(CliError::Signal)?;
-            session.printer.note(&format!("shoal: stopped waiting; the cluster goes on. Wait for it again with: {COMMAND}"));
+            session.printer.note(&format!("shoal: stopped waiting; the rotation continues in the background. Wait for it again with: {COMMAND}"));
             return Ok(());
         }
     };
@@ -89,7 +89,7 @@ async fn put_back(client: &Client, spec: Option<ClusterSpec>) {
 /// What a file has that was given.
 fn read(path: &Option<String>, option: &str, problems: &mut Problems) -> String {
     let Some(path) = path else { return String::new() };
-    let text = std::fs::read_to_string(path).map_err(|error| format!("`{path}` can't be read: {error}"));
+    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read `{path}`: {error}"));
     match problems.take(option, text) {
         Some(text) if text.trim().is_empty() => {
             problems.add(option, format!("`{path}` is empty"));

@@ -17,7 +17,7 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
     if args.force_new_cluster && spec != only_locks {
         problems.add(
             "--force-new-cluster",
-            "the settings of the cluster stay as they are, but for --autolock: change them afterwards with 'shoal swarm update'",
+            "keeps the existing cluster settings, except for --autolock: change them afterward with 'shoal swarm update'",
         );
     }
     let has_external_cas = spec.external_cas.as_ref().is_some_and(|cas| !cas.list.is_empty());
@@ -38,14 +38,14 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
     session.printer.data(format!(
         "Swarm initialized: current node ({}) is now a manager.\n\n{}\
          To add a manager to this swarm, run 'shoal swarm join-token manager' and follow the instructions.\n\n\
-         Backups of it are encrypted: keep the key that 'shoal swarm backup key' prints outside of the swarm.\n\n{lock}",
+         Backups are encrypted: run 'shoal swarm backup key' and store the key outside the swarm.\n\n{lock}",
         made.node_id,
         instructions("worker", &made.worker_token, &made.advertise_addr)
     ))?;
     if has_external_cas {
         session.printer.note(
-            "shoal: the managers sign certificates until the external authority's root certificate is the cluster's: shoal swarm ca \
-             --rotate --ca-cert FILE",
+            "shoal: the managers sign certificates until the cluster uses the external CA's root certificate: shoal \
+             swarm ca --rotate --ca-cert FILE",
         );
     }
     Ok(())

@@ -49,16 +49,17 @@ fn availability(member: &MemberArgs, problems: &mut Problems) -> Availability {
 /// What became of a cluster that was founded anew.
 fn founded_anew(made: &InitResponse) -> String {
     format!(
-        "Swarm founded anew: current node ({}) is its only manager. The managers there were are workers now: remove those that \
-         are gone ('shoal node rm'), and promote two others ('shoal node promote').\n\n{}",
+        "Swarm re-created: current node ({}) is its only manager. The former managers are now workers: remove those \
+         that are lost ('shoal node rm'), and promote two nodes ('shoal node promote').\n\n{}",
         made.node_id,
         instructions("manager", &made.manager_token, &made.advertise_addr)
     )
 }
 
 /// What of a backup still lets somebody in.
-const RESTORED: &str = "The join tokens are new: those from before the restore let nobody in. Users are those of the backup, with their \
-                        tokens, also who was removed since: look at 'shoal user ls', and remove them again ('shoal user rm').\n\n";
+const RESTORED: &str = "The join tokens were rotated: tokens from before the restore are invalid. Users and their \
+                        tokens were restored from the backup, including users removed since: check 'shoal user ls', \
+                        and remove them again ('shoal user rm').\n\n";
 
 /// How to let a node in.
 fn instructions(role: &str, token: &str, addr: &str) -> String {

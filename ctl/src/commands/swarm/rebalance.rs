@@ -31,7 +31,7 @@ pub async fn run(session: &Session, args: RebalanceArgs) -> Result<(), CliError>
         },
         signal = &mut interrupted => {
             signal.map_err(CliError::Signal)?;
-            session.printer.note("shoal: stopped waiting; the cluster goes on. To end that: shoal swarm rebalance --stop");
+            session.printer.note("shoal: stopped waiting; rebalancing continues in the background. To stop it: shoal swarm rebalance --stop");
         }
     }
     Ok(())
@@ -48,10 +48,10 @@ async fn show(session: &Session, client: &Client, format: Option<&str>) -> Resul
         session.printer.data(listing::render(&moves::LISTING, &format, moves::rows(&planned))?)?;
     }
     if has_more {
-        session.printer.note(&format!("These are the first {}; more follow.", planned.len()));
+        session.printer.note(&format!("Showing the first {} moves; more follow.", planned.len()));
     }
     for one in held {
-        session.printer.note(&format!("{} stays: {}", one.service, one.reason));
+        session.printer.note(&format!("{} is not moved: {}", one.service, one.reason));
     }
     Ok(())
 }

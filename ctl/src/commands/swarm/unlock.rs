@@ -10,7 +10,7 @@ pub async fn run(session: &Session) -> Result<(), CliError> {
     let mut node = session.client().await?.node();
     let info = node.info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
     if ["active", "inactive"].contains(&info.state.as_str()) {
-        return Err(CliError::NotHere("this node is not locked, and asks for no key".into()));
+        return Err(CliError::NotHere("this node is not locked".into()));
     }
     session.printer.aside("Please enter unlock key: ");
     let key = terminal::read_hidden().map_err(CliError::Answer)?.trim().to_owned();

@@ -16,7 +16,7 @@ pub async fn run(session: &Session, args: UnlockKeyArgs) -> Result<(), CliError>
     };
     if key.is_empty() {
         return Err(CliError::NotHere(
-            "no unlock key is set: 'shoal swarm update --autolock' makes one".into(),
+            "no unlock key is set: 'shoal swarm update --autolock' creates one".into(),
         ));
     }
     if args.quiet {

@@ -40,8 +40,8 @@ async fn settings(client: &Client) -> Result<ClusterSpec, String> {
         Ok(Ok(cluster)) => Ok(cluster.into_inner().spec.unwrap_or_default()),
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(_) => Err(format!(
-            "the managers have no leader, or it does not answer within {PATIENCE:?}: more than half of them must be running and reach \
-             each other. 'shoal node ls' says more"
+            "the cluster has no leader, or the leader did not respond within {PATIENCE:?}: quorum requires more than \
+             half of the managers to be running and connected. See 'shoal node ls'"
         )),
     }
 }

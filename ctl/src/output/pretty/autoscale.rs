@@ -12,10 +12,10 @@ pub(super) fn autoscale(by: &Autoscale, service: &Service, now_ms: i64) -> Strin
         }
     }
     if by.connections != 0.0 {
-        text += &format!(" Connections:\t{} new ones a second for each task\n", by.connections);
+        text += &format!(" Connections:\t{} new per second per task\n", by.connections);
     }
     if let Some(asked) = &by.query {
-        text += &format!(" Query:\t\t{} for each of {} at {}\n", asked.target, asked.query, asked.url);
+        text += &format!(" Query:\t\t{} per task of {} at {}\n", asked.target, asked.query, asked.url);
     }
     for schedule in &by.schedules {
         text += &format!(" Schedule:\t{}\n", schedule_words(schedule));
@@ -24,7 +24,7 @@ pub(super) fn autoscale(by: &Autoscale, service: &Service, now_ms: i64) -> Strin
         text += &pace.as_ref().map(|pace| format!(" {word}:\t\t{}\n", pace_words(pace))).unwrap_or_default();
     }
     if by.idle_ms > 0 {
-        text += &format!(" Idle:\t\tnone after {} without connections\n", duration::go_text(by.idle_ms));
+        text += &format!(" Idle:\t\tscale to zero after {} without connections\n", duration::go_text(by.idle_ms));
     }
     if let Some(last) = &service.autoscaling {
         text += &format!(" Changed:\t{} ({})\n", times::ago(last.decided_at, now_ms), last.reason);
@@ -39,7 +39,7 @@ fn schedule_words(schedule: &ScheduledBounds) -> String {
         (0, max) => format!("up to {max}"),
         (min, max) => format!("{min} to {max}"),
     };
-    format!("{bounds} for {} from {cron} on ({time_zone})", duration::go_text(*duration_ms))
+    format!("{bounds} for {} starting at {cron} ({time_zone})", duration::go_text(*duration_ms))
 }
 
 fn pace_words(pace: &ScalingPace) -> String {
@@ -94,11 +94,11 @@ mod tests {
 Autoscale:
  Replicas:\t3 of 2 to 9
  CPU:\t\t70%
- Connections:\t50 new ones a second for each task
- Schedule:\tat least 5 for 2h0m0s from 0 8 * * 1-5 on (UTC)
+ Connections:\t50 new per second per task
+ Schedule:\tat least 5 for 2h0m0s starting at 0 8 * * 1-5 (UTC)
  Up:\t\tby 4 in 1m0s and 100% in 15s, after 5m0s
  Down:\t\tnever
- Idle:\t\tnone after 10m0s without connections
+ Idle:\t\tscale to zero after 10m0s without connections
  Changed:\t5 seconds ago (cpu)
 ";
         assert_eq!(autoscale(&by, &service, fixtures::NOW_MS), expected);

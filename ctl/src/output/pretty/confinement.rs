@@ -8,7 +8,7 @@ pub fn confinement(confinement: &Confinement) -> String {
     let Confinement { privileged, devices, device_cgroup_rules, security_opts, .. } = confinement;
     // A profile would fill the screen; `service inspect` has it.
     let option = |text: &String| match text.starts_with("seccomp={") {
-        true => "seccomp=(own profile)".to_owned(),
+        true => "seccomp=(custom profile)".to_owned(),
         false => text.clone(),
     };
     let lines = [
@@ -44,7 +44,7 @@ mod tests {
             security_opts: vec!["no-new-privileges".into(), "seccomp={}".into()],
             ..Default::default()
         };
-        let expected = " Privileged: true\n Shm Size: 128MiB\n Security Options: no-new-privileges seccomp=(own profile)\n Runtime: runc\n";
+        let expected = " Privileged: true\n Shm Size: 128MiB\n Security Options: no-new-privileges seccomp=(custom profile)\n Runtime: runc\n";
         assert_eq!(confinement(&special), expected);
     }
 }

@@ -68,7 +68,7 @@ pub fn node(node: &Node) -> String {
         text += &format!("Engine Labels:\n{}", label_lines(&description.engine_labels, " - "));
     }
     if !description.runtimes.is_empty() {
-        text += &format!("Further Runtimes:\t{}\n", description.runtimes.join(" "));
+        text += &format!("Extra Runtimes:\t\t{}\n", description.runtimes.join(" "));
     }
     if !description.volume_plugins.is_empty() {
         text += &format!("Volume Plugins:\t\t{}\n", description.volume_plugins.join(" "));

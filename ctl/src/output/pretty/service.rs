@@ -101,10 +101,10 @@ fn image_updates(updates: &ImageUpdates, watch: Option<&ImageWatch>, now_ms: i64
         text += &format!(" Updated:\t{}, to {}\n", times::ago(last.at, now_ms), last.digest);
     }
     if !watch.rejected.is_empty() {
-        text += &format!(" Went back from: {}\n", watch.rejected.join(" "));
+        text += &format!(" Rolled back from: {}\n", watch.rejected.join(" "));
     }
     if !watch.waits.is_empty() {
-        text += &format!(" Waits:\t\t{}\n", watch.waits);
+        text += &format!(" Waiting:\t{}\n", watch.waits);
     }
     text
 }
@@ -364,8 +364,8 @@ Follows Image:
  Interval:\t5m0s
  Tags:\t\t1.25.x
  Updated:\tAbout a minute ago, to sha256:b
- Went back from: sha256:c
- Waits:\t\tno answer
+ Rolled back from: sha256:c
+ Waiting:\tno answer
 ";
         let updates = ImageUpdates { interval_ms: 300_000, tags: "1.25.x".into() };
         assert_eq!(image_updates(&updates, Some(&watch), fixtures::NOW_MS), expected);

@@ -80,7 +80,7 @@ web.2: preparing
 overall progress: 1 out of 2 tasks
 web.2: running
 overall progress: 2 out of 2 tasks
-verify: watching for a moment that the tasks stay up
+verify: checking that the tasks stay up
 ";
     assert_eq!(printed, expected);
     assert_eq!(outcome, Some(Outcome::Converged));
@@ -273,7 +273,7 @@ fn a_slot_whose_tasks_run_for_a_moment_only_is_given_up() {
         (TaskState::Failed, "web.1 failed 5 times: exit 1"),
         (
             TaskState::Complete,
-            "web.1 ended 5 times, the last time without an error: what a service runs is to run on",
+            "web.1 exited 5 times, the last time without an error: a service's command must keep running",
         ),
     ] {
         let why = if state == TaskState::Failed { "exit 1" } else { "" };
@@ -303,7 +303,7 @@ fn a_policy_that_allows_no_further_try_ends_the_wait() {
     };
     let failed = [task("1", 0, TaskState::Failed, "exit 1"), task("1", 1, TaskState::Failed, "exit 1")];
     let none = outcome_with(&mut service, policy(Condition::None, 0), &failed[..1]);
-    assert_eq!(reason(none), "web.1 ended, and its restart policy allows no further try: exit 1");
+    assert_eq!(reason(none), "web.1 exited, and its restart policy allows no more attempts: exit 1");
     assert_eq!(outcome_with(&mut service, policy(Condition::OnFailure, 1), &failed[..1]), None);
     assert!(matches!(
         outcome_with(&mut service, policy(Condition::OnFailure, 1), &failed),

@@ -84,11 +84,11 @@ impl Trouble {
             let reason = if tries(true) >= TRIES_REJECTED {
                 format!("{name} was rejected {} times{last}", tries(true))
             } else if !slot.alive && is_exhausted(service, ended.len()) {
-                format!("{name} ended, and its restart policy allows no further try{last}")
+                format!("{name} exited, and its restart policy allows no more attempts{last}")
             } else if tries(false) >= TRIES_FAILED && is_well {
                 format!(
-                    "{name} ended {} times, the last time without an error: what a service runs is to run on; for what ends there \
-                     is 'shoal job run', or --restart-condition on-failure",
+                    "{name} exited {} times, the last time without an error: a service's command must keep running; \
+                     for a command that finishes, use 'shoal job run' or --restart-condition on-failure",
                     tries(false)
                 )
             } else if tries(false) >= TRIES_FAILED {
