@@ -1,4 +1,5 @@
-//! That no test forgets to look at what its cluster leaves behind, and none is gone that ARCHITECTURE.md promises.
+//! Checks that every end-to-end test audits its cluster for leftovers, and that the tests listed in
+//! `docs/design/testing.md` exist.
 
 use anyhow::{Context, Result, anyhow, ensure};
 use std::{
@@ -52,9 +53,9 @@ fn every_test_with_a_cluster_ends_with_the_audit_of_what_is_left() -> Result<()>
     Ok(())
 }
 
-/// The rows of the table of known failures: what a test's file and name are.
+/// Returns the file and test name of each row in the table of known Swarm failures.
 fn promised(text: &str) -> Result<Vec<[&str; 2]>> {
-    let (_, table) = text.split_once("| Known failure of Docker Swarm |").context("the table is gone")?;
+    let (_, table) = text.split_once("| Known failure of Docker Swarm |").context("the table is missing")?;
     let rows = table.lines().skip(2).take_while(|line| line.starts_with('|'));
     let tests = rows.map(|row| {
         let cells: Vec<&str> = row.split('|').map(str::trim).collect();
@@ -68,7 +69,7 @@ fn promised(text: &str) -> Result<Vec<[&str; 2]>> {
 #[test]
 fn every_known_failure_of_docker_swarm_has_the_test_that_is_promised() -> Result<()> {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
-    let text = fs::read_to_string(root.join("ARCHITECTURE.md"))?;
+    let text = fs::read_to_string(root.join("docs/design/testing.md"))?;
     let promised = promised(&text)?;
     ensure!(promised.len() > 15, "only {} failures are named", promised.len());
     for [file, name] in promised {
