@@ -12,19 +12,19 @@ use std::{collections::HashMap, env, fs, io, path::Path, path::PathBuf};
 /// The context that stands for no context.
 const NO_CONTEXT: &str = "default";
 
-/// Options before the command that only docker has.
+/// Manage Shoal with Docker's commands, global options and contexts.
 #[derive(Debug, Default, Args)]
 pub struct LinkArgs {
-    /// Speak TLS at a TCP port, and show a certificate [env: DOCKER_TLS_VERIFY]
+    /// Use TLS with a client certificate for TCP connections [env: DOCKER_TLS_VERIFY]
     #[arg(long, visible_alias = "tls", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
     tlsverify: Option<bool>,
-    /// Certificate of the authority that signs the daemon's [default: ca.pem in DOCKER_CERT_PATH or ~/.docker]
+    /// CA certificate for verifying the daemon [default: ca.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlscacert: Option<PathBuf>,
-    /// Certificate to show [default: cert.pem there]
+    /// TLS client certificate [default: cert.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlscert: Option<PathBuf>,
-    /// Key of that certificate [default: key.pem there]
+    /// Private key for --tlscert [default: key.pem in $DOCKER_CERT_PATH or ~/.docker]
     #[arg(long, value_name = "FILE")]
     tlskey: Option<PathBuf>,
 }

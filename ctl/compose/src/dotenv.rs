@@ -61,7 +61,9 @@ enum Written {
 
 #[derive(Debug, thiserror::Error)]
 enum DotenvError {
-    #[error("`{0}` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`")]
+    #[error(
+        "`{0}` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`"
+    )]
     Name(String),
     #[error("the {0} quote of {1} is never closed")]
     OpenQuote(char, String),

@@ -29,11 +29,7 @@ impl<'a> Fields<'a> {
                 Some(Self { map, place: &node.place, path, report, known: RefCell::default() })
             }
             other => {
-                report.error(
-                    &node.place,
-                    &path,
-                    format!("expected a map, got {}", other.kind()),
-                );
+                report.error(&node.place, &path, format!("expected a map, got {}", other.kind()));
                 None
             }
         }
@@ -70,11 +66,7 @@ impl<'a> Fields<'a> {
             }
             _ => "",
         };
-        self.report.error(
-            &node.place,
-            &self.at(key),
-            format!("expected {expected}, got {kind}{hint}"),
-        );
+        self.report.error(&node.place, &self.at(key), format!("expected {expected}, got {kind}{hint}"));
     }
 
     fn read<T>(

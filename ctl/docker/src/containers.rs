@@ -48,9 +48,7 @@ pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiEr
 /// What runs in a container.
 pub async fn top(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     if call.query.get("ps_args").is_some_and(|args| args != "-ef") {
-        return Err(ApiError::bad_request(
-            "only `ps -ef` is supported: remove the ps options",
-        ));
+        return Err(ApiError::bad_request("only `ps -ef` is supported: remove the ps options"));
     }
     let found = find_container(backend, &call.name).await?;
     let mut asked = open(backend, &found, Action::Processes(ProcessesRequest {})).await?;

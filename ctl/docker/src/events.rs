@@ -54,8 +54,9 @@ pub async fn follow(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
 
 fn time(query: &Query, name: &'static str) -> Result<Option<i64>, ApiError> {
     let Some(text) = query.get(name).filter(|text| *text != "0") else { return Ok(None) };
-    let refuse =
-        || ApiError::bad_request(format!("invalid value for the parameter `{name}`: expected a Unix timestamp"));
+    let refuse = || {
+        ApiError::bad_request(format!("invalid value for the parameter `{name}`: expected a Unix timestamp"))
+    };
     times::read_ms(text).map(Some).ok_or_else(refuse)
 }
 

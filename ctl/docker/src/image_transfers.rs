@@ -22,14 +22,14 @@ const PIECE_BYTES: usize = 1 << 20;
 /// Pulls an image, telling each step.
 pub async fn pull(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(image) = call.query.get("fromImage") else {
-        let message =
-            "importing a root file system is not supported: use fromImage, or /images/load";
+        let message = "importing a root file system is not supported: use fromImage, or /images/load";
         return Err(ApiError::bad_request(message));
     };
     let image = reference(image, call.query.get("tag"));
     if let Some(platform) = call.query.get("platform").filter(|platform| !is_own_platform(platform)) {
-        let message =
-            format!("cannot pull image {image} for {platform}: only this node's platform is supported; remove --platform");
+        let message = format!(
+            "cannot pull image {image} for {platform}: only this node's platform is supported; remove --platform"
+        );
         return Err(ApiError::bad_request(message));
     }
     let registry_login = call.registry_login(&image)?;

@@ -130,7 +130,9 @@ fn options(query: &Query) -> Result<LogOptions, ApiError> {
     let time = |name| match query.get(name) {
         None | Some("0") => Ok(None),
         Some(text) => times::read_ms(text).map(Some).ok_or_else(|| {
-            ApiError::bad_request(format!("invalid value for the parameter `{name}`: expected a Unix timestamp"))
+            ApiError::bad_request(format!(
+                "invalid value for the parameter `{name}`: expected a Unix timestamp"
+            ))
         }),
     };
     // Whatever is no number means all, as in docker.

@@ -25,7 +25,7 @@ const INSTEAD: [(&str, &str); 13] = [
         "start",
         "a stopped container cannot be restarted; use 'run' for a new one, or 'service scale' for tasks",
     ),
-    ("status", "use 'info' for this node, or 'node ls' and 'service ls' for the cluster"),
+    ("status", "use 'shoal status' for the cluster, 'service ps' for tasks, or 'info' for this node"),
 ];
 
 /// Replaces clap's spelling-based suggestion where it would mislead.

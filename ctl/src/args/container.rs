@@ -1,7 +1,14 @@
 //! Arguments of the commands for this node's containers (`ps`, `stop`, `rm`, `wait`, `inspect`), and of
 //! `shoal container`, which groups all container commands as Docker does.
 
-use super::{Command, cp::CpArgs, exec::ExecArgs, list::ListArgs, run::RunArgs, views};
+use super::{
+    Command,
+    cp::CpArgs,
+    exec::ExecArgs,
+    list::{ListArgs, filter_keys},
+    run::RunArgs,
+    views,
+};
 use clap::{Args, Subcommand};
 
 /// Subcommands of `container`, each equivalent to a top-level command.
@@ -56,9 +63,9 @@ impl From<ContainerCommand> for Command {
 
 /// Options of `ps`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(docker_core::container::list::FILTERS)))]
 pub struct PsArgs {
-    /// Common list options. Filter keys: ancestor, exited, health, id, is-task, label, name, network, status,
-    /// volume.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Include stopped containers

@@ -1,6 +1,6 @@
 //! Arguments of `shoal image`, which manages the images of the connected node.
 
-use super::list::ListArgs;
+use super::list::{ListArgs, filter_keys};
 use clap::{Args, Subcommand};
 use std::path::PathBuf;
 
@@ -55,8 +55,9 @@ pub struct PullArgs {
 
 /// Options of `image ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::image::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: dangling, reference.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Do not truncate IDs

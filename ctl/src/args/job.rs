@@ -1,6 +1,9 @@
 //! Arguments of `shoal job`. A job is a service whose tasks run to completion.
 
-use super::{list::ListArgs, service::CreateArgs};
+use super::{
+    list::{ListArgs, filter_keys},
+    service::CreateArgs,
+};
 use clap::{Arg, Args, Subcommand};
 
 const RUNNING: &str = "\
@@ -46,8 +49,9 @@ fn shown_for_jobs(option: Arg) -> Arg {
 
 /// Options of `job ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::jobs::FILTERS)))]
 pub struct JobListArgs {
-    /// Common list options. Filter keys: id, label, name.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
 }

@@ -1,6 +1,11 @@
 //! Options shared by list and inspect commands.
 
-use clap::Args;
+use clap::{Arg, Args};
+
+/// Adds the accepted keys to the help of `--filter`.
+pub(super) fn filter_keys(keys: &'static [&'static str]) -> impl FnOnce(Arg) -> Arg {
+    move |arg| arg.help(format!("Filter the output (KEY=VALUE; repeatable). Keys: {}", keys.join(", ")))
+}
 
 /// Options of list commands that have no `--no-trunc`.
 #[derive(Debug, Args)]

@@ -1,6 +1,9 @@
 //! Arguments of `shoal network`. The networks `bridge`, `host` and `none` are predefined on every node.
 
-use super::{list::ListArgs, service::WaitArgs};
+use super::{
+    list::{ListArgs, filter_keys},
+    service::WaitArgs,
+};
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -80,8 +83,9 @@ pub struct CreateArgs {
 
 /// Options of `network ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::networks::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: dangling, driver, id, label, name, scope, type.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Do not truncate IDs

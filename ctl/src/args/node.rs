@@ -1,6 +1,6 @@
 //! Arguments of `shoal node`, which manages the nodes of the cluster.
 
-use super::list::{InspectArgs, ListArgs, TaskListArgs};
+use super::list::{InspectArgs, ListArgs, TaskListArgs, filter_keys};
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -28,8 +28,9 @@ pub enum NodeCommand {
 
 /// Options of `node ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::nodes::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: id, label, membership, name, node.label, role.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
 }
@@ -47,8 +48,9 @@ pub struct NodeInspectArgs {
 
 /// Options of `node ps`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::tasks::NODE_FILTERS)))]
 pub struct PsArgs {
-    /// Common task list options. Filter keys: desired-state, id, label, name.
+    /// Common task list options.
     #[command(flatten)]
     pub tasks: TaskListArgs,
     /// Node names or IDs

@@ -1,6 +1,6 @@
 //! Arguments of `shoal plugin`, which manages volume plugins. They run in containers on the connected node.
 
-use super::list::ListArgs;
+use super::list::{ListArgs, filter_keys};
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -49,8 +49,9 @@ pub struct InstallArgs {
 
 /// Options of `plugin ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::commands::plugin::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: capability, enabled.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Do not truncate descriptions

@@ -1,7 +1,7 @@
 //! Arguments of `shoal stack`, which deploys and removes the resources of Compose files as a unit.
 
 use super::{
-    list::{ListArgs, TaskListArgs},
+    list::{ListArgs, TaskListArgs, filter_keys},
     service::WaitArgs,
 };
 use clap::{Args, Subcommand};
@@ -117,16 +117,18 @@ pub struct ConfigArgs {
 
 /// Options of `stack ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::stacks::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: id, name.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
 }
 
 /// Options of `stack ps`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::tasks::SERVICE_FILTERS)))]
 pub struct PsArgs {
-    /// Common task list options. Filter keys: desired-state, id, name, node.
+    /// Common task list options.
     #[command(flatten)]
     pub tasks: TaskListArgs,
     /// Stack name or ID
@@ -135,8 +137,9 @@ pub struct PsArgs {
 
 /// Options of `stack services`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::services::FILTERS)))]
 pub struct ServicesArgs {
-    /// Common list options. Filter keys: id, label, mode, name.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Stack name or ID

@@ -1,6 +1,6 @@
 //! Arguments of `shoal volume`, which manages the volumes of the connected node.
 
-use super::list::ListArgs;
+use super::list::{ListArgs, filter_keys};
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -22,8 +22,9 @@ pub enum VolumeCommand {
 
 /// Options of `volume ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::commands::volume::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: dangling, driver, label, name.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
 }

@@ -251,7 +251,8 @@ fn disk_marks([high, low, pressure]: [Option<u8>; 3], problems: &mut Problems) -
     }
     if marks.collect_to > marks.collect_above {
         let high = marks.collect_above;
-        problems.add("--image-gc-low-threshold", format!("must not exceed the high threshold, which is {high}"));
+        problems
+            .add("--image-gc-low-threshold", format!("must not exceed the high threshold, which is {high}"));
     }
     marks
 }
@@ -284,9 +285,7 @@ fn pair(text: &str) -> Result<(String, String), String> {
 /// A registry, or a network of registries.
 fn insecure_registry(text: String) -> Result<String, String> {
     if text.contains('/') && text.parse::<IpNet>().is_err() {
-        return Err(format!(
-            "invalid registry `{text}`: expected HOST[:PORT], or a CIDR such as 10.0.0.0/8"
-        ));
+        return Err(format!("invalid registry `{text}`: expected HOST[:PORT], or a CIDR such as 10.0.0.0/8"));
     }
     Ok(text)
 }
@@ -295,10 +294,13 @@ fn insecure_registry(text: String) -> Result<String, String> {
 fn runtime(text: &str) -> Result<(String, PathBuf), String> {
     let (name, path) = text.split_once('=').unwrap_or((text, ""));
     let named = runtime_name(name).map_err(|error| error.to_string())?;
-    let name = named.ok_or_else(|| format!("`{name}` is reserved for the built-in runtime: choose another name"))?;
+    let name =
+        named.ok_or_else(|| format!("`{name}` is reserved for the built-in runtime: choose another name"))?;
     match Path::new(path) {
         path if path.is_absolute() => Ok((name, path.into())),
-        _ => Err(format!("invalid runtime `{text}`: expected NAME=PATH with an absolute path, such as runc=/usr/sbin/runc")),
+        _ => Err(format!(
+            "invalid runtime `{text}`: expected NAME=PATH with an absolute path, such as runc=/usr/sbin/runc"
+        )),
     }
 }
 

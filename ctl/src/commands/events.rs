@@ -78,7 +78,8 @@ impl Watch<'_> {
                 Err(status) if self.has_begun && is_lost(&status) => {
                     if nth == 1 {
                         let reason = quote::one_line(status.message());
-                        let note = format!("shoal: lost the connection to the managers; reconnecting: {reason}");
+                        let note =
+                            format!("shoal: lost the connection to the managers; reconnecting: {reason}");
                         self.session.printer.note(&note);
                     }
                     self.events = None;
@@ -119,8 +120,10 @@ impl Watch<'_> {
         let cluster = match self.client.control().watch_events(self.request).await {
             Ok(answer) => Some(answer.into_inner()),
             Err(status) if node.is_some() && status.code() == Code::FailedPrecondition => {
-                let note =
-                    format!("shoal: showing only events of this node's standalone containers: {}", status.message());
+                let note = format!(
+                    "shoal: showing only events of this node's standalone containers: {}",
+                    status.message()
+                );
                 self.session.printer.note(&note);
                 None
             }

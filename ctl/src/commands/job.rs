@@ -68,8 +68,10 @@ fn check(args: &RunArgs) -> Result<(), Problems> {
         problems.add("--rm", "removes the job after waiting for it to finish: add --wait");
     }
     if args.waits() && args.create.task.job_ttl.is_some() {
-        problems
-            .add("--job-ttl", "conflicts with --wait, as the job could be removed before its result is read: use --rm instead");
+        problems.add(
+            "--job-ttl",
+            "conflicts with --wait, as the job could be removed before its result is read: use --rm instead",
+        );
     }
     if args.waits() && args.create.task.schedule.schedule.is_some() {
         problems.add("--schedule", "cannot wait for a scheduled job: omit --wait");

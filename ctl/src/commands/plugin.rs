@@ -18,7 +18,8 @@ use proto::wire::{
     ListPluginsRequest, PluginPrivilege, RemovePluginRequest, SetPluginRequest,
 };
 
-const FILTERS: &[&str] = &["capability", "enabled"];
+/// The keys that `--filter` accepts.
+pub const FILTERS: &[&str] = &["capability", "enabled"];
 
 /// Carries a command out.
 pub async fn run(session: &Session, command: PluginCommand) -> Result<(), CliError> {

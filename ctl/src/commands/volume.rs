@@ -14,7 +14,8 @@ use proto::{
 };
 use tonic::{Code, Status};
 
-const FILTERS: &[&str] = &["dangling", "driver", "label", "name"];
+/// The keys that `--filter` accepts.
+pub const FILTERS: &[&str] = &["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: &[&str] = &["label", "label!"];
 
 /// Carries a command out.
@@ -88,9 +89,7 @@ async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
         unused(all(session).await?, &filters).partition(|volume| args.all || is_anonymous(volume));
     if !spared.is_empty() {
         let names: Vec<&str> = spared.iter().map(|volume| volume.name.as_str()).collect();
-        session
-            .printer
-            .note(&format!("named volumes are kept unless --all is set: {}", names.join(", ")));
+        session.printer.note(&format!("named volumes are kept unless --all is set: {}", names.join(", ")));
     }
     if !args.force {
         let names: Vec<&str> = found.iter().map(|volume| volume.name.as_str()).collect();

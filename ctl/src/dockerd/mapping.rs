@@ -45,10 +45,8 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         match given.get_mut(name) {
             None => drop(given.insert(name, values)),
             Some(all) if name == "add-runtime" => all.append(&mut values),
-            Some(_) => problems.add(
-                format!("--{name}"),
-                "is set both as a flag and in the configuration file: remove one",
-            ),
+            Some(_) => problems
+                .add(format!("--{name}"), "is set both as a flag and in the configuration file: remove one"),
         }
     }
     for opt in OPTIONS {

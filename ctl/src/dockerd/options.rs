@@ -49,8 +49,10 @@ const fn known_as(short: Option<char>, key: &'static str, opt: Opt) -> Opt {
     Opt { short, key, ..opt }
 }
 
-const NO_BRIDGE: &str = "there is no configurable default bridge: use 'docker network create' for networks with custom subnets";
-const RULES: &str = "networks and published ports use separate nftables tables, which do not override other firewall rules";
+const NO_BRIDGE: &str =
+    "there is no configurable default bridge: use 'docker network create' for networks with custom subnets";
+const RULES: &str =
+    "networks and published ports use separate nftables tables, which do not override other firewall rules";
 const OF_SERVICES: &str = "set it per service, with the option of the same name";
 const OVERLAY: &str = "images are always mounted with overlayfs";
 const PULLS: &str = "images are pulled layer by layer, with retries";

@@ -25,8 +25,7 @@ pub const LISTING: Listing = Listing {
 /// The rows, first that of this machine's own daemon.
 pub fn rows(contexts: &[Context], current: Option<&str>) -> Vec<Row> {
     let mark = |is_current: bool| if is_current { "*" } else { "" };
-    let own =
-        [NO_CONTEXT, mark(current.is_none()), "(local daemon)", "", "", ""].map(str::to_owned);
+    let own = [NO_CONTEXT, mark(current.is_none()), "(local daemon)", "", "", ""].map(str::to_owned);
     let others = contexts.iter().map(|context| {
         let ends_at = context.ends_at().and_then(|at| at.duration_since(UNIX_EPOCH).ok());
         let ends_at = ends_at.and_then(|at| i64::try_from(at.as_millis()).ok());

@@ -65,7 +65,9 @@ fn reason(task: &Task, all: &[Task]) -> String {
             let status = tasks::status(heir);
             format!("stays until its replacement is running; replacement status: {}", status.message)
         }
-        None => "is waiting for more tasks of its service to run (--min-available, --update-parallelism)".into(),
+        None => {
+            "is waiting for more tasks of its service to run (--min-available, --update-parallelism)".into()
+        }
     }
 }
 

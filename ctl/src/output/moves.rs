@@ -13,8 +13,7 @@ pub const LISTING: Listing = Listing {
 };
 
 /// What is said where no task would be moved.
-pub const NONE: &str =
-    "Nothing to move: tasks are spread as evenly as constraints, capacity, volumes and --min-available allow.";
+pub const NONE: &str = "Nothing to move: tasks are spread as evenly as constraints, capacity, volumes and --min-available allow.";
 
 /// A row for each move, in the order in which they are made.
 pub fn rows(moves: &[TaskMove]) -> Vec<Row> {

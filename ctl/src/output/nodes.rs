@@ -59,8 +59,10 @@ pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     problems.take_all("--filter role", filters.values("role").iter().map(|word| choice::role(word)));
     for word in filters.values("membership") {
         if !["accepted", "pending"].contains(&word.as_str()) {
-            problems
-                .add("--filter membership", format!("invalid membership `{word}`: expected accepted or pending"));
+            problems.add(
+                "--filter membership",
+                format!("invalid membership `{word}`: expected accepted or pending"),
+            );
         }
     }
 }

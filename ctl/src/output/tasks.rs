@@ -47,7 +47,10 @@ pub fn check_filters(filters: &Filters, problems: &mut Problems) {
     for word in filters.values("desired-state") {
         if !DESIRED_WORDS.contains(&word.as_str()) {
             let choices = DESIRED_WORDS.join(", ");
-            problems.add("--filter desired-state", format!("invalid desired state `{word}`: expected one of {choices}"));
+            problems.add(
+                "--filter desired-state",
+                format!("invalid desired state `{word}`: expected one of {choices}"),
+            );
         }
     }
 }
@@ -238,7 +241,7 @@ taskpending0   web.10      nginx:1.27             Running         Pending 3 minu
     fn a_task_that_made_room_says_for_whom() {
         let mut task = fixtures::task("taskold", "1", TaskState::Shutdown);
         task.preempted_by = Some(Preemptor { task_id: "x".into(), name: "db.1".into() });
-        assert_eq!(reason(&task), "made room for db.1");
+        assert_eq!(reason(&task), "preempted by db.1");
         task.status.as_mut().unwrap().error = "task: non-zero exit (143)".into();
         assert_eq!(reason(&task), "task: non-zero exit (143)");
     }

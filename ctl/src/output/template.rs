@@ -51,7 +51,8 @@ pub fn parse(source: &str, target: Target) -> Result<Parsed, FormatError> {
 pub fn execute(Parsed { template, source }: &Parsed, object: &Value) -> Result<String, FormatError> {
     template.execute_to_string(object).map_err(|error| match error {
         TemplateError::MissingKey { key } => {
-            let (place, fields) = place_of(&key, source, object).unwrap_or(("at the top level".to_owned(), object));
+            let (place, fields) =
+                place_of(&key, source, object).unwrap_or(("at the top level".to_owned(), object));
             let known: Vec<&str> = match fields {
                 Value::Map(fields) => fields.keys().map(AsRef::as_ref).collect(),
                 _ => Vec::new(),
@@ -158,10 +159,7 @@ mod tests {
         for source in ["{{.Spec.Nope}}", "{{.ID}}: {{json .Spec.Nope.Deeper}}", "{{with .Spec.Nope}}x{{end}}"]
         {
             let error = run(source).unwrap_err().to_string();
-            assert_eq!(
-                error, "--format: unknown field `Nope`; available in .Spec: Labels, Name",
-                "{source}"
-            );
+            assert_eq!(error, "--format: unknown field `Nope`; available in .Spec: Labels, Name", "{source}");
         }
         assert!(run("{{.ID").unwrap_err().to_string().starts_with("--format: template: "));
     }

@@ -9,14 +9,10 @@ use std::net::IpAddr;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScopeError {
     /// Less far than all networks of the driver.
-    #[error(
-        "`{0}` networks span all nodes: omit --scope, or use the bridge driver for a node-local network"
-    )]
+    #[error("`{0}` networks span all nodes: omit --scope, or use the bridge driver for a node-local network")]
     Spans(String),
     /// Further than any network of the driver.
-    #[error(
-        "`{0}` networks are node-local: omit --scope, or use the overlay driver to span all nodes"
-    )]
+    #[error("`{0}` networks are node-local: omit --scope, or use the overlay driver to span all nodes")]
     Local(String),
     /// No such scope.
     #[error("invalid scope `{0}`: expected swarm, or local with --driver bridge")]

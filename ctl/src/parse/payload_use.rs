@@ -21,9 +21,7 @@ pub enum PayloadUseError {
     #[error("`{0}` has no source: add source=NAME")]
     NoSource(String),
     /// Not the number of a user or group.
-    #[error(
-        "invalid {key} `{value}`: names cannot be resolved outside the image, so use the numeric ID"
-    )]
+    #[error("invalid {key} `{value}`: names cannot be resolved outside the image, so use the numeric ID")]
     Number {
         /// The option.
         key: String,

@@ -36,7 +36,9 @@ pub enum PublishError {
     #[error("unknown publish option `{0}`: expected published, target, protocol, mode, host-ip or traffic")]
     Unknown(String),
     /// No such choice of tasks.
-    #[error("invalid traffic policy `{0}`: expected cluster, or local-first (prefer tasks on the receiving node)")]
+    #[error(
+        "invalid traffic policy `{0}`: expected cluster, or local-first (prefer tasks on the receiving node)"
+    )]
     Traffic(String),
     /// No such mode.
     #[error("invalid publish mode `{0}`: expected host or ingress")]
@@ -226,7 +228,7 @@ mod tests {
             ("0", "from 1 to 65535"),
             ("65536", "from 1 to 65535"),
             ("+80", "from 1 to 65535"),
-            ("eth0:80:80", "`eth0` is not an address of a node"),
+            ("eth0:80:80", "invalid host IP `eth0`"),
             ("fd00::5:80:80", "in brackets"),
             ("[fd00::5", "in brackets"),
             ("[::1]:80:80", "use 127.0.0.1"),

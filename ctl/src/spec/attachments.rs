@@ -65,8 +65,7 @@ pub fn edit(args: &UpdateArgs, ids: &NetworkIds, task: &mut TaskSpec, problems: 
     }
     let alone = !own.is_empty() || task.network() != TaskNetwork::Node;
     if own.len() > 1 || alone && !task.attachments.is_empty() {
-        let message =
-            "bridge, host and none cannot be combined with other networks: remove the service's other networks with --network-rm";
+        let message = "bridge, host and none cannot be combined with other networks: remove the service's other networks with --network-rm";
         problems.add(ADD, message);
     }
 }
@@ -175,7 +174,10 @@ mod tests {
             ("--network-add host --network-add none", TaskSpec::default()),
         ] {
             let said = edited(line, task).unwrap_err();
-            assert!(said.starts_with("--network-add: bridge, host and none cannot be combined"), "{line}: {said}");
+            assert!(
+                said.starts_with("--network-add: bridge, host and none cannot be combined"),
+                "{line}: {said}"
+            );
         }
         let said = edited("--network-rm bridge", TaskSpec::default()).unwrap_err();
         assert!(said.starts_with("--network-rm: containers use bridge"), "{said}");

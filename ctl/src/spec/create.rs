@@ -167,17 +167,17 @@ mod tests {
         .unwrap_err();
         let expected = "\
 --mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job
---replicas: `x` is not a count: write a whole number from 0 to 4294967295
+--replicas: `x` is not a count: expected an integer from 0 to 4294967295
 --endpoint-mode: invalid value `rr`: expected one of vip, dnsrr
 --update-delay: invalid duration `5`: expected numbers with units, such as 1m30s, 1.5h or 500ms
 --stop-signal: `NOPE` is not a signal: use a name such as SIGTERM or QUIT, or a number from 1 to 64
---limit-memory: `64x` is not a size: write a number with b, k, m, g or t, such as 64m or 1.5g
+--limit-memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g
 --restart-condition: invalid value `always`: expected one of none, on-failure, any
---log-opt: `a` is not a log option: write NAME=VALUE, such as max-size=10m
+--log-opt: `a` is not a log option: expected NAME=VALUE, such as max-size=10m
 --name: `-web-` is not a valid name: use letters, digits, `-` and `_`, beginning and ending with a letter or digit, at most 63 characters
 --label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
 --publish: invalid protocol `dccp`: expected tcp, udp or sctp
---constraint: constraint `node.role=manager` has no operator: write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >
+--constraint: constraint `node.role=manager` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >
 --network: bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks
 IMAGE: image name `Nginx` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
 --env-file: cannot read gone.env: entity not found; specify a file of NAME=VALUE lines

@@ -34,13 +34,10 @@ fn read(text: &str) -> Result<wire::ImageUpdates, String> {
     };
     // The managers take nothing for the default.
     if interval_ms == Some(0) {
-        return Err(
-            "the polling interval must be greater than 0s: use 5m, or omit the value".into(),
-        );
+        return Err("the polling interval must be greater than 0s: use 5m, or omit the value".into());
     }
     if !tags.is_empty() {
-        let wrong =
-            |error: TagRangeError| format!("{error}, or a polling interval such as 10m");
+        let wrong = |error: TagRangeError| format!("{error}, or a polling interval such as 10m");
         tags.parse::<TagRange>().map_err(wrong)?;
     }
     Ok(wire::ImageUpdates { interval_ms: interval_ms.unwrap_or_default(), tags: tags.to_owned() })
@@ -93,7 +90,7 @@ mod tests {
         for (option, says) in [
             ("--follow-image=0", "--follow-image: the polling interval must be greater than 0s"),
             ("--follow-image=1.x,0", "--follow-image: the polling interval must be greater than 0s"),
-            ("--follow-image=often", "`often` is not a range of versions"),
+            ("--follow-image=often", "`often` is not a version range"),
         ] {
             let refused = applied(option).unwrap_err();
             assert!(refused.contains(says), "{option}: {refused}");

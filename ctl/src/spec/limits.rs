@@ -64,7 +64,9 @@ fn swappiness(text: &str) -> Result<Option<u32>, String> {
         NONE => Ok(None),
         _ => known().map(|number| Some(number.into())).ok_or_else(|| {
             let shown: String = text.chars().take(40).collect();
-            format!("invalid swappiness `{shown}`: expected a number from 0 to 100, or -1 for the node's setting")
+            format!(
+                "invalid swappiness `{shown}`: expected a number from 0 to 100, or -1 for the node's setting"
+            )
         }),
     }
 }

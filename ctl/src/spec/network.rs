@@ -163,21 +163,18 @@ NETWORK: `front_` is not a valid name: use letters, digits, `-` and `_`, beginni
 --gateway: 10.7.0.1 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
 --ip-range: 10.5.0.0/16 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
 --opt: encryption of traffic between nodes is not supported yet: omit `encrypted` if the underlying network is trusted with plaintext
---opt: mtu: `big` is not a count: write a whole number from 0 to 4294967295
+--opt: mtu: `big` is not a count: expected an integer from 0 to 4294967295
 --label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
---subnet: 10.6.0.1/24 has bits set beyond its prefix: use 10.6.0.0/24
---opt mtu: 60 is out of range: use 68 to 65465, or 1280 at least with IPv6
---opt parent: a macvlan network is on a link of the nodes: name it, such as parent=eth1";
+--subnet: 10.6.0.1/24 has host bits set: use 10.6.0.0/24
+--opt mtu: 60 is out of range: use 68 to 65465, and at least 1280 with IPv6
+--opt parent: a macvlan network requires a parent interface, such as parent=eth1";
         assert_eq!(problems.to_string(), expected);
     }
 
     #[test]
     fn an_address_without_its_subnet_is_refused() {
         let said = |line: &str| created(line).unwrap_err().to_string();
-        assert_eq!(
-            said("--gateway 10.5.0.1 front"),
-            "--gateway: 10.5.0.1 requires a subnet: add --subnet"
-        );
+        assert_eq!(said("--gateway 10.5.0.1 front"), "--gateway: 10.5.0.1 requires a subnet: add --subnet");
         assert_eq!(
             said("--subnet 10.5.0.0/24 --gateway 10.5.0.1 --gateway 10.5.0.2 front"),
             "--gateway: 10.5.0.2 conflicts with 10.5.0.1 in subnet 10.5.0.0/24: specify only one"

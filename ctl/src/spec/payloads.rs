@@ -57,10 +57,8 @@ pub fn new_content(kind: PayloadKind, args: &UpdateArgs, read: ReadContent) -> R
     let (roll, signal) = roll(&args.roll, &mut problems);
     edit_labels(&mut wire::PayloadSpec::default(), args, &mut problems);
     if args.file.is_none() && args.label_add.is_empty() && args.label_rm.is_empty() {
-        problems.add(
-            "FILE",
-            "nothing to change: specify a file with the new content, or - for standard input",
-        );
+        problems
+            .add("FILE", "nothing to change: specify a file with the new content, or - for standard input");
     }
     if args.file.is_none() && roll != Roll::Restart {
         problems.add("--roll", "requires new content: specify a file, or omit this option");
@@ -186,9 +184,12 @@ mod tests {
         let options: Vec<&str> = refused.lines().filter_map(|line| line.split(": ").next()).collect();
         assert_eq!(options, ["--label", "NAME", "--template-driver", "FILE"]);
         let refused = created("secret create key large").unwrap_err();
-        assert!(refused.contains("it has 512000 bytes, and a secret has less than 512000"), "{refused}");
+        assert!(
+            refused.contains("content has 512000 bytes, but a secret must be smaller than 512000"),
+            "{refused}"
+        );
         let refused = created("config create --template-driver golang site site.conf").unwrap_err();
-        assert!(refused.starts_with("FILE: line 2 has an expression that is not known"), "{refused}");
+        assert!(refused.starts_with("FILE: line 2 has an unknown expression"), "{refused}");
     }
 
     #[test]

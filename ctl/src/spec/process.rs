@@ -9,7 +9,8 @@ pub fn apply(args: &ProcessArgs, container: &mut wire::ContainerSpec, problems: 
     container.tty = args.tty.unwrap_or(container.tty);
     container.stdin_open = args.interactive.unwrap_or(container.stdin_open);
     if args.credential_spec.is_some() {
-        problems.add("--credential-spec", "applies only to Windows containers, which are not supported: omit it");
+        problems
+            .add("--credential-spec", "applies only to Windows containers, which are not supported: omit it");
     }
     // Docker's name for what Linux has anyway.
     if args.isolation.as_ref().is_some_and(|isolation| !matches!(isolation.as_str(), "" | "default")) {
@@ -36,6 +37,9 @@ mod tests {
         };
         apply(&windows, &mut container, &mut problems);
         assert!(!container.init && container.tty);
-        assert!(problems.0.len() == 2 && problems.to_string().contains("only to Windows containers"), "{problems}");
+        assert!(
+            problems.0.len() == 2 && problems.to_string().contains("only to Windows containers"),
+            "{problems}"
+        );
     }
 }

@@ -73,9 +73,7 @@ fn name(names: &[String], task: &mut TaskSpec, problems: &mut Problems) {
     match task.attachments.first_mut() {
         Some(first) => first.aliases.extend(names.iter().map(Alias::to_string)),
         None if names.is_empty() => {}
-        None => {
-            problems.add("--network-alias", "aliases require a cluster network: add --network NETWORK")
-        }
+        None => problems.add("--network-alias", "aliases require a cluster network: add --network NETWORK"),
     }
 }
 
@@ -156,7 +154,7 @@ mod tests {
         assert_eq!(container("--entrypoint '' nginx sh -c x").unwrap(), ("sh -c x".into(), String::new()));
         assert_eq!(container("--entrypoint 'sh -c' nginx x").unwrap(), ("sh -c".into(), "x".into()));
         let refused = container("--entrypoint '' nginx").unwrap_err().to_string();
-        assert!(refused.starts_with("--entrypoint: ") && refused.contains("behind the image"), "{refused}");
+        assert!(refused.starts_with("--entrypoint: ") && refused.contains("after the image"), "{refused}");
     }
 
     #[test]

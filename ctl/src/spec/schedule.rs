@@ -75,7 +75,8 @@ pub fn check_labels(args: &TaskArgs, labels: &HashMap<String, String>, problems:
         ("--no-follow-image", image.no_follow_image && queries == Some(true), QUERY_REGISTRY),
     ] {
         if is_in_vain {
-            let message = format!("is controlled by label {label}: change that label, or remove label {ENABLE}");
+            let message =
+                format!("is controlled by label {label}: change that label, or remove label {ENABLE}");
             problems.add(option, message);
         }
     }

@@ -208,10 +208,7 @@ fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut P
         log.named = true;
     }
     if log.driver() == wire::LogDriver::None && !args.log_opt.is_empty() {
-        problems.add(
-            "--log-opt",
-            "conflicts with log driver none, which stores no output: omit one of them",
-        );
+        problems.add("--log-opt", "conflicts with log driver none, which stores no output: omit one of them");
     }
     for option in &args.log_opt {
         problems.take("--log-opt", log_options::apply(option, log));

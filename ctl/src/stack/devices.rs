@@ -74,9 +74,12 @@ mod tests {
             assert_eq!(asked(&service).as_deref(), Ok(expected), "{service}");
         }
         for (device, says) in [
-            ("capabilities: [tpu]", "no driver is known for devices that can `tpu`"),
+            ("capabilities: [tpu]", "no known driver for device capability `tpu`"),
             ("count: 1, device_ids: ['0'], capabilities: [gpu]", "remove one of them"),
-            ("count: many, capabilities: [gpu]", "devices[0].count: invalid generic resource `nvidia.com/gpu=many`"),
+            (
+                "count: many, capabilities: [gpu]",
+                "devices[0].count: invalid generic resource `nvidia.com/gpu=many`",
+            ),
         ] {
             let refused = asked(&reserved(device)).unwrap_err();
             assert!(refused.contains(says), "{refused}");

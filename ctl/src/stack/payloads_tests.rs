@@ -159,9 +159,9 @@ configs:
         "f.yml:8:15: secrets.key.file: cannot read gone.pem: ",
         "f.yml:9:24: secrets.token.environment: variable NOPE is not set",
         "f.yml:10:19: secrets.said.content: inline content is not allowed for a secret",
-        "f.yml:12:19: configs.site.content: line 2 has an expression that is not known",
+        "f.yml:12:19: configs.site.content: line 2 has an unknown expression",
         "f.yml:13:17: configs.empty.file: the content is empty: a config must have at least one byte",
-        "f.yml:14:38: configs.odd.template_driver: `jinja` is not known: use golang",
+        "f.yml:14:38: configs.odd.template_driver: unknown template driver `jinja`: use golang",
         "f.yml:15:3: configs.a b: `shop_a b` is not a valid name",
     ];
     assert_eq!(errors.len(), begins.len(), "{errors:#?}");
@@ -180,7 +180,7 @@ configs:
     );
     assert!(
         errors[1].contains("services.web.configs")
-            && errors[1].contains("`/site` of `shop_other` is given twice"),
+            && errors[1].contains("duplicate target `/site` for `shop_other`"),
         "{errors:#?}"
     );
 }

@@ -207,7 +207,10 @@ services:
         "services: {web: {image: x, devices: [{source: /dev/sda, permissions: r}], pid: 'service:db'}}";
     let (_, errors, _) = shop_of("f.yml", &[("f.yml", devices)]);
     assert_eq!(errors.len(), 1, "{errors:?}");
-    assert!(errors[0].contains("services.web.pid: `service:db` would be another container's"), "{errors:?}");
+    assert!(
+        errors[0].contains("services.web.pid: `service:db` is not supported, because the other container"),
+        "{errors:?}"
+    );
 }
 
 #[test]
@@ -328,13 +331,13 @@ networks:
         errors,
         [
             "f.yml:4:12: services.web.image: image name `Nginx` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts",
-            "f.yml:5:24: services.web.stop_grace_period: this must be a text, and is a number: put it in quotes",
+            "f.yml:5:24: services.web.stop_grace_period: expected a string, got a number: put it in quotes",
             "f.yml:6:26: services.web.cap_add[1]: `NO SUCH` is not a capability: use a name such as NET_ADMIN or SYS_TIME, or ALL",
             "f.yml:7:18: services.web.working_dir: `srv` must be an absolute path, such as /app",
             "f.yml:8:24: services.web.ports[1]: invalid port `99999`: expected a number from 1 to 65535",
             "f.yml:10:13: services.web.deploy.mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job",
-            "f.yml:11:52: services.web.deploy.placement.constraints[1]: constraint `node.role=manager` has no operator: write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >",
-            "f.yml:12:36: services.web.deploy.resources.limits.memory: `64x` is not a size: write a number with b, k, m, g or t, such as 64m or 1.5g",
+            "f.yml:11:52: services.web.deploy.placement.constraints[1]: constraint `node.role=manager` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >",
+            "f.yml:12:36: services.web.deploy.resources.limits.memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g",
             "f.yml:13:39: services.web.deploy.update_config.failure_action: invalid value `panic`: expected one of pause, continue, rollback",
             "f.yml:14:3: services.noimage: an image is required: add image: NAME (building images is not supported)",
             "f.yml:17:38: networks.default.ipam.config[0].subnet: invalid subnet `10.0.0.0`: expected ADDRESS/PREFIX, such as 10.0.9.0/24",

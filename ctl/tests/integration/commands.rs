@@ -73,7 +73,7 @@ async fn wrong_options_are_all_told_and_nothing_is_sent() {
     let ran = fake.shoal(&["service", "update", "--limit-cpu", "half", "--replicas", "x", "web"]).await;
     let expected = "\
 shoal: error: 2 options are invalid:
-  --replicas: `x` is not a count: write a whole number from 0 to 4294967295
+  --replicas: `x` is not a count: expected an integer from 0 to 4294967295
   --limit-cpu: invalid CPU count `half`: expected a decimal number, such as 0.5 or 2
 ";
     assert_eq!(ran, failed(expected, 2));
@@ -294,8 +294,7 @@ async fn a_worker_says_where_to_ask() {
 async fn what_the_managers_refuse_is_told_line_by_line() {
     let refusal = Some(Status::invalid_argument("--hostname: too long\n--workdir: not absolute"));
     let fake = Fake::start(Script { refusal, ..script() });
-    let expected =
-        "shoal: error: the managers rejected the request:\n  --hostname: too long\n  --workdir: not absolute\n";
+    let expected = "shoal: error: the managers rejected the request:\n  --hostname: too long\n  --workdir: not absolute\n";
     assert_eq!(fake.shoal(&["service", "create", "nginx"]).await, failed(expected, 1));
 }
 

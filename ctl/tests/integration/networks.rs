@@ -63,7 +63,7 @@ async fn wrong_options_are_all_told_and_nothing_is_created() {
     let expected = "\
 shoal: error: 2 options are invalid:
   --gateway: 10.0.9.1 requires a subnet: add --subnet
-  --driver: there is no driver `weave`: use overlay, bridge or macvlan
+  --driver: unknown driver `weave`: use overlay, bridge or macvlan
 ";
     assert_eq!(ran, printed("", expected, 2));
     assert!(fake.script().calls.is_empty());
@@ -133,7 +133,10 @@ async fn a_service_is_connected_and_disconnected_by_name() {
     let added = NetworkAttachment { network: network("back", &[]).id, aliases: vec!["shop".into()] };
     assert_eq!(attachments(&fake), [in_front(&["www"]), vec![added.clone()]].concat());
     let twice = fake.shoal(&["network", "connect", "-d", "back", "web"]).await;
-    assert!(twice.status != 0 && twice.stderr.contains("is already connected to network `back`"), "{twice:?}");
+    assert!(
+        twice.status != 0 && twice.stderr.contains("is already connected to network `back`"),
+        "{twice:?}"
+    );
     assert_eq!(fake.shoal(&["network", "disconnect", "-d", "front", "web"]).await, printed("", "", 0));
     assert_eq!(attachments(&fake), [added]);
     let ran = fake.shoal(&["network", "disconnect", "-d", "front", "web"]).await;

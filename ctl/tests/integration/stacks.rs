@@ -76,7 +76,7 @@ services:
 ";
     assert_eq!(stdout, expected);
     let stderr = String::from_utf8(output.stderr).unwrap();
-    assert!(stderr.contains("compose.yaml:7:5: services.web.attach: not honoured: "), "{stderr}");
+    assert!(stderr.contains("compose.yaml:7:5: services.web.attach: ignored: "), "{stderr}");
     assert!(fake.script().calls.is_empty(), "nobody was asked");
     let mut as_written = fake.command(&["stack", "config", "--skip-interpolation"]);
     let output = as_written.current_dir(folder.path()).output().await.unwrap();
@@ -138,7 +138,7 @@ async fn everything_that_is_wrong_is_told_and_nothing_is_sent() {
     let expected = "\
 shoal: error: the Compose files have 5 errors:
   /a.yml:2:3: services.web: an image is required: add image: NAME (building images is not supported)
-  /a.yml:2:9: services.web.imge: there is no such key: did you mean image?
+  /a.yml:2:9: services.web.imge: unknown key: did you mean image?
   /a.yml:3:15: services.db.image: image name `DB` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
   /a.yml:3:28: services.db.restart: invalid value `maybe`: expected no, always, on-failure, on-failure:ATTEMPTS or unless-stopped
   STACK: a stack name is required: pass one, or set name: in the Compose file

@@ -75,9 +75,7 @@ pub(super) fn autoscale(
     let wire = wire?;
     let mut wrong = |what: String| problems.add(OPTION, what);
     if !matches!(mode, ServiceMode::Replicated { .. }) {
-        wrong(
-            "only replicated services can be autoscaled: remove the option".into(),
-        );
+        wrong("only replicated services can be autoscaled: remove the option".into());
     }
     let idle = Some(Duration::from_millis(wire.idle_ms)).filter(|idle| !idle.is_zero());
     if idle.is_some_and(|idle| idle < IDLE_MIN) {
@@ -147,8 +145,7 @@ pub(super) fn autoscale(
     let schedules = schedules(wire.schedules, max, problems);
     let tolerance = wire.tolerance_percent.unwrap_or(TOLERANCE_PERCENT);
     if tolerance >= 100 {
-        problems
-            .add(OPTION, format!("tolerance={tolerance} is too high: must be less than 100"));
+        problems.add(OPTION, format!("tolerance={tolerance} is too high: must be less than 100"));
     }
     let up = scaling_pace::read(wire.up, ScalingPace::UP, problems);
     let down = scaling_pace::read(wire.down, ScalingPace::DOWN, problems);
@@ -158,7 +155,10 @@ pub(super) fn autoscale(
 /// Reads when the bounds are higher than between `min` and `max`.
 fn schedules(wires: Vec<wire::ScheduledBounds>, max: u32, problems: &mut Problems) -> Vec<ScheduledBounds> {
     if wires.len() > SCHEDULES_MAX {
-        problems.add(SCHEDULE_OPTION, format!("too many schedules ({}): the limit is {SCHEDULES_MAX}", wires.len()));
+        problems.add(
+            SCHEDULE_OPTION,
+            format!("too many schedules ({}): the limit is {SCHEDULES_MAX}", wires.len()),
+        );
     }
     wires.into_iter().filter_map(|wire| schedule(wire, max, problems)).collect()
 }
@@ -204,7 +204,8 @@ fn query(wire: wire::MetricQuery, problems: &mut Problems) -> Option<MetricQuery
         url.strip_prefix("http://").or(url.strip_prefix("https://")).is_some_and(|rest| !rest.is_empty())
     };
     if !is_web(&url) {
-        problems.add(OPTION, "url must be the URL of a Prometheus server, such as http://prometheus.lan:9090");
+        problems
+            .add(OPTION, "url must be the URL of a Prometheus server, such as http://prometheus.lan:9090");
     }
     if url.contains(['?', '#']) {
         problems.add(
@@ -225,16 +226,11 @@ fn query(wire: wire::MetricQuery, problems: &mut Problems) -> Option<MetricQuery
     if login.len() > LOGIN_BYTES_MAX || login.contains(char::is_control) {
         problems.add(
             OPTION,
-            format!(
-                "login must be USER:PASSWORD or a token, on one line of at most {LOGIN_BYTES_MAX} bytes"
-            ),
+            format!("login must be USER:PASSWORD or a token, on one line of at most {LOGIN_BYTES_MAX} bytes"),
         );
     }
     if !(target.is_finite() && target > 0.0) {
-        problems.add(
-            OPTION,
-            "target must be greater than 0: it is the target query value per task",
-        );
+        problems.add(OPTION, "target must be greater than 0: it is the target query value per task");
     }
     let url = bounds::text(OPTION, url, problems)?;
     let query = bounds::text(OPTION, query, problems);
@@ -370,9 +366,15 @@ mod tests {
                 wire::Autoscale { query: Some(query("prometheus:9090", 1.0)), ..good.clone() },
                 "such as http://",
             ),
-            (wire::Autoscale { query: Some(query("http://p/?a=b", 1.0)), ..good.clone() }, "everything from `?`"),
+            (
+                wire::Autoscale { query: Some(query("http://p/?a=b", 1.0)), ..good.clone() },
+                "everything from `?`",
+            ),
             (wire::Autoscale { query: Some(query("http://p/#graph", 1.0)), ..good.clone() }, "or `#`"),
-            (wire::Autoscale { query: Some(query("http://p", f64::NAN)), ..good.clone() }, "target must be greater than 0"),
+            (
+                wire::Autoscale { query: Some(query("http://p", f64::NAN)), ..good.clone() },
+                "target must be greater than 0",
+            ),
             (
                 wire::Autoscale { query: Some(query("http://me:secret@p/x", 1.0)), ..good.clone() },
                 "set login=USER:PASSWORD",

@@ -27,8 +27,10 @@ pub const SPAN_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 /// Notes a list whose texts together are too large.
 pub(super) fn total(option: &str, bytes: usize, problems: &mut Problems) {
     if bytes > TEXTS_BYTES_MAX {
-        problems
-            .add(option, format!("total size is {bytes} bytes: must be at most {} KiB", TEXTS_BYTES_MAX >> 10));
+        problems.add(
+            option,
+            format!("total size is {bytes} bytes: must be at most {} KiB", TEXTS_BYTES_MAX >> 10),
+        );
     }
 }
 
@@ -81,8 +83,7 @@ pub(super) fn labels(
     problems: &mut Problems,
 ) -> BTreeMap<String, String> {
     if let Some(value) = labels.get("") {
-        problems
-            .add(option, format!("a label needs a name: use NAME=VALUE instead of `={}`", shown(value)));
+        problems.add(option, format!("a label needs a name: use NAME=VALUE instead of `={}`", shown(value)));
     }
     total(option, labels.iter().map(|(name, value)| name.len() + value.len()).sum(), problems);
     labels.into_iter().collect()

@@ -69,10 +69,13 @@ pub(super) fn confinement(wire: wire::Confinement, problems: &mut Problems) -> C
             problems
                 .add("--shm-size", format!("{bytes} bytes is too small: must be at least {SHM_BYTES_MIN}"));
         }
-        (Some(_), IpcNamespace::Host) => problems
-            .add("--shm-size", "conflicts with --ipc host, which uses the node's /dev/shm: remove one of them"),
+        (Some(_), IpcNamespace::Host) => problems.add(
+            "--shm-size",
+            "conflicts with --ipc host, which uses the node's /dev/shm: remove one of them",
+        ),
         (Some(_), IpcNamespace::None) => {
-            problems.add("--shm-size", "conflicts with --ipc none, which mounts no /dev/shm: remove one of them");
+            problems
+                .add("--shm-size", "conflicts with --ipc none, which mounts no /dev/shm: remove one of them");
         }
         _ => {}
     }
@@ -83,14 +86,13 @@ pub(super) fn confinement(wire: wire::Confinement, problems: &mut Problems) -> C
 pub(super) fn check_container(container: &ContainerSpec, problems: &mut Problems) {
     let Confinement { host_uts, ipc, runtime, .. } = &container.confinement;
     if let (true, Some(runtime)) = (container.init, runtime) {
-        problems.add(
-            "--init",
-            format!("not supported by runtime `{runtime}`: remove --init or --runtime"),
-        );
+        problems.add("--init", format!("not supported by runtime `{runtime}`: remove --init or --runtime"));
     }
     if *host_uts && container.hostname.is_some() {
-        problems
-            .add("--hostname", "conflicts with --uts host, which uses the node's hostname: remove one of them");
+        problems.add(
+            "--hostname",
+            "conflicts with --uts host, which uses the node's hostname: remove one of them",
+        );
     }
     let own = container.sysctls.iter().find(|setting| !setting.is_of_network());
     if let (IpcNamespace::Host, Some(setting)) = (ipc, own) {
@@ -119,13 +121,17 @@ pub(super) fn check_address(
         ServiceMode::Global | ServiceMode::GlobalJob => false,
     };
     if !is_one {
-        problems.add(OPTION, "multiple tasks would have the same MAC address: use one replica, or remove the option");
+        problems.add(
+            OPTION,
+            "multiple tasks would have the same MAC address: use one replica, or remove the option",
+        );
     }
     if rollouts.iter().any(|config| config.order == RolloutOrder::StartFirst) {
         problems.add(OPTION, "with start-first, two tasks would have the same MAC address: use stop-first");
     }
     if task.network != TaskNetwork::Node {
-        problems.add(OPTION, "conflicts with --network host or none: the container has no interface of its own");
+        problems
+            .add(OPTION, "conflicts with --network host or none: the container has no interface of its own");
     }
 }
 
@@ -161,8 +167,10 @@ fn cgroup_parent(path: &str, problems: &mut Problems) -> Option<String> {
             && part.chars().all(|c| c.is_ascii_alphanumeric() || "._-@:\\".contains(c))
     };
     if inside.len() > bounds::TEXT_BYTES_MAX || !inside.split('/').all(is_part) {
-        let message =
-            format!("invalid cgroup parent `{}`: expected a path below the root cgroup, such as /batch/night", shown(path));
+        let message = format!(
+            "invalid cgroup parent `{}`: expected a path below the root cgroup, such as /batch/night",
+            shown(path)
+        );
         problems.add(OPTION, message);
         return None;
     }

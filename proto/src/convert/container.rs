@@ -243,7 +243,10 @@ mod tests {
                 wire::ContainerSpec { hostname: text("a_b"), ..Default::default() },
                 "--hostname: `a_b` is not a valid hostname",
             ),
-            (wire::ContainerSpec { hosts: vec![text("db")], ..Default::default() }, "--host: invalid host entry `db`"),
+            (
+                wire::ContainerSpec { hosts: vec![text("db")], ..Default::default() },
+                "--host: invalid host entry `db`",
+            ),
             (
                 wire::ContainerSpec { hostname: text("{{.Node.Name}}"), ..Default::default() },
                 "--hostname: unknown field `.Node.Name`",

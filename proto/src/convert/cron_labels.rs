@@ -43,7 +43,8 @@ pub(super) fn honour(mut spec: ServiceSpec, problems: &mut Problems) -> ServiceS
     let Some(is_enabled) = value::<Go>(&spec, ENABLE, problems) else { return spec };
     let Some(cron) = spec.labels.get(SCHEDULE).cloned() else {
         if is_enabled.0 {
-            problems.add("--label", format!("{ENABLE} requires a schedule: add {SCHEDULE}, such as `0 3 * * *`"));
+            problems
+                .add("--label", format!("{ENABLE} requires a schedule: add {SCHEDULE}, such as `0 3 * * *`"));
         }
         return spec;
     };

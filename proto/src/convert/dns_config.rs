@@ -32,9 +32,9 @@ pub(super) fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsC
         bounds::count(option, texts.len(), problems);
     }
     let server = |text: &String| match text.parse() {
-        Ok(IpAddr::V4(NAME_SERVER)) => {
-            Err(format!("{NAME_SERVER} is the container's embedded DNS server and cannot be its own upstream"))
-        }
+        Ok(IpAddr::V4(NAME_SERVER)) => Err(format!(
+            "{NAME_SERVER} is the container's embedded DNS server and cannot be its own upstream"
+        )),
         Ok(address) => Ok(address),
         Err(_) => Err(format!("`{}` is not an IP address, such as 192.0.2.53", shown(text))),
     };

@@ -12,9 +12,7 @@ pub enum WireError {
         field: &'static str,
     },
     /// A number that stands for nothing this program knows.
-    #[error(
-        "field `{field}` has unknown enum value {number}; the sender may run a newer version"
-    )]
+    #[error("field `{field}` has unknown enum value {number}; the sender may run a newer version")]
     UnknownNumber {
         /// The field.
         field: &'static str,

@@ -25,7 +25,8 @@ impl From<&ExternalCa> for wire::ExternalCa {
 /// Reads them; all that is wrong is reported.
 pub(super) fn read(cas: Vec<wire::ExternalCa>, problems: &mut Problems) -> Vec<ExternalCa> {
     if cas.len() > EXTERNAL_CAS_MAX {
-        problems.add(OPTION, format!("too many external CAs ({}): the limit is {EXTERNAL_CAS_MAX}", cas.len()));
+        problems
+            .add(OPTION, format!("too many external CAs ({}): the limit is {EXTERNAL_CAS_MAX}", cas.len()));
     }
     for ca in &cas {
         if let Err(why) = check_url(&ca.url) {
@@ -41,7 +42,9 @@ fn check_url(url: &str) -> Result<(), &'static str> {
     let is_plain = |byte: u8| byte.is_ascii_graphic();
     match () {
         () if host.is_empty() || host.starts_with(':') => Err("has no host"),
-        () if host.contains('@') => Err("contains credentials, but managers authenticate with their certificates"),
+        () if host.contains('@') => {
+            Err("contains credentials, but managers authenticate with their certificates")
+        }
         () if !url.bytes().all(is_plain) || url.len() > URL_BYTES_MAX => Err("is not a valid URL"),
         () => Ok(()),
     }

@@ -77,8 +77,7 @@ fn device_rate(wire: wire::io_limits::DeviceRate, problems: &mut Problems) -> Op
         problems.add(kind.option(), why);
     }
     if wire.per_second == 0 {
-        problems
-            .add(kind.option(), format!("the rate for `{}` must be greater than 0", shown(&device)));
+        problems.add(kind.option(), format!("the rate for `{}` must be greater than 0", shown(&device)));
     }
     Some(DeviceRate { kind, device, per_second: wire.per_second })
 }

@@ -21,8 +21,7 @@ pub(super) fn config(wire: Option<wire::JobConfig>, problems: &mut Problems) -> 
     let wire::JobConfig { deadline_ms, backoff_limit, ttl_ms } = wire.unwrap_or_default();
     let deadline = deadline_ms.map(|millis| bounds::span("--job-deadline", millis, problems));
     if deadline.is_some_and(|deadline| deadline.is_zero()) {
-        problems
-            .add("--job-deadline", "must be greater than 0s, or `none` for no deadline");
+        problems.add("--job-deadline", "must be greater than 0s, or `none` for no deadline");
     }
     let ttl = ttl_ms.map(|millis| bounds::span("--job-ttl", millis, problems));
     JobConfig { deadline, backoff_limit, ttl }

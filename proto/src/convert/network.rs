@@ -161,9 +161,9 @@ fn read_mtu(mtu: u32, ipv6: bool, ingress: bool) -> Result<u16, String> {
             Err(format!("{mtu} is too small for {what}: use {IPV6_MTU_MIN} to {last}"))
         }
         Ok(mtu) if MTUS.contains(&mtu) => Ok(mtu),
-        _ => {
-            Err(format!("{mtu} is out of range: use {first} to {last}, and at least {IPV6_MTU_MIN} with IPv6"))
-        }
+        _ => Err(format!(
+            "{mtu} is out of range: use {first} to {last}, and at least {IPV6_MTU_MIN} with IPv6"
+        )),
     }
 }
 
@@ -191,12 +191,16 @@ fn ipv4(subnet: Ipv4Net, pool: &wire::IpamPool, problems: &mut Problems) -> Opti
     let gateway = given(GATEWAY, &pool.gateway, first, problems)?;
     let range = given(RANGE, &pool.range, subnet, problems)?;
     if !subnet.contains(&gateway) || gateway == subnet.network() || gateway == subnet.broadcast() {
-        problems.add(GATEWAY, format!("{gateway} is not a host address in {subnet}: use one such as {first}"));
+        problems
+            .add(GATEWAY, format!("{gateway} is not a host address in {subnet}: use one such as {first}"));
     }
     if !subnet.contains(&range) {
         problems.add(RANGE, format!("{range} is not within {subnet}"));
     } else if range.prefix_len() > *IPV4_PREFIXES.end() {
-        problems.add(RANGE, format!("{range} is too small: use a prefix length of at most {}", IPV4_PREFIXES.end()));
+        problems.add(
+            RANGE,
+            format!("{range} is too small: use a prefix length of at most {}", IPV4_PREFIXES.end()),
+        );
     }
     Some(Ipv4Pool { subnet, gateway, range: range.trunc() })
 }
@@ -208,7 +212,8 @@ fn ipv6(subnet: Ipv6Net, pool: &wire::IpamPool, problems: &mut Problems) -> Opti
         problems.add(GATEWAY, format!("{gateway} is not in {subnet}: use an address such as {first}"));
     }
     if !pool.range.is_empty() {
-        problems.add(RANGE, "IPv6 addresses are derived from the IPv4 addresses: specify a range for IPv4 only");
+        problems
+            .add(RANGE, "IPv6 addresses are derived from the IPv4 addresses: specify a range for IPv4 only");
     }
     Some(Ipv6Pool { subnet, gateway })
 }

@@ -81,8 +81,7 @@ pub(super) fn check(kind: &NetworkKind, wanted: Wanted, has_subnets: [bool; 2], 
         problems.add("--attachable", why);
     }
     if wanted.internal {
-        let why =
-            "a macvlan network cannot be isolated from other hosts on its link: use an overlay";
+        let why = "a macvlan network cannot be isolated from other hosts on its link: use an overlay";
         problems.add("--internal", why);
     }
     if has_subnets != [true, true] {
@@ -97,8 +96,7 @@ fn macvlan(options: &mut BTreeMap<String, String>, problems: &mut Problems) -> O
         None => Some(Default::default()),
     };
     let Some(parent) = options.remove(PARENT) else {
-        problems
-            .add("--opt parent", "a macvlan network requires a parent interface, such as parent=eth1");
+        problems.add("--opt parent", "a macvlan network requires a parent interface, such as parent=eth1");
         return None;
     };
     let parent = problems.take("--opt parent", parent.parse());
@@ -132,11 +130,7 @@ mod tests {
         for (driver, options, says) in [
             ("macvlan", &[][..], "--opt parent: a macvlan network requires a parent interface"),
             ("macvlan", &[("parent", "a/b")], "--opt parent: invalid interface name `a/b`"),
-            (
-                "macvlan",
-                &[("parent", "eth1"), ("macvlan_mode", "x")],
-                "--opt macvlan_mode: unknown mode `x`",
-            ),
+            ("macvlan", &[("parent", "eth1"), ("macvlan_mode", "x")], "--opt macvlan_mode: unknown mode `x`"),
             ("overlay", &[("parent", "eth1")], "--opt: unknown option `parent`"),
             ("host", &[], "service create --network host"),
             ("ipvlan", &[], "use macvlan"),

@@ -92,7 +92,8 @@ impl TryFrom<wire::PayloadSpec> for PayloadSpec {
             "" => false,
             GOLANG => true,
             other => {
-                let message = format!("unknown template driver `{}`: use {GOLANG}, or remove the option", shown(other));
+                let message =
+                    format!("unknown template driver `{}`: use {GOLANG}, or remove the option", shown(other));
                 problems.add("--template-driver", message);
                 false
             }
@@ -172,11 +173,7 @@ pub(super) fn check_targets(container: &ContainerSpec, problems: &mut Problems) 
         if !taken.insert(owned(&path)) {
             problems.add(
                 option(kind),
-                format!(
-                    "duplicate target `{}` for `{}`: use a different target",
-                    shown(&path),
-                    used.name
-                ),
+                format!("duplicate target `{}` for `{}`: use a different target", shown(&path), used.name),
             );
         }
     }

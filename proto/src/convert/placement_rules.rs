@@ -55,9 +55,7 @@ fn devices(wire: &wire::TaskSpec, problems: &mut Problems) -> DeviceChoices {
     for kind in choices.keys().filter(|kind| wire.generic.contains_key(*kind)) {
         problems.add(
             "--device",
-            format!(
-                "`{kind}` is requested both by name and as a generic resource count: remove one of them"
-            ),
+            format!("`{kind}` is requested both by name and as a generic resource count: remove one of them"),
         );
     }
     choices

@@ -45,7 +45,8 @@ pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) ->
                 problems.add(OPTION, format!("port {number}/{protocol} is published twice"));
             }
             None if !chosen.insert((protocol, target)) => {
-                let problem = "is published twice without a published port: remove one, or specify the published ports";
+                let problem =
+                    "is published twice without a published port: remove one, or specify the published ports";
                 problems.add(OPTION, format!("target port {target}/{protocol} {problem}"));
             }
             Some(_) | None => {}
@@ -85,8 +86,7 @@ fn check_host_mode(port: &PublishedPort, problems: &mut Problems) {
     }
     if port.published.is_none() {
         let advice = format!("a published port is required: use published=PORT,target={}", port.target);
-        problems
-            .add(OPTION, format!("{advice},mode=host; only ingress ports are assigned automatically"));
+        problems.add(OPTION, format!("{advice},mode=host; only ingress ports are assigned automatically"));
     }
     if port.traffic == PortTraffic::LocalFirst {
         problems

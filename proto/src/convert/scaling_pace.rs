@@ -65,7 +65,9 @@ fn step(wire: wire::ScalingStep) -> Result<ScalingStep, String> {
     let size = match (wire.tasks, wire.percent) {
         (tasks @ 1.., 0) => StepSize::Tasks(tasks),
         (0, percent @ 1..) => StepSize::Percent(percent),
-        _ => return Err("a step must be a number of tasks, such as 4, or a percentage, such as 50%".to_owned()),
+        _ => {
+            return Err("a step must be a number of tasks, such as 4, or a percentage, such as 50%".to_owned());
+        }
     };
     let period = match wire.period_ms {
         0 => ScalingStep::PERIOD,

@@ -49,7 +49,8 @@ pub(super) fn schedule(
         problems.add("--schedule", "applies only to jobs: use mode replicated-job or global-job");
     }
     if job.ttl.is_some() {
-        problems.add("--job-ttl", "would remove the job and its schedule after the first run: remove the option");
+        problems
+            .add("--job-ttl", "would remove the job and its schedule after the first run: remove the option");
     }
     let overlap = match wire.overlap() {
         wire::schedule::Overlap::Unspecified | wire::schedule::Overlap::Skip => Overlap::Skip,
@@ -90,8 +91,10 @@ pub(super) fn times(
     if let (Some(own), Some(beside)) = (&own, &beside)
         && own != beside
     {
-        problems
-            .add(of_zone, format!("{beside} conflicts with time zone {own} in the cron expression: remove one of them"));
+        problems.add(
+            of_zone,
+            format!("{beside} conflicts with time zone {own} in the cron expression: remove one of them"),
+        );
     }
     Some((expression, own.or(beside).unwrap_or_default()))
 }

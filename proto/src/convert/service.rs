@@ -120,23 +120,16 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         if matches!(mode, ServiceMode::Global | ServiceMode::GlobalJob)
             && task.max_replicas_per_node.is_some()
         {
-            problems.add(
-                "--replicas-max-per-node",
-                "a global service has one task per node: remove the option",
-            );
+            problems
+                .add("--replicas-max-per-node", "a global service has one task per node: remove the option");
         }
         placement_rules::check_mode(mode, &task.rules, &mut problems);
         if !ports.is_empty() && task.network != TaskNetwork::Node {
-            problems.add(
-                "--publish",
-                "conflicts with --network host or none: remove one of them",
-            );
+            problems.add("--publish", "conflicts with --network host or none: remove one of them");
         }
         if !task.attachments.is_empty() && task.network != TaskNetwork::Node {
-            problems.add(
-                "--network",
-                "host and none cannot be combined with other networks: remove one of them",
-            );
+            problems
+                .add("--network", "host and none cannot be combined with other networks: remove one of them");
         }
         let autoscale = autoscale::autoscale(wire.autoscale, (mode, &task), &mut problems);
         let most =
@@ -144,8 +137,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         confinement::check_address(most, &task, [&update, &rollback], &mut problems);
         let min_available = min_available::min_available(wire.min_available, &mut problems);
         if mode.is_job() && min_available.is_some() {
-            problems
-                .add("--min-available", "does not apply to jobs: remove the option");
+            problems.add("--min-available", "does not apply to jobs: remove the option");
         }
         let image = &task.container.image;
         let image_updates =

@@ -48,10 +48,7 @@ pub fn stack_contents(spec: &StackSpec, wires: Vec<wire::Content>) -> Result<Vec
     let mut problems = Problems::default();
     if wires.len() != spec.payloads.len() {
         let (given, wanted) = (wires.len(), spec.payloads.len());
-        problems.add(
-            "contents",
-            format!("got {given} for {wanted} secrets and configs: send one for each"),
-        );
+        problems.add("contents", format!("got {given} for {wanted} secrets and configs: send one for each"));
         return Err(problems);
     }
     let read = |(payload, wire): (&PayloadSpec, wire::Content)| {
@@ -69,11 +66,7 @@ pub fn check_stack_size(request: &wire::ApplyStackRequest) -> Result<(), Problem
         let payloads = request.spec.iter().flat_map(|spec| &spec.payloads);
         let largest = payloads.zip(&request.contents).max_by_key(|(_, content)| content.data.len());
         let largest = largest.map_or_else(String::new, |(spec, content)| {
-            format!(
-                "; the largest is {}, with {} KiB",
-                spec.name,
-                content.data.len() >> 10
-            )
+            format!("; the largest is {}, with {} KiB", spec.name, content.data.len() >> 10)
         });
         let message = format!(
             "the stack exceeds the limit of {} KiB per deployment: it has {} KiB including secrets and configs{largest}; \

@@ -69,9 +69,7 @@ pub enum AffinityError {
     )]
     Constraint(String),
     /// It makes no sense.
-    #[error(
-        "`{0}`: within applies only to service affinities, not to node affinities: remove it"
-    )]
+    #[error("`{0}`: within applies only to service affinities, not to node affinities: remove it")]
     Within(String),
 }
 

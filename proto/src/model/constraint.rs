@@ -57,9 +57,7 @@ pub enum PlacementError {
     )]
     Key(String),
     /// Nothing to compare with.
-    #[error(
-        "constraint `{0}` has an empty or invalid value: use letters, digits and `.-_:/`"
-    )]
+    #[error("constraint `{0}` has an empty or invalid value: use letters, digits and `.-_:/`")]
     Value(String),
     /// Not a regular expression.
     #[error("`{0}` is not a pattern: {1}")]

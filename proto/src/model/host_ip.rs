@@ -25,9 +25,7 @@ pub enum HostIpError {
     )]
     Loopback,
     /// Routers do not forward from or to such addresses (RFC 4291, 2.5.6).
-    #[error(
-        "cannot forward traffic for the link-local address {0} to a container: use another node address"
-    )]
+    #[error("cannot forward traffic for the link-local address {0} to a container: use another node address")]
     LinkLocal(IpAddr),
 }
 

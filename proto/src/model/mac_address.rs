@@ -17,7 +17,9 @@ pub enum MacAddressError {
     #[error("`{0}` is not a MAC address: expected six bytes, such as 02:42:ac:11:00:02")]
     Form(String),
     /// No interface can have it.
-    #[error("`{0}` is not a unicast MAC address: the first byte must be even, and the address must not be all zeros")]
+    #[error(
+        "`{0}` is not a unicast MAC address: the first byte must be even, and the address must not be all zeros"
+    )]
     NotOneInterface(String),
 }
 

@@ -76,7 +76,9 @@ mod tests {
             let refused = bad.parse::<MinAvailable>().unwrap_err().to_string();
             assert_eq!(
                 refused,
-                format!("invalid number of tasks `{bad}`: use a count such as 2, or a percentage such as 50%")
+                format!(
+                    "invalid number of tasks `{bad}`: use a count such as 2, or a percentage such as 50%"
+                )
             );
         }
     }

@@ -152,9 +152,7 @@ pub enum MountOptionError {
     #[error("bind-recursive={0} requires a read-only mount: add readonly")]
     NeedsReadOnly(&'static str),
     /// What the node mounts later could be written to.
-    #[error(
-        "bind-recursive=readonly requires bind-propagation=rprivate: later submounts would be writable"
-    )]
+    #[error("bind-recursive=readonly requires bind-propagation=rprivate: later submounts would be writable")]
     NeedsPrivate,
     /// A path that leads out of the volume, or none.
     #[error("volume-subpath `{0}` must be a path within the volume: relative, and without `..`")]

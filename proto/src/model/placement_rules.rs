@@ -56,9 +56,7 @@ pub struct MaxReplicasPer {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum MaxReplicasPerError {
     /// No count.
-    #[error(
-        "invalid per-label limit `{0}`: expected LABEL=COUNT, such as node.labels.rack=2"
-    )]
+    #[error("invalid per-label limit `{0}`: expected LABEL=COUNT, such as node.labels.rack=2")]
     Count(String),
     /// Not a label.
     #[error(

@@ -75,7 +75,12 @@ mod tests {
         assert_eq!(read("linux").unwrap(), "linux");
         assert_eq!(read("Linux/x86_64").unwrap(), "linux/amd64");
         assert_eq!(read("linux/arm64/v8").unwrap(), "linux/arm64");
-        assert!(read("linux/arm/v7").unwrap_err().to_string().starts_with("cannot select the variant of `linux/arm/v7`"));
+        assert!(
+            read("linux/arm/v7")
+                .unwrap_err()
+                .to_string()
+                .starts_with("cannot select the variant of `linux/arm/v7`")
+        );
         for bad in ["", "/", "linux/", "/amd64", "linux/amd64/v1/x", "linux amd64"] {
             assert_eq!(read(bad), Err(PlatformError::Malformed(bad.into())));
         }

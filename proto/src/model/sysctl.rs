@@ -104,7 +104,10 @@ mod tests {
         }
         for text in ["kernel.panic=1", "vm.swappiness=1", "kernel.shmmaxx=1", "fs.mqueues=1"] {
             let refused = text.parse::<Sysctl>().unwrap_err().to_string();
-            assert!(refused.contains("is not a namespaced sysctl") && refused.contains("kernel.shmall"), "{refused}");
+            assert!(
+                refused.contains("is not a namespaced sysctl") && refused.contains("kernel.shmall"),
+                "{refused}"
+            );
         }
     }
 

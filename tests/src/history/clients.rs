@@ -239,7 +239,8 @@ async fn carry_out(
 }
 
 fn is_worker(status: &Status) -> bool {
-    status.code() == Code::FailedPrecondition && status.message().contains("only managers know the cluster")
+    status.code() == Code::FailedPrecondition
+        && status.message().contains("only managers have the cluster state")
 }
 
 /// What a client knows after a call that failed; `None` if it should never fail so.

@@ -78,10 +78,10 @@ fn tasks_keep_together_and_apart_and_leave_tainted_nodes() -> Result<()> {
     ensure!(nodes_of(&cluster, "shop_web", 2)? == ["m1", "m1"]);
 
     for (options, says) in [
-        (["--affinity", "db"], "`db` is neither about services nor about nodes"),
-        (["--anti-affinity", "node.labels.rack==a"], "is a --constraint"),
-        (["--max-replicas-per", "node.labels.rack"], "write LABEL=COUNT"),
-        (["--toleration", "broken:No"], "`No` is not an effect of taints"),
+        (["--affinity", "db"], "invalid affinity `db`"),
+        (["--anti-affinity", "node.labels.rack==a"], "use --constraint"),
+        (["--max-replicas-per", "node.labels.rack"], "expected LABEL=COUNT"),
+        (["--toleration", "broken:No"], "unknown taint effect `No`"),
         (["--strategy", "random"], "use spread or binpack"),
     ] {
         let refused = cluster.refused(&[&["service", "create"], &options[..], &["test:1"]].concat())?;

@@ -114,7 +114,7 @@ fn what_a_container_can_not_be_in_is_said_and_a_node_that_is_cut_off_starts_none
     cluster.on(cluster.node("m1").kill())?;
     cluster.wait_until("the node knows that it is cut off", SOON, || {
         let refused = cluster.refused_on("w2", &["run", "-d", "--network", "back", "test:1"])?;
-        Ok(refused.contains("reaches no manager"))
+        Ok(refused.contains("cannot reach a manager"))
     })?;
     ensure!(are_connected()?, "those that run need managers");
     cluster.shoal_on("w2", &["run", "--rm", "test:1", "true"])?;

@@ -98,7 +98,7 @@ fn a_service_of_a_compose_file_grows_with_its_load_by_the_steps_that_it_allows()
         cluster.run("m1", &["stack", "deploy", "-q", "-c", &file.display().to_string(), "shop"])
     };
     let refused = String::from_utf8(deploy("autoscale: {max: 3, cpu: 10}, x-autoscale: {max: 4}")?.stderr)?;
-    ensure!(refused.contains("is another name for autoscale"), "{refused}");
+    ensure!(refused.contains("is an alias of autoscale"), "{refused}");
 
     // Its load asks for all three at once.
     let deployed = deploy("autoscale: {max: 3, cpu: 10, up_step: 1/5s}")?;
@@ -207,6 +207,6 @@ fn a_service_has_more_tasks_while_the_clock_says_so() -> Result<()> {
     await_tasks(&cluster, "shop", 1)?;
 
     let refused = cluster.refused(&["service", "autoscale", "--schedule", "none", "shop"])?;
-    ensure!(refused.contains("nothing says what the number of tasks is to follow"), "{refused}");
+    ensure!(refused.contains("a scaling trigger is required"), "{refused}");
     cluster.finish()
 }

@@ -40,7 +40,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
     let before = create(&cluster, "app")?;
     ensure!(before.len() == 1);
     let refused = cluster.refused(&["swarm", "init", "--force-new-cluster"])?;
-    ensure!(refused.contains("most managers of this cluster are there"), "{refused}");
+    ensure!(refused.contains("the cluster still has quorum"), "{refused}");
 
     cluster.on(cluster.node("m2").kill())?;
     cluster.on(cluster.node("m3").kill())?;
@@ -69,7 +69,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
         let logs = log(&cluster, "m2")? + &log(&cluster, "m3")?;
         // Their managers find that out, or their agents are told first that they are workers.
         Ok(logs.contains("the cluster was founded anew without this manager, which stops")
-            || logs.contains("demoted: this node is a worker now"))
+            || logs.contains("demoted to worker"))
     })?;
     cluster.wait_until("both are workers", SOON, || {
         let nodes = nodes(&cluster)?;
@@ -79,7 +79,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
     })?;
     cluster.wait_until("they say so", SOON, || {
         let logs = [log(&cluster, "m2")?, log(&cluster, "m3")?];
-        Ok(logs.iter().all(|log| log.contains("this node is a worker now")))
+        Ok(logs.iter().all(|log| log.contains("demoted to worker")))
     })?;
     cluster.wait_until("what they knew is kept", SOON, || {
         let written = ["m2", "m3"].map(|node| cluster.shoal_on(node, &["swarm", "backup", "ls", "-q"]));
@@ -140,7 +140,7 @@ fn a_follower_that_went_on_alone_gives_way_to_a_later_founding() -> Result<()> {
     for node in [follower, third] {
         cluster.wait_until(&format!("{node} is a worker"), SOON, || {
             Ok(listed(leader, &format!("{node} Ready"))?
-                && log(&cluster, node)?.contains("this node is a worker now"))
+                && log(&cluster, node)?.contains("demoted to worker"))
         })?;
     }
     // Its agent knew of no other manager that could have told it.
@@ -201,7 +201,7 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
         Ok(cluster.shoal_on("m2", &["node", "ls"])?.contains("Leader"))
     })?;
     let said = refused(&key, &backup)?;
-    ensure!(said.contains("is still at work"), "{said}");
+    ensure!(said.contains("is still running"), "{said}");
     ["m2", "m3"].iter().try_for_each(|node| destroy(&cluster, node))?;
     fs::write(path("other"), format!("SHLBAK-1-{}\n", "a".repeat(50)))?;
     let said = refused(&path("other"), &backup)?;
@@ -216,7 +216,7 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
     ensure!(cluster.on(cluster.node("w1").exec_in_netns(flush))?.context("ip can't be run")?.success());
     let args = restore(&cluster, &key, &backup);
     let said = cluster.shoal(&args.iter().map(String::as_str).collect::<Vec<_>>())?;
-    ensure!(said.contains("is its only manager") && said.contains("The join tokens are new"), "{said}");
+    ensure!(said.contains("is its only manager") && said.contains("The join tokens were rotated"), "{said}");
     let token = cluster.shoal(&["swarm", "join-token", "-q", "worker"])?;
     ensure!(token != old_token, "who had the old token is let in");
     ensure_written_down(&cluster, "root RestoreBackup the cluster, from a backup")?;
@@ -224,7 +224,7 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
         .wait_until("the worker finds it", SOON, || Ok(nodes(&cluster)?.contains(&"w1 Ready".to_owned())))?;
     cluster.wait_until("the worker names what the backup does not know", SOON, || {
         let log = log(&cluster, "w1")?;
-        let named = log.lines().find(|line| line.contains("does not know these tasks"));
+        let named = log.lines().find(|line| line.contains("tasks unknown to the restored cluster"));
         Ok(named.context("nothing is named")?.contains(new.keys().next().context("a task")?))
     })?;
     ensure!(cluster.processes("m1", "old")? == old, "the container that the backup knows was touched");

@@ -135,7 +135,7 @@ fn a_container_does_not_run_without_the_apparmor_profile_that_it_asks_for() -> R
     let has_apparmor =
         fs::read_to_string("/sys/module/apparmor/parameters/enabled").is_ok_and(|it| it.trim() == "Y");
     ensure!(
-        has_apparmor || refused.contains("runs no AppArmor") && refused.contains("not-loaded"),
+        has_apparmor || refused.contains("AppArmor is not enabled") && refused.contains("not-loaded"),
         "{refused}"
     );
     cluster.finish()
@@ -153,7 +153,7 @@ fn a_node_without_the_device_rejects_the_task_with_the_reason() -> Result<()> {
     cluster.shoal(&options.split_whitespace().chain([probe, "test:1"]).collect::<Vec<_>>())?;
     cluster.wait_until("the reason is shown", SOON, || {
         let shown = cluster.shoal(&["service", "ps", "--no-trunc", "--format", "{{.Error}}", "web"])?;
-        Ok(shown.contains("there is no device `/dev/no-such` on this node"))
+        Ok(shown.contains("device `/dev/no-such` not found on this node"))
     })?;
 
     // What is not allowed any more runs on, and can't be made anew.

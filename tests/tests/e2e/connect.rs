@@ -108,9 +108,9 @@ fn what_can_not_be_connected_is_refused_with_the_reason() -> Result<()> {
     for (args, says) in [
         (["closed", "shell.1"], "create the network with --attachable"),
         (["ingress", "shell.1"], "publish a port instead"),
-        (["back", "shell.7"], "neither a service nor a task `shell.7` was found"),
+        (["back", "shell.7"], "service or task `shell.7` not found"),
         (["nowhere", "shell.1"], "network `nowhere` was not found"),
-        (["back", "web"], "service `web` is in network `back` already"),
+        (["back", "web"], "service `web` is already connected to network `back`"),
     ] {
         let refused = cluster.refused(&[&["network", "connect"], &args[..]].concat())?;
         ensure!(refused.contains(says), "{args:?}: {refused}");

@@ -64,12 +64,12 @@ fn output_that_is_not_kept_is_said_to_be_so() -> Result<()> {
     cluster.shoal(&[&create[..], &["while echo noise; do sleep 0; done"]].concat())?;
     let logs = cluster.run("m1", &["service", "logs", "quiet"])?;
     let said = String::from_utf8(logs.stderr)?;
-    ensure!(logs.stdout.is_empty() && said.contains("the service has --log-driver none"), "{said}");
+    ensure!(logs.stdout.is_empty() && said.contains("the service uses --log-driver none"), "{said}");
     for (options, says) in [
         (["--log-driver", "splunk"], "use fluentd, gelf or syslog with a collector"),
         (["--log-driver", "jsonfile"], "use json-file, none, local"),
-        (["--credential-spec", "file://x"], "is for Windows containers"),
-        (["--isolation", "hyperv"], "is for Windows containers"),
+        (["--credential-spec", "file://x"], "applies only to Windows containers"),
+        (["--isolation", "hyperv"], "applies only to Windows containers"),
     ] {
         let refused = cluster.refused(&[&["service", "create"], &options[..], &["test:1"]].concat())?;
         ensure!(refused.contains(says), "{options:?}: {refused}");

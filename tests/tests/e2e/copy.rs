@@ -110,13 +110,13 @@ fn what_can_not_be_copied_is_told() -> Result<()> {
     let (file, new) = (format!("{folder}/file"), format!("{folder}/new"));
     for (from, to, expected) in [
         (file.as_str(), "app:/tmp", "Read-only file system"),
-        ("app:/nothing", &folder, "there is no `app:/nothing`"),
-        (&new, "app:/tmp", "there is no"),
-        (&file, "app:/etc/new/", "is not a folder"),
-        (&file, "app:/new/new", "there is no folder `/new`"),
-        (&file, "app:/etc/hosts", "something is mounted on"),
-        ("app:/etc", &file, "can't be copied over it"),
-        ("app:/etc", "app:/tmp", "in two steps"),
+        ("app:/nothing", &folder, "`app:/nothing` not found"),
+        (&new, "app:/tmp", "` not found"),
+        (&file, "app:/etc/new/", "is not a directory"),
+        (&file, "app:/new/new", "directory `/new` not found"),
+        (&file, "app:/etc/hosts", "is a mount point"),
+        ("app:/etc", &file, "cannot overwrite file"),
+        ("app:/etc", "app:/tmp", "between containers is not supported"),
         (&file, &new, "CONTAINER:PATH"),
         ("nothing:/etc", &new, "`nothing`"),
     ] {

@@ -60,7 +60,7 @@ fn a_job_runs_at_its_times_until_it_is_suspended_and_whenever_a_person_says() ->
     ensure!(runs(&cluster, "tick")? == before + 1, "it runs once, and not by its schedule");
     cluster.wait_until("it ends", SOON, ended)?;
     let history = job(&cluster, "job history --format {{.Due}}|{{.Outcome}} tick")?;
-    ensure!(history.starts_with("by hand|complete\n"), "{history}");
+    ensure!(history.starts_with("manual|complete\n"), "{history}");
     job(&cluster, "job resume tick")?;
     await_runs(&cluster, "tick", before + 2)?;
 
@@ -103,9 +103,9 @@ fn stacks_and_the_labels_of_swarm_cronjob_make_jobs_on_a_schedule() -> Result<()
     ensure!(mode.contains("ReplicatedJob") && mode.contains("\"TotalCompletions\":2"), "{mode}");
 
     for (options, says) in [
-        (["service", "create", "--schedule=@daily", "test:1"], "--schedule: is for jobs"),
+        (["service", "create", "--schedule=@daily", "test:1"], "--schedule: applies only to jobs"),
         (["job", "run", "--schedule=often", "test:1"], "`often` is not a cron expression"),
-        (["job", "run", "--schedule=0 0 30 2 *", "test:1"], "never comes"),
+        (["job", "run", "--schedule=0 0 30 2 *", "test:1"], "never matches"),
         (["job", "run", "--time-zone=Mars", "test:1"], "`Mars` is not a time zone"),
         (["job", "suspend", "nothing", "date"], "nothing"),
     ] {

@@ -39,7 +39,7 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     fs::write(&file, settings.to_string())?;
     let mut first = machine.start("a", &[&USUAL[..], &["--config-file", &file]].concat())?;
     let second = machine.start("b", &USUAL)?;
-    ensure!(first.log().contains("--iptables changes nothing"), "{}", first.log());
+    ensure!(first.log().contains("--iptables is ignored"), "{}", first.log());
 
     let pid_file = machine.path("a.pid");
     ensure!(fs::read_to_string(&pid_file)? == first.pid().to_string());
@@ -48,7 +48,7 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     ensure!(!again.success() && said.contains(&format!("process {} runs", first.pid())), "{said}");
     let both = machine.dockerd("d", &["--config-file", &file, "--label", "zone=b"])?.status()?;
     let said = fs::read_to_string(machine.path("d.log"))?;
-    ensure!(!both.success() && said.contains("--label: is given both as a flag and in the"), "{said}");
+    ensure!(!both.success() && said.contains("--label: is set both as a flag and in the"), "{said}");
 
     let image = machine.path("image.tar");
     images::busybox(&image, "test:1", json!({ "Cmd": ["sleep", "1000000"], "StopSignal": "SIGKILL" }))?;
@@ -213,7 +213,7 @@ fn through_a_context(machine: &Machine, certificates: &Path) -> Result<()> {
     done(machine.command(client).args(["context", "use", "far"]))?;
     done(machine.command(&link).arg("version"))?;
     let missing = refused(machine.command(&link).env("DOCKER_CONTEXT", "near").arg("version"))?;
-    ensure!(missing.contains("there is no context `near`"), "{missing}");
+    ensure!(missing.contains("context `near` not found"), "{missing}");
     Ok(())
 }
 

@@ -130,16 +130,16 @@ fn run_hostile_configs(cluster: &TestCluster) -> Result<()> {
         run_image(cluster, config)
     };
     for (user, says) in [
-        ("4294967295", "ids go from 0"),
-        ("4294967296", "ids go from 0"),
-        ("99999999999999999999999", "ids go from 0"),
-        ("-1", "no user `-1`"),
-        ("0:-1", "no group `-1`"),
-        ("web:4294967295", "ids go from 0"),
-        ("root\0", "no user `root"),
-        ("+0", "no user `+0`"),
-        (" 0", "no user ` 0`"),
-        ("../../etc/passwd", "no user `../../etc/passwd`"),
+        ("4294967295", "expected 0 to"),
+        ("4294967296", "expected 0 to"),
+        ("99999999999999999999999", "expected 0 to"),
+        ("-1", "user `-1` not found"),
+        ("0:-1", "group `-1` not found"),
+        ("web:4294967295", "expected 0 to"),
+        ("root\0", "user `root"),
+        ("+0", "user `+0` not found"),
+        (" 0", "user ` 0` not found"),
+        ("../../etc/passwd", "user `../../etc/passwd` not found"),
     ] {
         let (code, said) = image(json!({ "User": user }))?;
         ensure!(
@@ -148,9 +148,9 @@ fn run_hostile_configs(cluster: &TestCluster) -> Result<()> {
         );
     }
     for (env, says) in [
-        (json!(["=x"]), "has no name"),
-        (json!([""]), "has no name"),
-        (json!(["A=b\0LD_PRELOAD=/x"]), "zero byte"),
+        (json!(["=x"]), "expected NAME=value"),
+        (json!([""]), "expected NAME=value"),
+        (json!(["A=b\0LD_PRELOAD=/x"]), "NUL byte"),
         (json!([format!("A={}", "x".repeat(200 << 10))]), "too long"),
     ] {
         let (code, said) = image(json!({ "Env": env }))?;
@@ -183,7 +183,7 @@ fn run_hostile_configs(cluster: &TestCluster) -> Result<()> {
 /// What steers containers is refused as a place of mounts, be it asked for or declared by an image.
 fn mount_over_what_steers(cluster: &TestCluster) -> Result<()> {
     for target in ["/proc", "/proc/self/attr", "/proc/sys", "/dev/null", "/dev/pts", "/dev/console"] {
-        let says = format!("nothing can be mounted at {target}");
+        let says = format!("cannot mount at {target}");
         let folder = format!("{}:{target}", cluster.dir().display());
         for option in [["--tmpfs", target], ["-v", &folder], ["-v", &format!("data:{target}")]] {
             let refused = cluster.refused(&[&["run", "--rm"], &option[..], &["test:1", "true"]].concat())?;

@@ -90,7 +90,7 @@ fn a_command_runs_in_a_container_of_another_node_as_if_it_were_here() -> Result<
     cluster.shoal(&["service", "scale", "-d", "app=0"])?;
     cluster.wait_until("nothing runs any more", SOON, || Ok(cluster.running("app")?.is_empty()))?;
     let refused = cluster.refused(&["exec", "app", "id"])?;
-    ensure!(refused.contains("no task of service app runs"), "{refused}");
+    ensure!(refused.contains("service app has no running task"), "{refused}");
     cluster.finish()
 }
 
@@ -149,7 +149,8 @@ fn a_command_gets_the_signals_of_who_runs_it_and_is_left_if_it_does_not_heed_the
         }
         kill(process, last)?;
         let ended = command.wait_with_output()?;
-        let is_left = String::from_utf8_lossy(&ended.stderr).contains("may run on in its container");
+        let is_left =
+            String::from_utf8_lossy(&ended.stderr).contains("may still be running in its container");
         ensure!(ended.status.code() == Some(code) && is_left == (code == 1), "{node}: {ended:?}");
     }
     cluster.finish()

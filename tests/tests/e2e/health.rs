@@ -49,7 +49,7 @@ fn a_task_that_is_not_ready_gets_no_connections_and_runs_on() -> Result<()> {
         Ok(answering(&cluster) == BTreeSet::from(["2".to_owned()]))
     })?;
     let told = cluster.shoal(&["service", "ps", "--no-trunc", "web"])?;
-    ensure!(told.contains("fails: exit code 1: busy"), "{told}");
+    ensure!(told.contains("is failing: exit code 1: busy"), "{told}");
 
     // Over a restart of the daemon it is known that it is not ready, and noticed when it is.
     for node in ["m1", "w1"] {
@@ -97,7 +97,7 @@ fn probes_by_network_see_what_clients_would() -> Result<()> {
         create(&cluster, &state, &options, &["sh", "-c", SERVE])?;
         let expected = match probe.split(',').next().context("the probe")? {
             "http=8080/nothing" => {
-                "health probe (http 8080/nothing) failed 3 times: it answers 404 Not Found"
+                "health probe (http 8080/nothing) failed 3 times: HTTP status 404 Not Found"
             }
             "tcp=8081" => "health probe (tcp 8081) failed 3 times: port 8081: Connection refused",
             _ => "",
@@ -122,7 +122,7 @@ fn an_update_that_never_gets_ready_is_rolled_back_and_loses_nobody() -> Result<(
     let before = cluster.running("web")?;
     let update = ["service", "update", "--readiness-probe", "http=8080/nothing,interval=200ms", "web"];
     let refused = cluster.refused(&update)?;
-    let says = "readiness probe (http 8080/nothing) fails: it answers 404 Not Found";
+    let says = "readiness probe (http 8080/nothing) is failing: HTTP status 404 Not Found";
     ensure!(refused.contains("does not run after 4s") && refused.contains(says), "{refused}");
     ensure!(cluster.running("web")? == before, "those that ran did all the while");
     cluster.finish()
@@ -169,7 +169,8 @@ fn wrong_options_are_named_together() -> Result<()> {
     let options = "--health-interval x --health-retries 0 --startup-probe tcp=0 --readiness-probe every=5s";
     let options: Vec<&str> = options.split(' ').collect();
     let refused = cluster.refused(&[&["service", "create"], &options[..], &["test:1"]].concat())?;
-    for says in ["--health-interval", "--health-retries", "`0` is not a port", "no part `every`"] {
+    for says in ["--health-interval", "--health-retries", "invalid port `0`", "unknown probe option `every`"]
+    {
         ensure!(refused.contains(says), "no {says} in {refused}");
     }
     let refused =

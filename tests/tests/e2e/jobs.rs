@@ -133,10 +133,10 @@ fn a_command_is_run_to_its_end_with_its_output_and_its_code() -> Result<()> {
         .wait_until("both are removed", SOON, || Ok(cluster.shoal(&["service", "ls", "-q"])?.is_empty()))?;
 
     for (options, says) in [
-        ("service create --max-concurrent 2 test:1", "--max-concurrent: is for jobs"),
-        ("service create --job-ttl 1s test:1", "is for jobs: use replicated-job or global-job"),
-        ("service create --mode replicated-job --update-parallelism 3 test:1", "an update runs a job anew"),
-        ("service create --mode global-job --replicas 2 test:1", "has one task on each node"),
+        ("service create --max-concurrent 2 test:1", "--max-concurrent: applies only to jobs"),
+        ("service create --job-ttl 1s test:1", "applies only to jobs: use replicated-job or global-job"),
+        ("service create --mode replicated-job --update-parallelism 3 test:1", "updating a job reruns it"),
+        ("service create --mode global-job --replicas 2 test:1", "runs one task per node"),
         ("job run --wait --job-ttl 1s test:1", "use --rm instead"),
         ("job run --rm test:1", "--wait"),
     ] {

@@ -87,7 +87,8 @@ fn a_node_without_the_link_says_so() -> Result<()> {
     create(&cluster, "web", &["-d", "--network", "lan", "--constraint", "node.hostname==w1", "test:1"])?;
     cluster.wait_until("the task is rejected with the reason", SOON, || {
         let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "web"])?;
-        Ok(tasks.contains("Rejected") && tasks.contains("this node has no link lan0: make it"))
+        Ok(tasks.contains("Rejected")
+            && tasks.contains("parent interface lan0 not found on this node: create it"))
     })?;
     // Once it is there the next try succeeds.
     let _lan = cluster.lan(&["w1"], &["192.0.2.1/24"])?;
@@ -118,7 +119,7 @@ fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
     for network in ["host", "none", "bridge"] {
         create(&cluster, network, &["--network", network, "test:1"])?;
         let refused = cluster.refused(&["network", "create", network])?;
-        ensure!(refused.contains("stands for a network of each node's own"), "{refused}");
+        ensure!(refused.contains("is reserved for a predefined network"), "{refused}");
         for verb in ["inspect", "rm"] {
             let refused = cluster.refused(&["network", verb, network])?;
             ensure!(refused.contains("of each node's own, which is neither shown nor changed"), "{refused}");
@@ -128,14 +129,14 @@ fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
         (&["-d", "host"][..], "service create --network host"),
         (&["-d", "ipvlan"], "use macvlan"),
         (&["-d", "macvlan"], "parent=eth1"),
-        (&["-d", "macvlan", "-o", "parent=eth1"], "has the addresses of its link"),
+        (&["-d", "macvlan", "-o", "parent=eth1"], "specify the subnet of the parent link"),
         (
             &["-d", "macvlan", "-o", "parent=eth1", "-o", "macvlan_mode=x"],
             "bridge, private, vepa or passthru",
         ),
-        (&["-d", "overlay", "-o", "parent=eth1"], "no option `parent`"),
-        (&["-d", "bridge", "--ingress"], "doesn't span nodes"),
-        (&["-d", "macvlan", "-o", "parent=eth1", "--attachable"], "--attachable: a container that runs"),
+        (&["-d", "overlay", "-o", "parent=eth1"], "unknown option `parent`"),
+        (&["-d", "bridge", "--ingress"], "does not span nodes"),
+        (&["-d", "macvlan", "-o", "parent=eth1", "--attachable"], "--attachable: a running container"),
         (&["--subnet", "172.30.0.0/16"], "gives its containers their addresses"),
     ] {
         let refused = cluster.refused(&[&["network", "create"], args, &["front"]].concat())?;

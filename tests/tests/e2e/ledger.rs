@@ -58,7 +58,7 @@ fn a_damaged_ledger_can_be_moved_away_as_its_node_says_and_the_cluster_is_kept()
     damage(&cluster, "m1")?;
     let said = cluster.shoal(&["info"])?;
     ensure!(
-        said.contains("move the database's directory away") && said.contains("ends its containers"),
+        said.contains("move the database directory away") && said.contains("removes its containers"),
         "{said}"
     );
     fs::rename(cluster.node("m1").data_dir().join("ledger.sealed"), cluster.dir().join("away"))?;
@@ -78,7 +78,7 @@ fn a_node_with_a_damaged_ledger_ends_its_containers_when_it_leaves_and_can_join_
     damage(&cluster, "w1")?;
     ensure!(lives(pid), "its container has ended");
     let refused = cluster.refused_on("w1", &["volume", "rm", "--force", "data"])?;
-    ensure!(refused.contains("nobody knows which of its containers have it"), "{refused}");
+    ensure!(refused.contains("cannot check which containers use the volume"), "{refused}");
 
     cluster.shoal_on("w1", &["swarm", "leave", "--force"])?;
     ensure!(!lives(pid), "its container runs on, and its volume is nobody's");

@@ -42,7 +42,7 @@ fn a_syslog_server_gets_every_line_though_it_was_away_and_the_daemon_killed() ->
     for (options, says) in [
         (
             "--log-driver gelf --log-opt tag={{.Task}}",
-            ["gelf-address is a required parameter", "`.Task` is not known"],
+            ["gelf-address is a required parameter", "unknown field `.Task`"],
         ),
         (
             "--log-driver syslog --log-opt syslog-facility=x --log-opt colour=red",

@@ -32,7 +32,7 @@ fn a_manager_whose_database_is_gone_gets_it_from_the_others() -> Result<()> {
     cluster.on(node.start())?;
     cluster.wait_until("the group has taken it in as a new member", SOON, || {
         let log = fs::read_to_string(node.log())?;
-        Ok(log[before..].contains("the group has taken this node's manager in"))
+        Ok(log[before..].contains("manager joined the Raft membership"))
     })?;
     cluster.wait_until("all three are managers", SOON, || {
         Ok(managers(&cluster, "m1")?.iter().filter(|line| line.ends_with("Reachable")).count() == 3)
@@ -143,7 +143,7 @@ fn go_on(cluster: &TestCluster, before: &Path, folder: &Path) -> Result<()> {
         let _ = cluster.shoal(&["config", "create", "beyond", &content]);
         let info = cluster.shoal(&["info"])?;
         let nodes = cluster.ask_docker("m1", "GET /nodes", "")?;
-        ensure!(nodes.contains(r#"\"docker info\" says why"#), "{nodes}");
+        ensure!(nodes.contains(r#"\"docker info\" for the cause"#), "{nodes}");
         let said = [info, cluster.refused(&["node", "ls"])?, cluster.ask_docker("m1", "GET /info", "")?];
         Ok(said.iter().all(|said| said.contains("no space left for the database")))
     })?;

@@ -30,7 +30,7 @@ fn networks_have_their_subnets_from_the_pools_that_were_given() -> Result<()> {
         cluster.refused_on("w1", &[&bad[..], &["--default-addr-pool-mask-length", "31"]].concat())?;
     for says in [
         "10.5.0.0/16 overlaps 10.0.0.0/8",
-        "127.0.0.0/8 overlaps 127.0.0.0/8, which has a meaning of its own",
+        "127.0.0.0/8 overlaps the reserved range 127.0.0.0/8",
         "--default-addr-pool-mask-length: 31 is out of range: use 10 to 29",
     ] {
         ensure!(refused.contains(says), "{refused}");

@@ -93,7 +93,7 @@ fn limits_settings_and_name_servers_are_those_that_were_asked_for() -> Result<()
     create("lost", &["--detach", "--device-write-bps", "/dev/no-such-disk:1mb"])?;
     cluster.wait_until("the task says what its node does not have", SOON, || {
         let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "lost"])?;
-        Ok(tasks.contains("--device-write-bps: there is no disk `/dev/no-such-disk` on this node"))
+        Ok(tasks.contains("--device-write-bps: block device `/dev/no-such-disk` not found on this node"))
     })?;
     cluster.finish()
 }
@@ -103,25 +103,25 @@ fn what_the_kernel_would_not_take_is_refused_before_anything_is_made() -> Result
     let cluster = TestCluster::shared(1, 0)?;
     cluster.load_busybox()?;
     for (options, says) in [
-        ("--ulimit files=1", "there is no limit `files`: use one of core, cpu"),
-        ("--ulimit nofile=9:1", "the soft limit can't be above the hard one"),
-        ("--ulimit nofile=1 --ulimit nofile=x", "write NAME=SOFT[:HARD]"),
-        ("--sysctl vm.swappiness=1", "`vm.swappiness` is the node's, not a container's"),
-        ("--sysctl net.core.somaxconn", "write NAME=VALUE"),
-        ("--sysctl net.core.somaxconn=9 --network host", "would be the node's own with --network host"),
-        ("--oom-score-adj 1001", "write a whole number from -1000 to 1000"),
-        ("--memory-swap 1g", "limit the memory too"),
-        ("--limit-memory 1g --memory-swap 1m", "it is the limit of memory and swap together"),
+        ("--ulimit files=1", "unknown ulimit `files`: use one of core, cpu"),
+        ("--ulimit nofile=9:1", "the soft limit cannot exceed the hard limit"),
+        ("--ulimit nofile=1 --ulimit nofile=x", "expected NAME=SOFT[:HARD]"),
+        ("--sysctl vm.swappiness=1", "`vm.swappiness` is not a namespaced sysctl"),
+        ("--sysctl net.core.somaxconn", "expected NAME=VALUE"),
+        ("--sysctl net.core.somaxconn=9 --network host", "would change the host with --network host"),
+        ("--oom-score-adj 1001", "expected an integer from -1000 to 1000"),
+        ("--memory-swap 1g", "requires a memory limit"),
+        ("--limit-memory 1g --memory-swap 1m", "the value limits memory plus swap"),
         ("--limit-memory 64m --reserve-memory 128m", "--reserve-memory: 128 MiB can't be set aside"),
-        ("--memory-swappiness 101", "write a number from 0 to 100"),
+        ("--memory-swappiness 101", "expected a number from 0 to 100"),
         ("--blkio-weight 5", "must be from 10 to 1000"),
         ("--device-read-bps sda:1mb", "such as /dev/sda:10mb"),
         ("--device-read-iops sda:1", "such as /dev/sda:1000"),
         ("--device-write-iops /dev/sda", "such as /dev/sda:1000"),
-        ("--dns ns1.example.org", "is not an address"),
-        ("--dns 127.0.0.11", "a container's own name server"),
+        ("--dns ns1.example.org", "is not an IP address"),
+        ("--dns 127.0.0.11", "the container's embedded DNS server"),
         ("--dns-search a..b", "is not a domain"),
-        ("--dns-search . --dns-search lan", "stands for no domain at all"),
+        ("--dns-search . --dns-search lan", "disables search domains"),
     ] {
         let words: Vec<_> = options.split_whitespace().collect();
         let refused = cluster.refused(&[&["service", "create"], &words[..], &["test:1"]].concat())?;
@@ -149,6 +149,6 @@ fn each_task_has_its_own_name_and_volume_from_one_service() -> Result<()> {
         })?;
     }
     let refused = cluster.refused(&["service", "create", "--hostname", "{{.Node.Name}}", "test:1"])?;
-    ensure!(refused.contains("`.Node.Name` is not known: use .Service.ID"), "{refused}");
+    ensure!(refused.contains("unknown field `.Node.Name`: use .Service.ID"), "{refused}");
     cluster.finish()
 }

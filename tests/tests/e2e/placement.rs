@@ -52,10 +52,10 @@ fn tasks_go_where_there_is_what_they_need_and_are_told_what_is_their_own() -> Re
     cluster.wait_until("another service has the rest", SOON, || Ok(cluster.running("more")?.len() == 1))?;
 
     for (options, says) in [
-        ("--generic-resource gpu=A", "`gpu=A` is not a number of a kind"),
-        ("--platform linux/arm/v7", "the variant of `linux/arm/v7` can't be asked for"),
+        ("--generic-resource gpu=A", "invalid generic resource `gpu=A`"),
+        ("--platform linux/arm/v7", "cannot select the variant of `linux/arm/v7`"),
         ("--min-available 2 --replicas 2", "leaves no task that could be taken down"),
-        ("--min-available half", "`half` is no number of tasks"),
+        ("--min-available half", "invalid number of tasks `half`"),
     ] {
         let words: Vec<_> = options.split_whitespace().collect();
         let refused = cluster.refused(&[&["service", "create"], &words[..], &["test:1"]].concat())?;
@@ -85,7 +85,7 @@ fn a_node_is_drained_while_enough_tasks_stay_up_and_what_can_not_move_is_stopped
     cluster.shoal(&["node", "update", "--availability", "active", "w1"])?;
     cluster.wait_until("what belongs there is back", SOON, || Ok(cluster.running("pinned")?.len() == 1))?;
     let refused = cluster.refused(&["node", "update", "--drain-deadline", "1m", "w1"])?;
-    ensure!(refused.contains("is for nodes that are drained"), "{refused}");
+    ensure!(refused.contains("applies only to draining nodes"), "{refused}");
     ensure!(cluster.refused(&["node", "drain", "w9"])?.contains("w9"));
     cluster.finish()
 }

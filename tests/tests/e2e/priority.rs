@@ -71,7 +71,7 @@ fn the_more_important_service_gets_the_room_and_the_other_says_who_has_it() -> R
 
     cluster.shoal(&["service", "update", "-d", "--preemption", "lower", "modest"])?;
     runs("modest")?;
-    says("batch", "made room for modest.1")?;
+    says("batch", "preempted by modest.1")?;
     says("batch", "out of memory")?;
     let format = "{{.Actor.Attributes.preemptor}}";
     let events =
@@ -86,13 +86,13 @@ fn the_more_important_service_gets_the_room_and_the_other_says_who_has_it() -> R
     says("equal", "out of memory")?;
     cluster.shoal(&["service", "update", "-d", "--replicas", "0", "--priority", "11", "equal"])?;
     let explained = cluster.shoal(&["service", "explain", "equal"])?;
-    ensure!(explained.contains("for which modest.1 would be stopped"), "{explained}");
+    ensure!(explained.contains("which would preempt modest.1"), "{explained}");
     cluster.shoal(&["service", "rm", "modest", "equal"])?;
     runs("batch")?;
 
     for (options, says) in [
-        (["--priority", "high"], "`high` is no priority: use a whole number from -1000 to 1000"),
-        (["--preemption", "always"], "`always` is not known: use lower"),
+        (["--priority", "high"], "invalid priority `high`: use an integer from -1000 to 1000"),
+        (["--preemption", "always"], "unknown preemption policy `always`: use lower"),
     ] {
         let refused = cluster.refused(&[&["service", "create"], &options[..], &["test:1"]].concat())?;
         ensure!(refused.contains(says), "{options:?}: {refused}");

@@ -66,10 +66,10 @@ fn what_is_deleted_behind_a_nodes_back_is_put_back_and_requests_work_again() -> 
         })?;
     }
     cluster.wait_until("all is as it should be", REPAIR, || {
-        Ok(cluster.shoal(&["network", "check"])?.contains("are as they should be on 3 nodes"))
+        Ok(cluster.shoal(&["network", "check"])?.contains("are in sync on 3 nodes"))
     })?;
     let said = cluster.shoal(&["network", "check", "front"])?;
-    ensure!(said.contains("node w1: network front: put back ") && said.contains(" ago"), "{said}");
+    ensure!(said.contains("node w1: network front: drift repaired ") && said.contains(" ago"), "{said}");
     cluster.finish()
 }
 
@@ -81,7 +81,7 @@ fn a_check_names_the_nodes_that_cannot_be_asked() -> Result<()> {
         let output = cluster.run("m1", &["network", "check", "front"])?;
         let (told, said) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
         let is_named = told.contains("node w2: not checked: ");
-        Ok(output.status.code() == Some(1) && is_named && said.contains("1 node could not be asked"))
+        Ok(output.status.code() == Some(1) && is_named && said.contains("1 node did not respond"))
     })?;
     cluster.on(cluster.node("w2").heal())?;
     cluster.wait_until("all is as it should be", SOON, || {

@@ -124,7 +124,7 @@ fn a_container_that_was_run_on_a_manager_is_known_to_every_command() -> Result<(
     cluster.shoal(&["cp", "-q", "box:/tmp/file", &copy])?;
     ensure!(std::fs::read_to_string(copy)? == "hello\n");
     ensure!(cluster.shoal(&["stats", "--no-stream", "box"])?.contains("box"));
-    ensure!(cluster.refused(&["logs", "crate"])?.contains("there is no service, slot or task `crate`"));
+    ensure!(cluster.refused(&["logs", "crate"])?.contains("service, slot or task `crate` not found"));
     cluster.shoal(&["rm", "-f", "box"])?;
 
     // What is in a volume without a name is lost only if that is asked for.

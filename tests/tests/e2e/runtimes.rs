@@ -16,7 +16,7 @@ fn a_service_lives_under_runc_as_it_would_under_the_clusters_own_runtime() -> Re
     fs::set_permissions(&between, fs::Permissions::from_mode(0o755))?;
     let cluster = TestCluster::start_with(1, 0, &[&format!("--add-runtime=runc={}", between.display())])?;
     cluster.load_busybox()?;
-    ensure!(cluster.shoal(&["node", "inspect", "--pretty", "m1"])?.contains("Further Runtimes:\trunc"));
+    ensure!(cluster.shoal(&["node", "inspect", "--pretty", "m1"])?.contains("Extra Runtimes:\t\trunc"));
 
     cluster.shoal(&["network", "create", "front"])?;
     let options = "service create -q --name web --runtime runc --read-only --limit-pids 30 --network front \
@@ -78,8 +78,8 @@ fn what_ends_or_does_not_start_under_runc_says_so() -> Result<()> {
             "--restart-condition none --runtime runc test:1 nosuch",
             "runtime `runc` can't create the container",
         ),
-        ("--runtime runc --init test:1", "--init: runtime `runc` can't begin containers with it"),
-        ("--runtime /bin/sh test:1", "--runtime: `/bin/sh` is no name of a runtime"),
+        ("--runtime runc --init test:1", "--init: not supported by runtime `runc`"),
+        ("--runtime /bin/sh test:1", "--runtime: invalid runtime name `/bin/sh`"),
     ] {
         let words: Vec<_> = options.split(' ').collect();
         let refused = cluster.refused(&[&["service", "create", "-q"], &words[..]].concat())?;

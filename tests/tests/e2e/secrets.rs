@@ -230,7 +230,7 @@ fn contents_are_filled_in_for_each_task() -> Result<()> {
         "site",
         "test:1",
     ])?;
-    ensure!(refused.contains("config `site`: the service sets no variable `MODE`"), "{refused}");
+    ensure!(refused.contains("config `site`: the service has no environment variable `MODE`"), "{refused}");
     cluster.finish()
 }
 
@@ -274,14 +274,17 @@ fn what_can_not_be_is_refused_with_what_would_be_right() -> Result<()> {
             "secret `key` exists already: choose another name, or give it a new content",
         ),
         ("secret create a/b GOOD", "NAME: `a/b` is not a valid name"),
-        ("secret create new LARGE", "has 512000 bytes or more, and a secret has less"),
-        ("secret create new /dev/null", "there is nothing in it"),
+        ("secret create new LARGE", "is too large: a secret must be smaller than 512000 bytes"),
+        ("secret create new /dev/null", "content is empty"),
         ("secret create new /no/such", "cannot read /no/such"),
-        ("secret create --driver vault new GOOD", "there are no secret drivers"),
-        ("secret create --template-driver mustache new GOOD", "`mustache` is not known: use golang"),
+        ("secret create --driver vault new GOOD", "secret drivers are not supported"),
+        (
+            "secret create --template-driver mustache new GOOD",
+            "unknown template driver `mustache`: use golang",
+        ),
         ("secret update nope GOOD", "secret `nope` was not found"),
-        ("secret update --roll later key GOOD", "use restart, signal[=SIGNAL], file"),
-        ("secret update key", "there is nothing to change"),
+        ("secret update --roll later key GOOD", "expected restart, signal[=SIGNAL] or file"),
+        ("secret update key", "nothing to change"),
         ("secret inspect nope", "secret `nope` was not found"),
         ("config rm other", "config `other` was not found"),
         ("service create --secret nope test:1", "--secret: secret `nope` was not found"),
@@ -292,9 +295,9 @@ fn what_can_not_be_is_refused_with_what_would_be_right() -> Result<()> {
         ),
         (
             "service create --secret key --secret src=other,target=key test:1",
-            "target `/run/secrets/key` of `other` is given twice",
+            "duplicate target `/run/secrets/key` for `other`",
         ),
-        ("service create --secret src=key,uid=www test:1", "give the number that it has there"),
+        ("service create --secret src=key,uid=www test:1", "use the numeric ID"),
     ];
     for (line, says) in lines {
         let line = line.replace("GOOD", &good).replace("LARGE", &large);

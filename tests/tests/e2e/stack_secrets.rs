@@ -182,7 +182,7 @@ fn a_large_stack_gets_to_all_managers_over_slow_links_or_is_refused() -> Result<
         write(&dir, "compose.yaml", &text)
     };
     let said = cluster.refused(&["stack", "deploy", "-q", "-c", &of(5, 999)?])?;
-    ensure!(said.contains("all of a stack is one change, which has 4096 KiB at most"), "{said}");
+    ensure!(said.contains("the stack exceeds the limit of 4096 KiB per deployment"), "{said}");
     for manager in cluster.names() {
         cluster.sh_on(&manager, "host", "tc qdisc add dev eth0 root tbf rate 20mbit burst 32k latency 1s")?;
     }

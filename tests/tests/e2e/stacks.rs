@@ -89,7 +89,7 @@ fn a_stack_is_deployed_changed_and_removed_as_one() -> Result<()> {
     let files = ["-c", &file, "-c", &over];
     let kept = cluster.run("m1", &[&["stack", "diff"], &files[..]].concat())?;
     let said = String::from_utf8(kept.stderr)?;
-    ensure!(said.contains("run on: shop_migrate; --prune removes them"), "{said}");
+    ensure!(said.contains("keep running: shop_migrate; --prune removes them"), "{said}");
     let planned = cluster.shoal(&[&["stack", "deploy", "--dry-run", "--prune"], &files[..]].concat())?;
     let env = r#"~ TaskTemplate.ContainerSpec.Env.GREETING: "good morning" -> "good evening""#;
     let tasks = ["1. replace shop_db.1 on ", "2. replace shop_db.2 on ", "1. start shop_more.1 on "];
@@ -139,9 +139,9 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
     let said = String::from_utf8(output.stderr)?;
     ensure!(output.status.code() == Some(2), "{said}");
     for part in [
-        "wrong.yaml:3:5: services.web.imge: there is no such key: did you mean image?",
+        "wrong.yaml:3:5: services.web.imge: unknown key: did you mean image?",
         "wrong.yaml:4:13: services.web.ports[0]: `eighty` is not a port",
-        "wrong.yaml:5:37: services.db.deploy.replicas: this must be a whole number",
+        "wrong.yaml:5:37: services.db.deploy.replicas: expected an integer",
         "wrong.yaml:2:3: services.web: no image is named",
     ] {
         ensure!(said.contains(part), "no {part} in {said}");
@@ -167,7 +167,7 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
          networks: {gone: {external: true}}\n",
     )?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
-    ensure!(said.contains("services.api.domainname: not honoured"), "{said}");
+    ensure!(said.contains("services.api.domainname: ignored"), "{said}");
     ensure!(said.contains("service shop_db: --network: network gone not found"), "{said}");
     cluster.shoal(&["network", "create", "gone"])?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
@@ -196,13 +196,13 @@ fn a_deployment_that_fails_says_why() -> Result<()> {
          waits: {image: 'test:1', command: [sleep, '1000'], depends_on: {bad: {condition: service_completed_successfully}}}\n",
     )?;
     let said = cluster.refused(&["stack", "deploy", "-c", &file, "shop"])?;
-    for part in ["stack shop is not as asked for", "service shop_bad is not as asked for", "no licence"] {
+    for part in ["stack shop did not converge", "service shop_bad did not converge", "no licence"] {
         ensure!(said.contains(part), "no {part} in {said}");
     }
     let waits = cluster.shoal(&["stack", "ps", "--no-trunc", "--filter", "name=shop_waits", "shop"])?;
     ensure!(waits.contains("Pending"), "{waits}");
     let listed = cluster.shoal(&["stack", "ls"])?;
-    ensure!(listed.contains("1 service waits for others"), "{listed}");
+    ensure!(listed.contains("1 service is waiting for dependencies"), "{listed}");
     cluster.wait_until("the good one runs", SOON, || {
         Ok(cluster
             .shoal(&["stack", "services", "shop"])?

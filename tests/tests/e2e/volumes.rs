@@ -33,7 +33,7 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
     ensure!(cluster.shoal(&["volume", "prune", "--all", "--force"])?.starts_with("db\n"));
     for command in [&["volume", "rm", "db"], &["volume", "prune", "-af"]] {
         let said = cluster.refused_on("w1", command)?;
-        ensure!(said.contains("only managers know") && said.contains("`volume rm --force`"), "{said}");
+        ensure!(said.contains("only a manager can check") && said.contains("`volume rm --force`"), "{said}");
     }
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
     cluster.finish()
@@ -51,7 +51,7 @@ fn a_prune_asks_first_and_spares_what_has_a_name() -> Result<()> {
     for (answer, left) in [("n\n", both.as_str()), ("y\n", "db\n")] {
         let asked = with_input(cluster.spawn_with_input("m1", &["volume", "prune"])?, answer.into())?;
         let said = String::from_utf8_lossy(&asked.stderr);
-        ensure!(said.contains("unless --all is given: db") && said.contains("Are you sure"), "{said}");
+        ensure!(said.contains("unless --all is set: db") && said.contains("Are you sure"), "{said}");
         ensure!(names()? == left, "after {answer}: {}", names()?);
     }
     let inspected = cluster.shoal(&["volume", "inspect", "-f", "{{.Name}} {{.Driver}}", "db"])?;

@@ -23,7 +23,7 @@ fn a_task_waits_until_another_one_has_stopped_writing_to_its_volume() -> Result<
 
     cluster.wait_until("the new one says what it waits for", SOON, || {
         let listed = cluster.shoal(&["service", "ps", "--no-trunc", "new"])?;
-        Ok(listed.contains("waits for old.1 to end, which writes volume db-data"))
+        Ok(listed.contains("waiting for old.1 to stop writing to volume db-data"))
     })?;
     std::fs::write(gate.join("open"), "")?;
     cluster.wait_until("it runs", SOON, || Ok(cluster.running("new")?.len() == 1))?;

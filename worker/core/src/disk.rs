@@ -77,9 +77,8 @@ pub fn pressure(before: &str, folder: &str, disk: Disk, marks: DiskMarks) -> Opt
         let words = format!("{words}: new tasks are accepted again at {recovered} % or less");
         space.is_above(if words == before { recovered } else { mark }).then_some(words)
     };
-    full(disk.bytes, format!("the disk of {folder} is over {mark} % full")).or_else(|| {
-        full(disk.files, format!("the disk of {folder} has used over {mark} % of its inodes"))
-    })
+    full(disk.bytes, format!("the disk of {folder} is over {mark} % full"))
+        .or_else(|| full(disk.files, format!("the disk of {folder} has used over {mark} % of its inodes")))
 }
 
 #[cfg(test)]

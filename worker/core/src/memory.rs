@@ -7,8 +7,7 @@ const AVAILABLE_MIN: u64 = 100 << 20;
 const AVAILABLE_AGAIN: u64 = 2 * AVAILABLE_MIN;
 
 /// Why the node takes no new tasks, in words that hold until there is memory again: they are kept by all managers.
-const PRESSURE: &str =
-    "less than 100 MiB of memory is available: new tasks are accepted again at 200 MiB";
+const PRESSURE: &str = "less than 100 MiB of memory is available: new tasks are accepted again at 200 MiB";
 
 /// What the text of `/proc/meminfo` has against new tasks, given what speaks against them so far.
 pub fn pressure(before: &str, meminfo: &str) -> Option<&'static str> {

@@ -29,13 +29,13 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
         ("--generic-resource", !spec.task.generic.is_empty(), "generic resources"),
     ];
     if spec.task.network != TaskNetwork::Node && !spec.ports.is_empty() {
-        problems.add(
-            "--publish",
-            "only containers in the network `bridge` can publish ports: omit the option",
-        );
+        problems
+            .add("--publish", "only containers in the network `bridge` can publish ports: omit the option");
     }
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
-        let why = format!("{what} are only supported for services: use `shoal service create` or `shoal job run` instead");
+        let why = format!(
+            "{what} are only supported for services: use `shoal service create` or `shoal job run` instead"
+        );
         problems.add(option, why);
     }
     problems.finish(())

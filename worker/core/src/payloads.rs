@@ -74,7 +74,9 @@ pub enum PayloadError {
         why: String,
     },
     /// What its expressions stand for is too much.
-    #[error("cannot render {kind} `{name}`: the result would be {most} bytes or more; reference less data in the template")]
+    #[error(
+        "cannot render {kind} `{name}`: the result would be {most} bytes or more; reference less data in the template"
+    )]
     TooLarge {
         /// What it is.
         kind: PayloadKind,
@@ -164,7 +166,8 @@ impl Known {
                 let value = |variable: &String| {
                     variable.strip_prefix(name.as_str())?.strip_prefix('=').map(str::to_owned)
                 };
-                let missing = || format!("the service has no environment variable `{name}`: set it with --env");
+                let missing =
+                    || format!("the service has no environment variable `{name}`: set it with --env");
                 container.env.iter().find_map(value).ok_or_else(missing)
             }
         }
@@ -269,7 +272,7 @@ mod tests {
             ("{{secret \"other\"}} hunter3", "the service has no secret `other`: add it with --secret"),
             ("{{config \"other\"}} hunter3", "the service has no config `other`"),
             ("{{env \"MOD\"}} hunter3", "the service has no environment variable `MOD`"),
-            ("{{hunter3}}", "line 1 has an expression that is not known"),
+            ("{{hunter3}}", "line 1 has an unknown expression"),
         ] {
             let said = site(template).unwrap_err();
             assert!(said.starts_with("cannot render config `site`: ") && said.contains(says), "{said}");

@@ -67,9 +67,7 @@ pub fn after_exit(desired: DesiredState, exit: ExitStatus) -> (TaskState, Option
 fn describe_exit(exit: ExitStatus) -> String {
     let ExitStatus { code, oom_killed } = exit;
     if oom_killed {
-        return format!(
-            "killed by the kernel: out of memory (exit code {code}); raise its memory limit"
-        );
+        return format!("killed by the kernel: out of memory (exit code {code}); raise its memory limit");
     }
     match Signal::try_from(code - 128) {
         Ok(signal) => format!("killed by {signal} (exit code {code})"),
@@ -141,11 +139,7 @@ mod tests {
             (3, false, "exited with code 3"),
             (139, false, "killed by SIGSEGV (exit code 139)"),
             (255, false, "exited with code 255"),
-            (
-                137,
-                true,
-                "killed by the kernel: out of memory (exit code 137); raise its memory limit",
-            ),
+            (137, true, "killed by the kernel: out of memory (exit code 137); raise its memory limit"),
         ] {
             assert_eq!(
                 end(DesiredState::Running, code, oom_killed),

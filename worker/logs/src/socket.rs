@@ -149,8 +149,9 @@ async fn tcp(to: &HostPort) -> io::Result<TcpStream> {
 
 async fn udp(to: &HostPort) -> io::Result<UdpSocket> {
     let mut found = lookup_host((to.host.as_str(), to.port)).await?;
-    let to =
-        found.next().ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the hostname resolves to no address"))?;
+    let to = found
+        .next()
+        .ok_or_else(|| io::Error::new(io::ErrorKind::NotFound, "the hostname resolves to no address"))?;
     let any: SocketAddr = if to.is_ipv4() { ([0_u8; 4], 0).into() } else { ([0_u16; 8], 0).into() };
     let socket = UdpSocket::bind(any).await?;
     socket.connect(to).await?;

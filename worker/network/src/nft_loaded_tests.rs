@@ -67,10 +67,7 @@ async fn what_others_take_change_or_add_is_named() {
             "the set ports of the nft table inet t lacks 1 of 2 elements",
         ),
         ("flush chain inet t input\n", "the chain input of the nft table inet t lacks 3 of 3 rules"),
-        (
-            "add rule inet t input accept\n",
-            "the chain input of the nft table inet t has modified rules",
-        ),
+        ("add rule inet t input accept\n", "the chain input of the nft table inet t has modified rules"),
         (
             "delete element inet t ports { 80 }\nadd element inet t ports { 81 }\n",
             "the set ports of the nft table inet t has modified elements",

@@ -112,11 +112,7 @@ impl Network {
             let short = TaskShort::of(&attachment.task)?;
             if let Err(error) = container::rejoin(attachment, &short, &self.sandbox_links, tables.mtu).await {
                 // One container must not keep the others from their links.
-                warn!(
-                    task = attachment.task,
-                    error = full_chain(&error),
-                    "cannot recreate container link"
-                );
+                warn!(task = attachment.task, error = full_chain(&error), "cannot recreate container link");
             }
         }
         let wanted = self.inside(tables);

@@ -44,9 +44,9 @@ impl Links {
             Some(_) => format!("the {family} policy rule for replies is missing"),
             None => format!("the {family} rule for the routing table {} is missing", rule.table),
         });
-        let foreign = foreign.iter().map(|message| {
-            format!("unexpected {family} rule with priority {}", priority_of(message))
-        });
+        let foreign = foreign
+            .iter()
+            .map(|message| format!("unexpected {family} rule with priority {}", priority_of(message)));
         Ok(missing.chain(foreign).collect())
     }
 

@@ -93,9 +93,7 @@ impl ExitRecord {
             Outcome::Exited { oom_killed: true, .. } => Some("its memory limit was reached".into()),
             Outcome::Exited { .. } => None,
             Outcome::NotStarted { reason } => Some(reason.clone()),
-            Outcome::SupervisorDied { last_words } if last_words.is_empty() => {
-                Some("its shim died".into())
-            }
+            Outcome::SupervisorDied { last_words } if last_words.is_empty() => Some("its shim died".into()),
             Outcome::SupervisorDied { last_words } => Some(format!("its shim died: {last_words}")),
         }
     }

@@ -64,9 +64,7 @@ impl Containers {
     ) -> Result<(), ContainerRefusal> {
         let AttachHandle { remote, .. } =
             self.talk(id, None, false, false).await?.ok_or_else(|| ended(id))?;
-        remote
-            .resize(size(wanted))
-            .map_err(|error| refusal(format!("cannot resize the terminal: {error}")))
+        remote.resize(size(wanted)).map_err(|error| refusal(format!("cannot resize the terminal: {error}")))
     }
 
     async fn known(&self, id: TaskId) -> Result<(Task, Option<OwnTask>), ContainerRefusal> {

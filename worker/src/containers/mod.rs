@@ -192,7 +192,9 @@ impl Containers {
             Some(Action::CopyIn(wanted)) => self.copy_in(task, wanted, inputs, outputs).await?,
             Some(Action::Forward(wanted)) => self.forward(task, wanted, inputs, outputs).await?,
             // A newer program may ask for more than this one knows.
-            None => return Err(refusal("the node's daemon is too old for this request: upgrade it".to_owned())),
+            None => {
+                return Err(refusal("the node's daemon is too old for this request: upgrade it".to_owned()));
+            }
         }
         Ok(())
     }

@@ -41,9 +41,7 @@ pub(crate) enum ConnectError {
     NameServer(#[from] ResolverError),
     #[error(transparent)]
     Files(#[from] TaskFilesError),
-    #[error(
-        "the task has no address in network {0}; recreate it with `shoal service update --force`"
-    )]
+    #[error("the task has no address in network {0}; recreate it with `shoal service update --force`")]
     NoAddress(NetworkId),
     #[error("{0} networks exceed the limit of {NETWORKS_MAX} per container: attach the service to fewer")]
     TooMany(usize),

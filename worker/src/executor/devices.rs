@@ -135,7 +135,9 @@ impl DescribedDevices {
         let held = match self.held(None) {
             Ok(held) => held,
             // It is looked again.
-            Err(error) => return warn!(error = %Chain(&error), "cannot determine which devices are assigned to tasks"),
+            Err(error) => {
+                return warn!(error = %Chain(&error), "cannot determine which devices are assigned to tasks");
+            }
         };
         let devices = self.known();
         if is_new {

@@ -103,7 +103,10 @@ mod tests {
     #[test]
     fn what_is_no_disk_is_refused_with_the_reason() {
         for (path, says) in [
-            ("/dev/no-such-disk", "--device-read-bps: block device `/dev/no-such-disk` not found on this node"),
+            (
+                "/dev/no-such-disk",
+                "--device-read-bps: block device `/dev/no-such-disk` not found on this node",
+            ),
             ("/dev/null", "`/dev/null` is not a block device on this node"),
             ("/", "`/` is not a block device on this node"),
         ] {

@@ -98,7 +98,9 @@ pub(super) enum PrepareError {
     Spec(#[from] SpecError),
     #[error(transparent)]
     Template(#[from] FillError),
-    #[error("cannot use the health check of image `{image}`: define one for the service, or use --no-healthcheck")]
+    #[error(
+        "cannot use the health check of image `{image}`: define one for the service, or use --no-healthcheck"
+    )]
     Health {
         image: String,
         #[source]
@@ -112,9 +114,7 @@ pub(super) enum PrepareError {
     OfNode(#[from] OfNodeError),
     #[error(transparent)]
     Device(#[from] GiveError),
-    #[error(
-        "{0} conflicts with user namespace remapping on this node (--userns-remap): add --userns host"
-    )]
+    #[error("{0} conflicts with user namespace remapping on this node (--userns-remap): add --userns host")]
     NeedsUsersOfNode(&'static str),
     #[error(transparent)]
     Users(#[from] UserNamespaceError),

@@ -62,9 +62,7 @@ pub enum PlaceError {
     #[error("container {0} has exited: run a new one with --network")]
     Ended(String),
     /// It leaves its networks by itself when it ends.
-    #[error(
-        "cannot disconnect container {0}: it is not running; remove it, or start it first"
-    )]
+    #[error("cannot disconnect container {0}: it is not running; remove it, or start it first")]
     NotRunning(String),
     /// It has no network of its own that another could be added to.
     #[error(
@@ -202,9 +200,7 @@ impl StandaloneContainers {
             Ok(())
         }
         .await;
-        given_back
-            .inspect_err(|error| debug!(%error, "container addresses not released yet"))
-            .is_ok()
+        given_back.inspect_err(|error| debug!(%error, "container addresses not released yet")).is_ok()
     }
 }
 

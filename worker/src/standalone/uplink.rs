@@ -78,7 +78,8 @@ async fn answered<T>(answer: impl Future<Output = Result<Response<T>, Status>>) 
                 AskError::Refused(status.message().to_owned())
             }
             Code::Unimplemented => AskError::Refused(
-                "the managers run an older version that does not support this request: upgrade them first".to_owned(),
+                "the managers run an older version that does not support this request: upgrade them first"
+                    .to_owned(),
             ),
             _ => AskError::Unanswered(status.message().to_owned()),
         }),

@@ -136,7 +136,11 @@ async fn the_output_of_a_task_that_is_not_here_is_answered_with_a_warning() {
     let _daemon = node.up().await;
     node.manager.demand_logs("nothing", task.id, true).await;
     until("a warning", || !node.manager.log_warnings().is_empty()).await;
-    assert!(node.manager.log_warnings()[0].contains("no longer on this node"), "{:?}", node.manager.log_warnings());
+    assert!(
+        node.manager.log_warnings()[0].contains("no longer on this node"),
+        "{:?}",
+        node.manager.log_warnings()
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

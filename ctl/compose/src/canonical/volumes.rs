@@ -11,9 +11,7 @@ use crate::{
 enum VolumeError {
     #[error("`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or ./conf:/etc/app:ro")]
     Form(String),
-    #[error(
-        "unknown volume option `{0}`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared"
-    )]
+    #[error("unknown volume option `{0}`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared")]
     Option(String),
 }
 

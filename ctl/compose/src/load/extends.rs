@@ -68,7 +68,11 @@ impl Loader<'_> {
         };
         let link = (file.to_owned(), name.to_owned());
         if chain.contains(&link) {
-            self.report.error(asked_at, &at, format!("service `{name}` extends itself, directly or indirectly"));
+            self.report.error(
+                asked_at,
+                &at,
+                format!("service `{name}` extends itself, directly or indirectly"),
+            );
             return None;
         }
         if chain.len() > CHAIN_MAX {

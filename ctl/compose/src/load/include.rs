@@ -92,10 +92,8 @@ impl Loader<'_> {
                 match known.entry(&key.text) {
                     Some((_, same)) if *same == node => {}
                     Some((other, _)) if kind.text == "services" => {
-                        let message = format!(
-                            "also defined in an included file, at {}: rename one of them",
-                            key.place
-                        );
+                        let message =
+                            format!("also defined in an included file, at {}: rename one of them", key.place);
                         self.report.error(&other.place, &at.key(&key.text), message);
                     }
                     Some((_, other)) if !other.is_null() && !node.is_null() => {

@@ -187,10 +187,8 @@ impl Loader<'_> {
         documents.retain(|document| {
             let is_map = document.as_map().is_some();
             if !is_map && !document.is_null() {
-                let message = format!(
-                    "a Compose file must be a map with `services:`, got {}",
-                    document.value.kind()
-                );
+                let message =
+                    format!("a Compose file must be a map with `services:`, got {}", document.value.kind());
                 self.report.error(&document.place, &KeyPath::root(), message);
             }
             is_map

@@ -124,7 +124,9 @@ fn known<T>(all: &BTreeMap<String, T>, kind: &str, name: &At<String>, report: &R
     }
     let those = match all.is_empty() {
         true => format!("the project has no {kind}s"),
-        false => format!("defined {kind}s: {}", all.keys().map(String::as_str).collect::<Vec<_>>().join(", ")),
+        false => {
+            format!("defined {kind}s: {}", all.keys().map(String::as_str).collect::<Vec<_>>().join(", "))
+        }
     };
     report.error(
         &name.place,

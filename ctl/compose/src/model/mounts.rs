@@ -41,7 +41,11 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
         let read = service.report.take(&text.place, &text.path, TmpfsOptions::read(options));
         let Some(TmpfsOptions { size, mode, read_only, others }) = read else { continue };
         for other in others {
-            service.report.warn(&text.place, &text.path, format!("ignored: tmpfs option {other} is not supported"));
+            service.report.warn(
+                &text.place,
+                &text.path,
+                format!("ignored: tmpfs option {other} is not supported"),
+            );
         }
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),

@@ -63,11 +63,7 @@ pub(super) fn ports(service: &Fields) -> Vec<Port> {
         let at = At { value: (), place: fields.place.clone(), path: fields.path.clone() };
         let target = fields.text_or_number("target");
         if target.is_none() {
-            fields.report.error(
-                fields.place,
-                &fields.path,
-                "a container port is required: add target: PORT",
-            );
+            fields.report.error(fields.place, &fields.path, "a container port is required: add target: PORT");
         }
         let port = (
             fields.text_or_number("published"),
@@ -114,11 +110,7 @@ pub(super) fn files(service: &Fields, key: &'static str) -> Vec<FileReference> {
     let reference = |fields: Fields| {
         let source = fields.text("source");
         if source.is_none() {
-            fields.report.error(
-                fields.place,
-                &fields.path,
-                "a source is required: add source: NAME",
-            );
+            fields.report.error(fields.place, &fields.path, "a source is required: add source: NAME");
         }
         let (target, mode) = (fields.text("target"), mode(&fields));
         let (uid, gid) = (fields.text_or_number("uid"), fields.text_or_number("gid"));

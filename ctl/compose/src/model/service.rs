@@ -218,11 +218,7 @@ impl Service {
         fields.accepted(&["expose", "extends", "env_file", "label_file"]);
         fields.not_honoured(NOT_HONOURED);
         if let (Some(mode), false) = (&service.network_mode, service.networks.is_empty()) {
-            report.error(
-                &mode.place,
-                &mode.path,
-                "conflicts with networks: remove one of them",
-            );
+            report.error(&mode.place, &mode.path, "conflicts with networks: remove one of them");
         }
         fields.finish();
         Some(service)
@@ -294,11 +290,7 @@ fn ulimits(fields: &Fields) -> Vec<Ulimit> {
                 let fields = Fields::of(node, name.path.clone(), fields.report)?;
                 let (soft, hard) = (fields.number("soft"), fields.number("hard"));
                 if soft.is_none() && hard.is_none() {
-                    fields.report.error(
-                        &node.place,
-                        &name.path,
-                        "a limit is required: add soft: and hard:",
-                    );
+                    fields.report.error(&node.place, &name.path, "a limit is required: add soft: and hard:");
                 }
                 fields.finish();
                 let (soft, hard) = match (soft, hard) {

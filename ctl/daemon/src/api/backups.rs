@@ -42,7 +42,8 @@ impl node_backups_server::NodeBackups for LocalBackups {
             options = options.or(message.options);
             file.extend(message.data);
         }
-        let options = options.ok_or_else(|| Status::invalid_argument("the first message must contain the options"))?;
+        let options =
+            options.ok_or_else(|| Status::invalid_argument("the first message must contain the options"))?;
         let node = self.node.clone();
         Ok(Response::new(made(to_its_end(async move { node.restore(file, options).await }).await?)))
     }

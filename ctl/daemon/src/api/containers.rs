@@ -32,7 +32,8 @@ pub fn open(
     guest: Option<RemoteClient>,
     inputs: Streaming<ContainerInput>,
 ) -> Result<Outputs, Status> {
-    let containers = of(node).ok_or_else(|| Status::failed_precondition("this node is not part of a cluster"))?;
+    let containers =
+        of(node).ok_or_else(|| Status::failed_precondition("this node is not part of a cluster"))?;
     // A caller that is gone says no more.
     let inputs = inputs.take_while(|input| ready(input.is_ok())).filter_map(|input| ready(input.ok()));
     Ok(told(containers.open(inputs.inspect(move |input| log_deed(guest.as_ref(), input)))))
@@ -43,10 +44,7 @@ fn log_deed(guest: Option<&RemoteClient>, input: &ContainerInput) {
     let Some(did) = request.action.as_ref().and_then(Action::deed) else { return };
     let from = guest.map_or_else(|| "this node".to_owned(), |guest| guest.addr.to_string());
     let certificate = guest.and_then(|guest| guest.certificate.as_deref());
-    info!(
-        container = request.task,
-        did, from, certificate, "container action requested"
-    );
+    info!(container = request.task, did, from, certificate, "container action requested");
 }
 
 /// What a caller hears of a container.

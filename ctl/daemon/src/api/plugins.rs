@@ -254,7 +254,8 @@ fn name_of(text: &str) -> Result<String, Status> {
     let familiar = reference.familiar();
     let name = familiar.split('@').next().unwrap_or_default();
     if driver_name(name) == LOCAL_DRIVER {
-        let why = "the name `local` is reserved for the built-in volume driver: choose another name with --alias";
+        let why =
+            "the name `local` is reserved for the built-in volume driver: choose another name with --alias";
         return Err(Status::invalid_argument(why));
     }
     Ok(if reference.tag().is_some() { name.to_owned() } else { format!("{name}:latest") })
@@ -279,11 +280,7 @@ fn describe(plugin: InstalledPlugin) -> wire::InstalledPlugin {
 }
 
 fn unusable(reference: &Reference, error: &PluginConfigError) -> Status {
-    Status::failed_precondition(format!(
-        "cannot use plugin {}: {}",
-        reference.familiar(),
-        full_chain(error)
-    ))
+    Status::failed_precondition(format!("cannot use plugin {}: {}", reference.familiar(), full_chain(error)))
 }
 
 fn refused(error: PluginsError) -> Status {

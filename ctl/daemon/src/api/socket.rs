@@ -40,9 +40,7 @@ const OF_NODE: [&str; 3] = ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/
 #[derive(Debug, thiserror::Error)]
 pub enum SocketError {
     /// A daemon listens there.
-    #[error(
-        "another daemon is listening on `{path}`: stop it, or choose another socket with --socket"
-    )]
+    #[error("another daemon is listening on `{path}`: stop it, or choose another socket with --socket")]
     InUse {
         /// The socket.
         path: PathBuf,

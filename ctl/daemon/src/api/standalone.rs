@@ -148,9 +148,9 @@ pub async fn place(node: &Node) -> Result<Box<Snapshot>, Status> {
             "this node cannot run containers until it is part of a cluster: run `shoal swarm init` to create a \
              single-node cluster, or `shoal swarm join` to join one",
         )),
-        Standing::Changing => Err(Status::unavailable(
-            "this node is joining or leaving a cluster: try again shortly",
-        )),
+        Standing::Changing => {
+            Err(Status::unavailable("this node is joining or leaving a cluster: try again shortly"))
+        }
         Standing::Locked(reason) => Err(Status::failed_precondition(reason)),
         Standing::Trouble(reason) => Err(Status::unavailable(format!(
             "this node cannot run new containers until it rejoins the cluster: {reason}"

@@ -173,8 +173,7 @@ fn why_not(users: &[String], knows_services: bool, force: bool) -> Option<String
     if !users.is_empty() {
         return Some(format!("it is in use by {}", users.join(", ")));
     }
-    let unknown =
-        "only a manager can check whether a service still needs it on this node; if none does, use `volume rm --force`";
+    let unknown = "only a manager can check whether a service still needs it on this node; if none does, use `volume rm --force`";
     (!knows_services && !force).then(|| unknown.to_owned())
 }
 

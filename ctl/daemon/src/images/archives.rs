@@ -72,8 +72,7 @@ pub async fn tag(store: &ImageStore, request: TagImageRequest) -> Result<TagImag
         .parse()
         .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
     if name.digest().is_some() {
-        let message =
-            format!("cannot use `{}` as a tag: remove the digest", request.reference);
+        let message = format!("cannot use `{}` as a tag: remove the digest", request.reference);
         return Err(Status::invalid_argument(message));
     }
     store.tag(&request.image, &name).await.map_err(|error| match error {

@@ -39,8 +39,8 @@ pub async fn load(
         async move { store.load(Arriving { pieces: receiver, piece: Bytes::new() }).await }
     });
     while let Some(piece) = pieces.next().await {
-        let piece =
-            piece.map_err(|status| io::Error::other(format!("the upload was interrupted: {}", status.message())));
+        let piece = piece
+            .map_err(|status| io::Error::other(format!("the upload was interrupted: {}", status.message())));
         let broken = piece.is_err();
         // The receiver is gone when the archive was refused before its end; the result says why.
         if sender.send(piece.map(|piece| Bytes::from(piece.data))).await.is_err() || broken {

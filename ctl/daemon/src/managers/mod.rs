@@ -143,7 +143,10 @@ impl Managers {
     }
 
     fn dial_next(&self, addrs: &[String]) -> Result<Channel, ConnectError> {
-        let addr = self.turns().next(addrs).ok_or("this node has no manager address: join it to the cluster again")?;
+        let addr = self
+            .turns()
+            .next(addrs)
+            .ok_or("this node has no manager address: join it to the cluster again")?;
         let period = *self.inner.heartbeat_period.lock().unwrap_or_else(PoisonError::into_inner);
         let is_own = addr == self.lock().advertise_addr;
         let period = if is_own { period.max(OWN_PROBE_PERIOD) } else { period };

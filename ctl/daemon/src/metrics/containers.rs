@@ -58,9 +58,7 @@ const TRAFFIC: [Figure<InterfaceUsage>; 8] = [
     ("container_network_transmit_bytes", "Bytes sent", |used| used.sent_bytes),
     ("container_network_transmit_packets", "Packets sent", |used| used.sent_packets),
     ("container_network_transmit_errors", "Transmit errors", |used| used.sent_errors),
-    ("container_network_transmit_packets_dropped", "Outbound packets dropped", |used| {
-        used.sent_dropped
-    }),
+    ("container_network_transmit_packets_dropped", "Outbound packets dropped", |used| used.sent_dropped),
 ];
 
 /// What processes do, in cAdvisor's words and by the letters of the kernel, which tells nobody who waits for a disk.
@@ -111,14 +109,25 @@ fn tell_one(figures: &mut Figures, task: &Task, used: &ContainerUsage, size: Opt
         figures.counter(name, help, &with("cpu", "total"), read(used) as f64 / SECOND);
     }
     let throttled = used.cpu_throttled_ns as f64 / SECOND;
-    figures.counter("container_cpu_cfs_throttled_seconds", "Time the container was throttled, in seconds", &who, throttled);
+    figures.counter(
+        "container_cpu_cfs_throttled_seconds",
+        "Time the container was throttled, in seconds",
+        &who,
+        throttled,
+    );
     let seconds = |at_ms: i64| at_ms as f64 / 1e3;
     figures.gauge("container_last_seen", "Unix time of this sample, in seconds", &who, seconds(used.at));
     if let Some(began) = task.status.as_ref().and_then(|status| status.running_at) {
-        figures.gauge("container_start_time_seconds", "Unix time at which the container started, in seconds", &who, seconds(began));
+        figures.gauge(
+            "container_start_time_seconds",
+            "Unix time at which the container started, in seconds",
+            &who,
+            seconds(began),
+        );
     }
     if let Some(size) = size {
-        let help = "Disk space used by the container's files and logs, in bytes; refreshed about once a minute";
+        let help =
+            "Disk space used by the container's files and logs, in bytes; refreshed about once a minute";
         figures.gauge("container_fs_usage_bytes", help, &who, size as f64);
     }
     for (name, help, read) in SUMS {

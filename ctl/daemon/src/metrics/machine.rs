@@ -30,11 +30,19 @@ fn tell_process(figures: &mut Figures) -> ProcResult<()> {
     let time = (stat.utime + stat.stime) as f64 / ticks_per_second() as f64;
     figures.counter("process_cpu_seconds", "CPU time of the daemon, in seconds", &Labels::new(), time);
     for (name, help, value) in [
-        ("process_resident_memory_bytes", "Resident memory of the daemon, in bytes", stat.rss_bytes().get() as f64),
+        (
+            "process_resident_memory_bytes",
+            "Resident memory of the daemon, in bytes",
+            stat.rss_bytes().get() as f64,
+        ),
         ("process_virtual_memory_bytes", "Virtual memory of the daemon, in bytes", stat.vsize as f64),
         ("process_open_fds", "Open file descriptors of the daemon", process.fd_count()? as f64),
         ("process_threads", "Threads of the daemon", stat.num_threads as f64),
-        ("process_start_time_seconds", "Unix time at which the daemon started, in seconds", started_at(stat.starttime)?),
+        (
+            "process_start_time_seconds",
+            "Unix time at which the daemon started, in seconds",
+            started_at(stat.starttime)?,
+        ),
     ] {
         figures.gauge(name, help, &Labels::new(), value);
     }

@@ -33,9 +33,7 @@ pub enum AgentError {
     #[error("cannot start this node's agent")]
     Worker(#[source] WorkerError),
     /// Its containers can't be removed.
-    #[error(
-        "cannot stop all containers on this node: it has not left the cluster; try leaving again"
-    )]
+    #[error("cannot stop all containers on this node: it has not left the cluster; try leaving again")]
     Clear(#[source] WorkerError),
     /// The users of containers.
     #[error("cannot determine the user namespace mapping for containers")]

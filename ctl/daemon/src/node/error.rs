@@ -72,7 +72,9 @@ pub enum NodeError {
     )]
     GoesOn(String),
     /// Only the lock is missing.
-    #[error("the cluster was re-created, but autolock is not enabled ({0}): run `shoal swarm update --autolock`")]
+    #[error(
+        "the cluster was re-created, but autolock is not enabled ({0}): run `shoal swarm update --autolock`"
+    )]
     Unlocked(String),
     /// The cluster was founded anew without this node's manager.
     #[error(

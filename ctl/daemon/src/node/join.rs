@@ -64,10 +64,7 @@ impl Node {
                 // The managers know this node already: they should not wait for it.
                 let managers = Managers::new(membership, credentials, self.identity.clone(), Vec::new());
                 if let Err(status) = say_goodbye(&managers, true).await {
-                    warn!(
-                        reason = status.message(),
-                        "cannot notify the managers of the aborted join"
-                    );
+                    warn!(reason = status.message(), "cannot notify the managers of the aborted join");
                 }
                 self.forget()?;
                 Err(error)

@@ -306,9 +306,9 @@ impl Node {
         }
         match self.membership() {
             Ok(None) => Ok(()),
-            Ok(Some(_)) => {
-                Err(NodeError::Unresumed(self.trouble().unwrap_or_else(|| "the first attempt is pending".to_owned())))
-            }
+            Ok(Some(_)) => Err(NodeError::Unresumed(
+                self.trouble().unwrap_or_else(|| "the first attempt is pending".to_owned()),
+            )),
             Err(error) => Err(NodeError::Unresumed(full_chain(&error))),
         }
     }

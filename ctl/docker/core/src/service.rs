@@ -420,7 +420,11 @@ mod tests {
         let held = wire::Service { spec: Some(spec), rollout: Some(rollout), ..Default::default() };
         let told = InspectedService::from(in_known_words(held)).update_status.unwrap();
         assert_eq!(told.state, "paused");
-        assert!(told.message.starts_with("1 of 3 updated: run `shoal service promote web`"), "{}", told.message);
+        assert!(
+            told.message.starts_with("1 of 3 updated: run `shoal service promote web`"),
+            "{}",
+            told.message
+        );
     }
 
     #[test]

@@ -22,14 +22,24 @@ const UNSUPPORTED: &[(&str, &str)] = &[
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Role", SELINUX),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Type", SELINUX),
     ("TaskTemplate/ContainerSpec/Privileges/SELinuxContext/Level", SELINUX),
-    ("TaskTemplate/ContainerSpec/Configs/*/Runtime", "configs can only be mounted as files: specify a file name"),
-    ("TaskTemplate/ContainerSpec/Mounts/*/TmpfsOptions/Options", "only the size and mode tmpfs options are supported"),
+    (
+        "TaskTemplate/ContainerSpec/Configs/*/Runtime",
+        "configs can only be mounted as files: specify a file name",
+    ),
+    (
+        "TaskTemplate/ContainerSpec/Mounts/*/TmpfsOptions/Options",
+        "only the size and mode tmpfs options are supported",
+    ),
 ];
 
 /// Words that must be these if they are given.
 const FIXED: &[(&str, &str, &str)] = &[
     ("TaskTemplate/Runtime", "container", SERVICE_KINDS),
-    ("TaskTemplate/ContainerSpec/Isolation", "default", "only the default isolation is supported: remove the field"),
+    (
+        "TaskTemplate/ContainerSpec/Isolation",
+        "default",
+        "only the default isolation is supported: remove the field",
+    ),
 ];
 
 /// Notes what a spec asks for in vain.

@@ -32,7 +32,7 @@ pub use schedule::ScheduleArgs;
 pub use task::{RestartArgs, RollbackArgs, RolloutArgs, TaskArgs};
 pub use update::UpdateArgs;
 
-use super::list::{InspectArgs, ListArgs, TaskListArgs};
+use super::list::{InspectArgs, ListArgs, TaskListArgs, filter_keys};
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -94,16 +94,18 @@ impl WaitArgs {
 
 /// Options of `service ls`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::services::FILTERS)))]
 pub struct LsArgs {
-    /// Common list options. Filter keys: id, label, mode, name.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
 }
 
 /// Options of `service ps`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::tasks::SERVICE_FILTERS)))]
 pub struct PsArgs {
-    /// Common task list options. Filter keys: desired-state, id, name, node.
+    /// Common task list options.
     #[command(flatten)]
     pub tasks: TaskListArgs,
     /// Service names or IDs
@@ -135,8 +137,9 @@ pub struct ScaleArgs {
 
 /// Options of `service explain`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(crate::output::fits::FILTERS)))]
 pub struct ExplainArgs {
-    /// Common list options. Filter keys: fits (true or false), node.
+    /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
     /// Service name or ID

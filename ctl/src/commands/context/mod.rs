@@ -64,7 +64,9 @@ fn overruled(variables: [Option<String>; 2], chosen: Option<String>) -> Result<O
     let is_used = used(variables, chosen.clone())? == chosen;
     let name = chosen.as_deref().unwrap_or(NO_CONTEXT);
     Ok((!is_used).then(|| {
-        format!("shoal: warning: {variable} overrides context `{name}`: unset the variable to use the context")
+        format!(
+            "shoal: warning: {variable} overrides context `{name}`: unset the variable to use the context"
+        )
     }))
 }
 

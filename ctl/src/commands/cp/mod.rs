@@ -21,9 +21,7 @@ use worker_files::{FilesError, Owners, Root};
 #[derive(Debug, thiserror::Error)]
 pub enum CopyFailed {
     /// No container is named.
-    #[error(
-        "either SOURCE or TARGET must be in a container: use CONTAINER:PATH, such as web.1:/etc/hosts"
-    )]
+    #[error("either SOURCE or TARGET must be in a container: use CONTAINER:PATH, such as web.1:/etc/hosts")]
     NoContainer,
     /// Two containers.
     #[error("copying between containers is not supported: copy to a local path first")]

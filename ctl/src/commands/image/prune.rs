@@ -6,8 +6,7 @@ use proto::wire::PruneImagesRequest;
 
 /// Removes the images that no container uses.
 pub async fn run(session: &Session, args: PruneArgs) -> Result<(), CliError> {
-    let which =
-        if args.all { "all images without at least one container" } else { "all dangling images" };
+    let which = if args.all { "all images without at least one container" } else { "all dangling images" };
     if !args.force {
         let question = format!("WARNING! This will remove {which}.\nAre you sure you want to continue?");
         confirmation::ask(&session.printer, &question)?;

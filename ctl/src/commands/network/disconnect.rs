@@ -46,13 +46,17 @@ pub async fn run(session: &Session, args: DisconnectArgs) -> Result<(), CliError
 fn detach(spec: &mut ServiceSpec, network: &Network, force: bool) -> Result<(), Problems> {
     let mut problems = Problems::default();
     if force {
-        problems.add("--force", "applies only to single tasks: omit it, as a service's tasks are replaced anyway");
+        problems.add(
+            "--force",
+            "applies only to single tasks: omit it, as a service's tasks are replaced anyway",
+        );
     }
     let attachments = &mut spec.task.get_or_insert_default().attachments;
     let before = attachments.len();
     attachments.retain(|attachment| attachment.network != network.id);
     if attachments.len() == before {
-        let message = format!("service `{}` is not connected to network `{}`", spec.name, networks::name(network));
+        let message =
+            format!("service `{}` is not connected to network `{}`", spec.name, networks::name(network));
         problems.add("NETWORK", message);
     }
     problems.finish(())

@@ -12,9 +12,8 @@ pub fn read(kind: PayloadKind, path: &str) -> Result<Vec<u8>, String> {
         "-" => ("standard input", bounded(kind, io::stdin().lock())),
         path => (path, File::open(path).and_then(|file| bounded(kind, file))),
     };
-    let read = read.map_err(|why| {
-        format!("cannot read {from}: {why}; specify a file, or - for standard input")
-    })?;
+    let read =
+        read.map_err(|why| format!("cannot read {from}: {why}; specify a file, or - for standard input"))?;
     check_size(kind, from, read)
 }
 
@@ -49,7 +48,10 @@ mod tests {
         let refused = read(PayloadKind::Secret, "/no/such/file").unwrap_err();
         assert!(refused.starts_with("cannot read /no/such/file: "), "{refused}");
         let refused = read(PayloadKind::Secret, "/dev/zero").unwrap_err();
-        assert!(refused.starts_with("/dev/zero is too large: a secret must be smaller than 512000 bytes"), "{refused}");
+        assert!(
+            refused.starts_with("/dev/zero is too large: a secret must be smaller than 512000 bytes"),
+            "{refused}"
+        );
         assert_eq!(read(PayloadKind::Config, "/dev/null"), Ok(Vec::new()));
     }
 }

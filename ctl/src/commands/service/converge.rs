@@ -266,7 +266,9 @@ mod tests {
         container.confinement = Some(Confinement { runtime: "runc".into(), ..Default::default() });
         let told = left_out(&service, &nodes).unwrap();
         assert!(
-            told.starts_with("shoal: agent gets no task on host-2, host-3: runtime runc is not available there"),
+            told.starts_with(
+                "shoal: agent gets no task on host-2, host-3: runtime runc is not available there"
+            ),
             "{told}"
         );
         assert_eq!(left_out(&service, &nodes[..1]), None);

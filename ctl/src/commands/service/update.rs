@@ -49,9 +49,10 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     // A job runs anew all the same.
     if !differs.get() && service.job.is_none() {
         // Whoever wanted to remove something may have misspelt it.
-        session
-            .printer
-            .note(&format!("shoal: warning: nothing was changed: service {} already has these settings", args.service));
+        session.printer.note(&format!(
+            "shoal: warning: nothing was changed: service {} already has these settings",
+            args.service
+        ));
     }
     converge::wait(session, client, &service, Goal::Spec, &args.wait).await
 }

@@ -24,7 +24,8 @@ pub(super) fn autoscale(by: &Autoscale, service: &Service, now_ms: i64) -> Strin
         text += &pace.as_ref().map(|pace| format!(" {word}:\t\t{}\n", pace_words(pace))).unwrap_or_default();
     }
     if by.idle_ms > 0 {
-        text += &format!(" Idle:\t\tscale to zero after {} without connections\n", duration::go_text(by.idle_ms));
+        text +=
+            &format!(" Idle:\t\tscale to zero after {} without connections\n", duration::go_text(by.idle_ms));
     }
     if let Some(last) = &service.autoscaling {
         text += &format!(" Changed:\t{} ({})\n", times::ago(last.decided_at, now_ms), last.reason);

@@ -73,9 +73,7 @@ pub enum DeviceError {
     )]
     Form(String),
     /// It is no path.
-    #[error(
-        "`{0}` is a CDI device and takes no paths: use only KIND=NAME, such as nvidia.com/gpu=0"
-    )]
+    #[error("`{0}` is a CDI device and takes no paths: use only KIND=NAME, such as nvidia.com/gpu=0")]
     Cdi(String),
     /// Other folders may be the image's or a mount.
     #[error("`{0}` must be a path below /dev in the container, without `..`")]

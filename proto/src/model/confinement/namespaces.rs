@@ -136,7 +136,10 @@ mod tests {
     fn what_a_cluster_can_not_do_is_refused_with_the_reason() {
         let of = |error: NamespaceError| error.to_string();
         for (refused, says) in [
-            (is_host_pid("container:db").unwrap_err(), "may be on another node: use host, or omit the option"),
+            (
+                is_host_pid("container:db").unwrap_err(),
+                "may be on another node: use host, or omit the option",
+            ),
             (is_host_pid("hots").unwrap_err(), "invalid mode `hots`: use host"),
             (is_host_users("private").unwrap_err(), "containers use the host user namespace"),
             ("shareable".parse::<IpcNamespace>().unwrap_err(), "use private, or `host` on one node"),

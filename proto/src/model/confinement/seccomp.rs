@@ -208,10 +208,7 @@ impl SeccompProfile {
                 return Err("each rule requires either `names` or `name`".into());
             }
             if let Some(argument) = rule.args.iter().find(|argument| argument.index > 5) {
-                return Err(format!(
-                    "invalid syscall argument index {}: must be 0 to 5",
-                    argument.index
-                ));
+                return Err(format!("invalid syscall argument index {}: must be 0 to 5", argument.index));
             }
             for condition in [&rule.includes, &rule.excludes] {
                 if let (Some(version), None) = (&condition.min_kernel, condition.min_kernel()) {
@@ -273,7 +270,10 @@ mod tests {
         for (text, says) in [
             ("no JSON".to_owned(), "`no JSON` is not a profile in Docker's JSON format"),
             (r#"{"defaultAction": "SCMP_ACT_NOTIFY"}"#.into(), "unknown variant `SCMP_ACT_NOTIFY`"),
-            (r#"{"defaultAction": "SCMP_ACT_ALLOW", "architectures": ["x"]}"#.into(), "unknown architecture `x`"),
+            (
+                r#"{"defaultAction": "SCMP_ACT_ALLOW", "architectures": ["x"]}"#.into(),
+                "unknown architecture `x`",
+            ),
             (rule(r#"{"action": "SCMP_ACT_ERRNO"}"#), "either `names` or `name`"),
             (
                 rule(r#"{"name": "a", "action": "SCMP_ACT_LOG", "includes": {"minKernel": "new"}}"#),

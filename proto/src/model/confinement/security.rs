@@ -76,7 +76,9 @@ impl Security {
             ("apparmor", profile) if is_profile(profile) => self.apparmor = Some(profile.to_owned()),
             ("apparmor", _) => return refused("use the name of a profile that is loaded on the nodes"),
             ("label", "disable") => self.has_no_label = true,
-            ("label", _) => return refused("containers get no SELinux label, so only label=disable is accepted"),
+            ("label", _) => {
+                return refused("containers get no SELinux label, so only label=disable is accepted");
+            }
             ("systempaths", "unconfined") => self.shows_system_paths = true,
             ("systempaths", _) => return refused("use systempaths=unconfined, or remove the option"),
             _ => return Err(SecurityError::Unknown(shown())),

@@ -195,14 +195,22 @@ mod tests {
         assert!(of_gelf.contains("gelf-address is a required parameter"), "{of_gelf}");
         assert!(of_gelf.contains("gelf-compression-level: unknown value `10`"), "{of_gelf}");
         for (driver, option, says) in [
-            (LogDriver::None, ("tag", "x"), "unknown log opt 'tag' for none log driver: the driver has no options"),
+            (
+                LogDriver::None,
+                ("tag", "x"),
+                "unknown log opt 'tag' for none log driver: the driver has no options",
+            ),
             (LogDriver::JsonFile, ("mode", "never"), "logging mode not supported: `never`"),
             (LogDriver::Local, ("tag", "x"), "unknown log opt 'tag' for local"),
             (LogDriver::Journald, ("syslog-format", "x"), "unknown log opt"),
             (LogDriver::Fluentd, ("fluentd-retry-wait", "soon"), "`soon` is not a duration"),
             (LogDriver::Fluentd, ("fluentd-async", "yes"), "`yes` is neither true nor false"),
             (LogDriver::Fluentd, ("fluentd-address", "udp://x"), "fluentd-address: should be in form"),
-            (LogDriver::Journald, ("cache-disabled", "1"), "logs are buffered in local files until they are sent"),
+            (
+                LogDriver::Journald,
+                ("cache-disabled", "1"),
+                "logs are buffered in local files until they are sent",
+            ),
         ] {
             let refused = refused(driver, &[option]);
             assert!(refused.contains(says), "{refused}");

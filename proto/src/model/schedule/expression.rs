@@ -136,7 +136,9 @@ fn wrong_with(parser: &CronParser, text: &str) -> String {
                 parser.parse(&with_ranges(&others.join(" "))).is_err()
             };
             let wrong = (0..count).find(is_wrong);
-            let told = |nth: usize| format!("`{}` is not a valid {}", fields[nth], FIELDS[FIELDS.len() - count + nth]);
+            let told = |nth: usize| {
+                format!("`{}` is not a valid {}", fields[nth], FIELDS[FIELDS.len() - count + nth])
+            };
             wrong.map_or_else(|| "invalid combination of fields".to_owned(), told)
         }
         count => format!("expected 5 or 6 fields, got {count}"),

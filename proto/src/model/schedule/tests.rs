@@ -70,7 +70,10 @@ fn what_is_no_expression_or_zone_is_refused_with_what_would_be_right() {
         ("@nightly", "unknown macro `@nightly`"),
     ] {
         let error = text.parse::<CronExpression>().unwrap_err().to_string();
-        assert!(error.starts_with(&format!("`{text}` is not a cron expression ({why}): expected ")), "{error}");
+        assert!(
+            error.starts_with(&format!("`{text}` is not a cron expression ({why}): expected ")),
+            "{error}"
+        );
     }
     let mars = "CRON_TZ=Mars 0 3 * * *".parse::<CronExpression>().unwrap_err();
     assert!(mars.to_string().contains("`Mars` is not a time zone"), "{mars}");

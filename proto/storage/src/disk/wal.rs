@@ -75,7 +75,9 @@ impl Wal {
         }
         let mut behind = (journal.end..JOURNAL_BYTES).step_by(SECTOR);
         if behind.any(|at| record(&bytes, at, epoch).is_some()) {
-            return Err(EngineError::Foreign("its write-ahead log has a damaged record followed by valid ones"));
+            return Err(EngineError::Foreign(
+                "its write-ahead log has a damaged record followed by valid ones",
+            ));
         }
         Ok((journal, puts))
     }

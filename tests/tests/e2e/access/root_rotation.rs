@@ -45,7 +45,7 @@ fn the_root_certificate_is_replaced_and_nobody_notices_but_those_that_are_off() 
     cluster.on(cluster.node("m1").start())?;
     cluster.wait_until("all that are up have a certificate by the new root", SOON, || {
         let said = progress(&cluster)?;
-        Ok(said.contains("4 of 5 nodes have a certificate by the new root") && said.contains("down: ghost"))
+        Ok(said.contains("4 of 5 nodes have a certificate from the new root") && said.contains("down: ghost"))
     })?;
     ensure!(cluster.shoal(&["swarm", "ca"])? == old_root && join_token(&cluster, "worker")? == old_token);
     ensure!(opens(&cluster, "m1", &ghost)?, "a node that is waited for is shut out");
@@ -62,7 +62,7 @@ fn the_root_certificate_is_replaced_and_nobody_notices_but_those_that_are_off() 
     people::refused(&cluster, "-c nora service ls", "a new token")?;
 
     let refused = cluster.refused_on("w2", &["swarm", "join", "--token", &old_token, &addr])?;
-    ensure!(refused.contains("older than the cluster's root certificate"), "{refused}");
+    ensure!(refused.contains("predates a root CA rotation"), "{refused}");
     let token = join_token(&cluster, "worker")?;
     cluster.shoal_on("w2", &["swarm", "join", "--token", &token, &addr])?;
     cluster.wait_until("every node is ready", SOON, || {

@@ -59,7 +59,7 @@ fn a_full_disk_is_told_and_nothing_is_left_of_what_did_not_fit() -> Result<()> {
     load(&cluster, &image_of(&cluster, "first", 5)?)?;
     let with_first = content(&cluster)?;
     let second = image_of(&cluster, "second", 5)?;
-    let full = ["no space left for images in", "have to stay free", "remove unused images"];
+    let full = ["no space left for images in", "are reserved", "remove unused images"];
     says(&load_refused(&cluster, &second)?, &full)?;
     says(&load_refused(&cluster, &image_of(&cluster, "large", 10)?)?, &full)?;
     ensure!(names(&cluster)? == BTreeSet::from(["first:1".to_owned()]));

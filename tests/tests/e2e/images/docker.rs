@@ -34,8 +34,8 @@ fn dockers_client_brings_images_and_takes_them_away() -> Result<()> {
             ensure!(said.contains(words), "{args:?} is not refused with `{words}`: {said:?}");
             Ok(())
         };
-        refused(&["pull", &app], "refuses access")?;
-        refused(&["login", "-u", "eve", "-p", "wrong", ADDR], "refuses access")?;
+        refused(&["pull", &app], "denied access")?;
+        refused(&["login", "-u", "eve", "-p", "wrong", ADDR], "denied access")?;
         ensure!(ask(&["login", "-u", "eve", "-p", "hunter2", ADDR])?.contains("Login Succeeded"));
         let pulled = ask(&["pull", &app])?;
         ensure!(

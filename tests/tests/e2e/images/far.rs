@@ -55,7 +55,7 @@ fn a_worker_pulls_with_the_clusters_login_and_with_the_next_one_when_that_has_ch
     let _private = Registry::with_another_password(&cluster)?;
     cluster.shoal(&["service", "scale", "-d", "app=1"])?;
     cluster.wait_until("the registry refuses the worker", SOON, || {
-        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "app"])?.contains("refuses access"))
+        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "app"])?.contains("denied access"))
     })?;
     // eve:sesame
     share_login(&cluster, &address, "ZXZlOnNlc2FtZQ==")?;

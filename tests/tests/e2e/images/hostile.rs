@@ -37,17 +37,17 @@ fn a_layer_that_reaches_out_of_its_folder_is_refused() -> Result<()> {
     let out = || header(EntryType::Symlink, "out", &cluster.dir().to_string_lossy());
     let link = |target| header(EntryType::Link, "mine", target);
     for (entries, entry, reason) in [
-        (vec![file("../x")], "../x", "leads out of its folder"),
-        (vec![file("a/../../x")], "a/../../x", "leads out of its folder"),
-        (vec![file("/../../../tmp/x")], "/../../../tmp/x", "leads out of its folder"),
-        (vec![out(), file("out/victim")], "out/victim", "link that leads out of the layer"),
-        (vec![out(), file("out/.wh.victim")], "out/.wh.victim", "link that leads out of the layer"),
-        (vec![out(), link("out/victim")], "mine", "link that leads out of the layer"),
-        (vec![link("../../../../../victim")], "mine", "leads out of its folder"),
-        (vec![file(".wh...")], ".wh...", "leads out of its folder"),
+        (vec![file("../x")], "../x", "escapes its directory"),
+        (vec![file("a/../../x")], "a/../../x", "escapes its directory"),
+        (vec![file("/../../../tmp/x")], "/../../../tmp/x", "escapes its directory"),
+        (vec![out(), file("out/victim")], "out/victim", "link out of the layer"),
+        (vec![out(), file("out/.wh.victim")], "out/.wh.victim", "link out of the layer"),
+        (vec![out(), link("out/victim")], "mine", "link out of the layer"),
+        (vec![link("../../../../../victim")], "mine", "escapes its directory"),
+        (vec![file(".wh...")], ".wh...", "escapes its directory"),
     ] {
         images::archive(&path, "hostile:1", &with(Builder::new(Vec::new()), entries)?, json!({}))?;
-        says(&load_refused(&cluster, &path)?, &[entry, reason, "malformed or hostile"])?;
+        says(&load_refused(&cluster, &path)?, &[entry, reason, "malformed or malicious"])?;
         ensure!(
             fs::read_to_string(&victim)? == "untouched" && fs::metadata(&victim)?.nlink() == 1,
             "{entry}"
@@ -93,7 +93,7 @@ fn an_image_that_is_made_to_fill_the_disk_or_the_memory_is_refused() -> Result<(
     zeros.set_cksum();
     // Members of gzip follow each other as if they were one.
     let bomb = [packed(zeros.as_bytes())?, packed(&vec![0; 1 << 20])?.repeat(2 << 10)].concat();
-    says(&refused(&bomb, json!({}))?, &["more than 100 times that", "`zeros`", "hostile"])?;
+    says(&refused(&bomb, json!({}))?, &["ratio limit of 100", "`zeros`", "malicious"])?;
 
     let sparse = with(Builder::new(Vec::new()), [header(EntryType::GNUSparse, "giant", "")])?;
     says(&refused(&sparse, json!({}))?, &["`giant` is a sparse file"])?;

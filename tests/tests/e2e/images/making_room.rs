@@ -71,7 +71,7 @@ fn unused_images_make_room_and_a_full_disk_gets_no_new_tasks() -> Result<()> {
     let free = free.blocks_available() * free.fragment_size();
     fs::write(&ballast, vec![1; usize::try_from(free)? - (1 << 20)])?;
     cluster.wait_until("the node is known to be full", SOON, || {
-        Ok(cluster.shoal(&["node", "ls"])?.contains("Ready (no room)"))
+        Ok(cluster.shoal(&["node", "ls"])?.contains("Ready (under pressure)"))
     })?;
     cluster.shoal(&["service", "create", "-d", "-q", "--name", "more", &app])?;
     cluster.wait_until("a new task says why it waits", SOON, || {
@@ -84,7 +84,7 @@ fn unused_images_make_room_and_a_full_disk_gets_no_new_tasks() -> Result<()> {
 
     fs::remove_file(&ballast)?;
     cluster.wait_until("it runs once there is room", SOON, || Ok(cluster.running("more")?.len() == 1))?;
-    ensure!(!cluster.shoal(&["node", "ls"])?.contains("no room"));
+    ensure!(!cluster.shoal(&["node", "ls"])?.contains("under pressure"));
 
     let crowd = image_dir(&cluster).join("crowd");
     fs::create_dir(&crowd)?;
@@ -92,7 +92,7 @@ fn unused_images_make_room_and_a_full_disk_gets_no_new_tasks() -> Result<()> {
     (100..files).try_for_each(|number| File::create(crowd.join(number.to_string())).map(drop))?;
     cluster.wait_until("the node is known to take no more files", SOON, || {
         let node = cluster.shoal(&["node", "inspect", "--pretty", "self"])?;
-        Ok(node.contains("has over 95 % of the files it can have"))
+        Ok(node.contains("has used over 95 % of its inodes"))
     })?;
     fs::remove_dir_all(&crowd)?;
     cluster.finish()

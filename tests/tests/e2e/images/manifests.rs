@@ -77,7 +77,7 @@ fn a_manifest_that_is_made_to_harm_a_node_is_refused_and_leaves_nothing() -> Res
     }
     for (manifest, reason) in [
         (layers(5000), "the image has 5000 layers"),
-        (layers(2), "lists 2 layers, but its config 1"),
+        (layers(2), "lists 2 layers, but its config lists 1"),
         (changed(&|it| it["config"]["size"] = (1u64 << 40).into()), "at most 4194304 are accepted"),
         (changed(&|it| it["layers"][0]["mediaType"] = "text/plain".into()), "cannot be unpacked"),
         (nested, "nested more than 4 deep"),

@@ -91,7 +91,7 @@ fn a_plugin_serves_volumes_for_as_long_as_it_is_enabled() -> Result<()> {
     let install = ["plugin", "install", "--grant-all-permissions", "--alias", "array", &array];
     let ended = cluster.refused(&install)?;
     ensure!(
-        ended.contains("plugin array:latest does not run"),
+        ended.contains("plugin array:latest is not running"),
         "nothing has told it yet what it is: {ended}"
     );
     let shown = || cluster.shoal(&["plugin", "ls", "--format", "{{.Name}} {{.Enabled}}"]);
@@ -124,13 +124,13 @@ fn what_is_no_plugin_for_volumes_is_refused() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     let registry = Registry::start(&cluster)?;
     let image = registry.push(&cluster, &busybox(&cluster, "app.tar", "app:1")?, "app:1")?;
-    says(&cluster.refused(&["plugin", "install", &image])?, &["not a plugin for docker"])?;
+    says(&cluster.refused(&["plugin", "install", &image])?, &["not a Docker plugin"])?;
     let logs = json!({
         "Interface": { "Types": ["docker.logdriver/1.0"], "Socket": "logs.sock" },
         "rootfs": { "type": "layers", "diff_ids": [] },
     });
     let logs = registry.push_plugin(&cluster, "logs:1", &logs, b"layer".to_vec())?;
-    says(&cluster.refused(&["plugin", "install", &logs])?, &["docker.logdriver/1.0", "volumes only"])?;
+    says(&cluster.refused(&["plugin", "install", &logs])?, &["docker.logdriver/1.0", "only volume plugins"])?;
     says(&cluster.refused(&["pull", &logs])?, &["not a container image"])?;
     cluster.finish()
 }

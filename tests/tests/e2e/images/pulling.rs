@@ -69,24 +69,24 @@ fn what_cannot_be_pulled_is_told_with_the_reason() -> Result<()> {
     let registry = Registry::start(&cluster)?;
     let pull = |reference: &str| cluster.refused(&["image", "pull", "-q", reference]);
 
-    says(&pull(&format!("{ADDR}/nothing:1"))?, &["nothing:1 was not found", ADDR])?;
+    says(&pull(&format!("{ADDR}/nothing:1"))?, &["nothing:1 not found", ADDR])?;
     let app = registry.push(&cluster, &busybox(&cluster, "app.tar", "app:1")?, "app:1")?;
-    says(&pull(&format!("{ADDR}/app:2"))?, &["app:2 was not found", "manifest unknown"])?;
+    says(&pull(&format!("{ADDR}/app:2"))?, &["app:2 not found", "manifest unknown"])?;
     let wrong = format!("{ADDR}/app@sha256:{}", "0".repeat(64));
-    says(&pull(&wrong)?, &["app@sha256:000", "was not found"])?;
+    says(&pull(&wrong)?, &["app@sha256:000", "not found in registry"])?;
     says(&pull(&format!("{ADDR}/app@sha256:123"))?, &["sha256:123", "64"])?;
     says(&pull("App:1")?, &["App:1", "lower"])?;
-    says(&pull("127.0.0.1:5001/app:1")?, &["cannot reach registry 127.0.0.1:5001 by http", "refused"])?;
+    says(&pull("127.0.0.1:5001/app:1")?, &["cannot reach registry 127.0.0.1:5001 over http", "refused"])?;
 
     let (archive, architecture) = foreign(&cluster)?;
     let foreign = registry.push(&cluster, &archive, "foreign:1")?;
     says(
         &pull(&foreign)?,
-        &["foreign:1 has no variant for linux/", &format!("there is linux/{architecture}")],
+        &["foreign:1 has no variant for linux/", &format!("available: linux/{architecture}")],
     )?;
 
     registry.damage_largest_blob()?;
-    says(&pull(&app)?, &["delivered wrong content", "sha256:"])?;
+    says(&pull(&app)?, &["failed verification", "sha256:"])?;
     ensure!(names(&cluster)?.is_empty(), "nothing of all that became an image");
     cluster.finish()
 }
@@ -99,7 +99,7 @@ fn a_task_whose_image_cannot_be_had_says_why() -> Result<()> {
     cluster.shoal(&["service", "create", "-d", "-q", "--name", "app", &image])?;
     cluster.wait_until("the task says why it does not run", SOON, || {
         let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "app"])?;
-        Ok(tasks.contains("Rejected") && tasks.contains("nothing:1 was not found"))
+        Ok(tasks.contains("Rejected") && tasks.contains("nothing:1 not found"))
     })?;
     cluster.finish()
 }

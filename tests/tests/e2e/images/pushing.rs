@@ -32,7 +32,7 @@ fn an_image_goes_to_a_registry_and_comes_back() -> Result<()> {
     load(&cluster, &busybox(&cluster, "app.tar", "app:1")?)?;
     let (app, copy) = (format!("{ADDR}/team/app:1"), format!("{ADDR}/team/app:copy"));
     cluster.shoal(&["image", "tag", "app:1", &app])?;
-    says(&cluster.refused(&["push", &copy])?, &["no image", "team/app:copy"])?;
+    says(&cluster.refused(&["push", &copy])?, &["` not found", "team/app:copy"])?;
 
     let push = |name: &str| {
         let output = cluster.run("m1", &["push", name])?;
@@ -80,7 +80,7 @@ fn dockers_client_pushes_with_its_login() -> Result<()> {
         ask(&["tag", "app:1", &one])?;
         ask(&["tag", "app:1", &two])?;
         let refused = ask(&["push", &one]).err().map(|error| error.to_string()).unwrap_or_default();
-        ensure!(refused.contains("refuses access"), "{refused}");
+        ensure!(refused.contains("denied access"), "{refused}");
         let missing = ask(&["push", &format!("{app}:3")]).err().map(|error| error.to_string());
         ensure!(missing.is_some_and(|error| error.contains("No such image")));
 

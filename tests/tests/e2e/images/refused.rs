@@ -19,19 +19,19 @@ fn what_is_no_whole_archive_is_refused() -> Result<()> {
     let good = fs::read(busybox(&cluster, "good.tar", "good:1")?)?;
 
     fs::write(&path, &good[..good.len() / 2])?;
-    says(&load_refused(&cluster, &path)?, &["truncated", "layer.tar", "get it again"])?;
+    says(&load_refused(&cluster, &path)?, &["truncated", "layer.tar", "fetch it again"])?;
     let mut gzip = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut gzip, &good)?;
     let gzip = gzip.finish()?;
     fs::write(&path, &gzip[..gzip.len() / 2])?;
-    says(&load_refused(&cluster, &path)?, &["truncated", "get it again"])?;
+    says(&load_refused(&cluster, &path)?, &["truncated", "fetch it again"])?;
 
     fs::write(&path, "this is a letter, not an archive\n".repeat(1000))?;
-    says(&load_refused(&cluster, &path)?, &["no tar archive", "gzip or zstd"])?;
+    says(&load_refused(&cluster, &path)?, &["not a tar archive", "gzip or zstd"])?;
     fs::write(&path, "")?;
-    says(&load_refused(&cluster, &path)?, &["no image in it", "docker save"])?;
+    says(&load_refused(&cluster, &path)?, &["has neither `index.json`", "docker save"])?;
     fs::write(&path, images::layer_of_file("readme.txt", b"no image")?)?;
-    says(&load_refused(&cluster, &path)?, &["no image in it", "docker save"])?;
+    says(&load_refused(&cluster, &path)?, &["has neither `index.json`", "docker save"])?;
     says(&load_refused(&cluster, &cluster.dir())?, &["not an OCI layout", "oci-layout"])?;
     says(
         &load_refused(&cluster, Path::new("/nowhere/at/all.tar"))?,
@@ -53,7 +53,7 @@ fn an_archive_whose_parts_do_not_fit_together_is_refused() -> Result<()> {
     let mut config = images::config(&layer, json!({}));
     config["rootfs"]["diff_ids"][0] = json!(format!("sha256:{}", "0".repeat(64)));
     images::docker_archive(&path, "bad:1", &layer, &config)?;
-    says(&load_refused(&cluster, &path)?, &["layer sha256:", "config says sha256:000", "malformed"])?;
+    says(&load_refused(&cluster, &path)?, &["layer sha256:", "config expects sha256:000", "malformed"])?;
 
     let layout = cluster.dir().join("layout");
     let good = busybox(&cluster, "good.tar", "good:1")?;
@@ -63,7 +63,7 @@ fn an_archive_whose_parts_do_not_fit_together_is_refused() -> Result<()> {
     let name = blob.file_name().context("a name")?.to_string_lossy().into_owned();
     says(
         &load_refused(&cluster, &layout)?,
-        &[&name, "has digest sha256:", "altered or damaged", "get it again"],
+        &[&name, "has digest sha256:", "altered or corrupted", "fetch it again"],
     )?;
     fs::remove_file(&blob)?;
     says(&load_refused(&cluster, &layout)?, &[&name, "is missing from the image archive"])?;
@@ -80,7 +80,7 @@ fn an_archive_whose_parts_do_not_fit_together_is_refused() -> Result<()> {
 fn an_image_for_another_kind_of_machine_is_refused() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     let (path, architecture) = foreign(&cluster)?;
-    let there = format!("there is linux/{architecture}");
+    let there = format!("available: linux/{architecture}");
     says(
         &load_refused(&cluster, &path)?,
         &["foreign:1 has no variant for linux/", &there, "build it for this platform"],

@@ -67,8 +67,7 @@ fn nothing_waits_for_a_registry_that_is_gone() -> Result<()> {
     cluster.shoal(&["image", "pull", "-q", &app])?;
     drop(registry);
 
-    for (name, says) in [(app.as_str(), "could not be looked up"), ("loaded:1", "was loaded from an archive")]
-    {
+    for (name, says) in [(app.as_str(), "cannot resolve image"), ("loaded:1", "was loaded from an archive")] {
         if name == "loaded:1" {
             cluster.load(&busybox(&cluster, "loaded.tar", name)?)?;
         }
@@ -93,7 +92,7 @@ fn a_login_goes_with_the_service_and_is_seen_by_nobody() -> Result<()> {
     let _private = Registry::private(&cluster)?;
     cluster.shoal(&["service", "create", "-d", "--name", "stranger", &app])?;
     cluster.wait_until("the registry refuses", SOON, || {
-        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "stranger"])?.contains("refuses access"))
+        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "stranger"])?.contains("denied access"))
     })?;
     cluster.shoal(&["service", "rm", "stranger"])?;
 
@@ -143,7 +142,7 @@ fn one_login_of_the_cluster_is_good_for_all_services() -> Result<()> {
     // eve:wrong and eve:hunter2
     let (wrong, right) = ("ZXZlOndyb25n", "ZXZlOmh1bnRlcjI=");
     let (is_taken, said) = login(wrong)?;
-    ensure!(!is_taken && said.contains("refuses access") && !said.contains("wrong"), "{said}");
+    ensure!(!is_taken && said.contains("denied access") && !said.contains("wrong"), "{said}");
     ensure!(cluster.shoal(&["registry", "ls", "-q"])?.is_empty());
     let (is_taken, said) = login(right)?;
     ensure!(is_taken && said == format!("{ADDR}\n"), "{said}");
@@ -166,7 +165,7 @@ fn one_login_of_the_cluster_is_good_for_all_services() -> Result<()> {
     })?;
     cluster.shoal(&["service", "create", "-d", "--name", "stranger", &app])?;
     cluster.wait_until("the registry refuses", SOON, || {
-        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "stranger"])?.contains("refuses access"))
+        Ok(cluster.shoal(&["service", "ps", "--no-trunc", "stranger"])?.contains("denied access"))
     })?;
     cluster.finish()
 }

@@ -26,7 +26,7 @@ fn a_node_that_was_away_while_all_managers_were_replaced_is_found_by_the_new_one
         Ok(cluster.shoal_on("w3", &["info"])?.contains(r#"add `manager-addrs = ["HOST:2377"]` to"#))
     })?;
     let said = cluster.refused_on("w3", &["node", "ls"])?;
-    ensure!(said.contains("no manager that this node knows takes it in"), "{said}");
+    ensure!(said.contains("no known manager accepts this node"), "{said}");
     let door = (away.addr(), 2377);
     // Not at once, as its managers may start at the same moment. The other worker is called back, and leads nobody.
     cluster.wait_until("it hears who knocks", SOON, || {

@@ -37,17 +37,17 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
         "Nginx",
     ];
     let all = [
-        "13 options are wrong",
+        "13 options are invalid",
         "--name: `-web-` is not a valid name: use letters",
-        "--mode: `globl` is not one of the choices: use replicated, global",
+        "--mode: invalid value `globl`: expected one of replicated, global",
         "--replicas: `many` is not a count",
-        "--limit-memory: `64x` is not a size: write a number with",
-        "--limit-cpu: `half` is not a number of processors",
-        "--update-delay: `5` is not a duration: write numbers with units",
+        "--limit-memory: `64x` is not a size: expected a number with",
+        "--limit-cpu: invalid CPU count `half`",
+        "--update-delay: invalid duration `5`: expected numbers with units",
         "add source=/PATH",
         "from 1 to 65535",
-        "write KEY==VALUE, such as node.labels.disk==ssd, or another of ==, !=, in, notin, =~, < and >",
-        "--restart-condition: `always` is not one of the choices",
+        "expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >",
+        "--restart-condition: invalid value `always`",
         "--stop-signal: `SIGNOPE` is not a signal",
         "IMAGE: image name `Nginx` is not valid: use lower-case letters",
         // The managers' own rule, told together with the rest.
@@ -57,12 +57,12 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
     misused(
         &cluster,
         &["service", "scale", "web", "db=some", "app=-1"],
-        &["web: write SERVICE=REPLICAS", "`some`", "`-1`"],
+        &["web: expected SERVICE=REPLICAS", "`some`", "`-1`"],
     )?;
     misused(
         &cluster,
         &["service", "update", "--env-add", "=x", "--replicas", "-1", "--image", "UPPER", "web"],
-        &["3 options are wrong", "--env-add", "--replicas", "--image"],
+        &["3 options are invalid", "--env-add", "--replicas", "--image"],
     )?;
     misused(
         &cluster,
@@ -76,7 +76,7 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
             "--snapshot-interval",
             "0",
         ],
-        &["3 options are wrong", "`few` is not a count", "must be at least 3600s", "must be at least 1"],
+        &["3 options are invalid", "`few` is not a count", "must be at least 3600s", "must be at least 1"],
     )?;
     misused(
         &cluster,
@@ -105,9 +105,9 @@ fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> 
     refused(
         &cluster,
         &create(&["--publish", "target=80,mode=host"]),
-        &["give a published port", "published=PORT,target=80"],
+        &["a published port is required", "published=PORT,target=80"],
     )?;
-    refused(&cluster, &create(&["--publish", "eth0:80:80"]), &["`eth0` is not an address", "10.0.0.0/24"])?;
+    refused(&cluster, &create(&["--publish", "eth0:80:80"]), &["invalid host IP `eth0`", "10.0.0.0/24"])?;
     refused(
         &cluster,
         &create(&["--publish", "9000:80"]),
@@ -129,7 +129,7 @@ fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> 
     refused(
         &cluster,
         &create(&["--network", "none", "--publish", "published=80,target=80,mode=host"]),
-        &["there is nothing to publish", "leave one of them out"],
+        &["conflicts with --network host or none", "remove one of them"],
     )?;
     ensure!(made(&cluster)? == before, "something was made");
     cluster.finish()

@@ -35,12 +35,13 @@ fn a_daemon_that_is_not_there_is_told_with_its_socket() -> Result<()> {
     let socket = folder.path().join("shoal.sock");
     let host = format!("unix://{}", socket.display());
     let ask = |host: &str| run(&program()?, None, &["--host", host, "node", "ls"]);
-    let words = ["no daemon answers at", &socket.display().to_string(), "systemctl start shoal", "shoal up"];
+    let words =
+        ["no daemon is listening at", &socket.display().to_string(), "systemctl start shoal", "shoal up"];
     fails(ask(&host)?, 1, &words)?;
     // One that a daemon left behind is no better.
     drop(std::os::unix::net::UnixListener::bind(&socket)?);
     fails(ask(&host)?, 1, &words)?;
-    fails(ask("http://10.0.0.1")?, USAGE, &["http://10.0.0.1", "write unix:///PATH"])?;
+    fails(ask("http://10.0.0.1")?, USAGE, &["http://10.0.0.1", "expected unix:///PATH"])?;
     // No program can listen at this port.
     fails(ask("tcp://127.0.0.1:0")?, 1, &["cannot connect to the daemon at tcp://127.0.0.1:0"])?;
 
@@ -48,7 +49,7 @@ fn a_daemon_that_is_not_there_is_told_with_its_socket() -> Result<()> {
     cluster.on(cluster.node("m1").kill())?;
     says(
         &cluster.refused(&["node", "ls"])?,
-        &["no daemon answers at", &cluster.node("m1").socket().display().to_string()],
+        &["no daemon is listening at", &cluster.node("m1").socket().display().to_string()],
     )?;
     cluster.finish()
 }
@@ -62,11 +63,14 @@ fn who_is_not_root_is_told_to_be() -> Result<()> {
     fs::copy(program()?, &shared)?;
     let cluster = TestCluster::start(1, 0)?;
     let host = format!("unix://{}", cluster.node("m1").socket().display());
-    let words =
-        ["you may not use the daemon's socket", &cluster.node("m1").socket().display().to_string(), "sudo"];
+    let words = [
+        "permission denied on the daemon socket",
+        &cluster.node("m1").socket().display().to_string(),
+        "sudo",
+    ];
     fails(run(&shared, Some(NOBODY), &["--host", &host, "node", "ls"])?, 1, &words)?;
     let data = folder.path().join("data").display().to_string();
-    fails(run(&shared, Some(NOBODY), &["daemon", "--data-dir", &data])?, 1, &["has to run as root", "sudo"])?;
+    fails(run(&shared, Some(NOBODY), &["daemon", "--data-dir", &data])?, 1, &["must run as root", "sudo"])?;
     ensure!(!Path::new(&data).exists(), "a folder was made");
     fails(run(&shared, Some(NOBODY), &["up", "--name", "nobody"])?, 1, &["run this as root"])?;
     cluster.finish()

@@ -50,7 +50,7 @@ fn a_node_whose_token_is_not_right_stays_outside() -> Result<()> {
     join(&guessed, &["the join token is not valid", "shoal swarm join-token"])?;
     join(cut, &["this is not a join token", "shoal swarm join-token"])?;
     join("letmein", &["this is not a join token", "SHLTKN-1-"])?;
-    join(&of_other, &["belongs to another cluster than the join token", &addr])?;
+    join(&of_other, &["the join token does not match the manager", &addr])?;
     is_outside(&cluster, &before)?;
 
     let rotated = cluster.shoal(&["swarm", "join-token", "--rotate", "-q", "worker"])?;
@@ -78,7 +78,7 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
             &cluster,
             "w1",
             &["swarm", "join", "--token", &worker, &addr],
-            &[&[&*addr, "can't be reached"], words].concat(),
+            &[&[&*addr, "cannot reach manager"], words].concat(),
         )?;
         ensure!(begin.elapsed() < SOON, "{addr}: given up only after {:?}", begin.elapsed());
         is_outside(&cluster, &before)
@@ -102,7 +102,7 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
     ];
     let all = [
         "--token: this is not a join token",
-        "`no port` is not an address",
+        "invalid address `no port`",
         "--advertise-addr",
         "--listen-addr",
     ];
@@ -121,7 +121,7 @@ fn a_manager_that_can_not_listen_leaves_no_trace_in_the_cluster() -> Result<()> 
     let manager = token(&cluster, "manager")?;
     let addr = format!("{}:2377", cluster.node("m1").addr());
     let join = ["swarm", "join", "--token", &manager, &addr];
-    let words = ["can't listen on 0.0.0.0:2377", "another program uses this port", "--listen-addr"];
+    let words = ["cannot listen on 0.0.0.0:2377", "another process is using this port", "--listen-addr"];
     refused_on(&cluster, "w1", &join, &words)?;
     is_outside(&cluster, &before)?;
     refused_on(&cluster, "w1", &["swarm", "init"], &words)?;
@@ -160,7 +160,7 @@ fn a_node_that_is_asked_for_what_it_is_not_says_what_it_is() -> Result<()> {
             &cluster,
             "w1",
             args,
-            &["this node is in no cluster", "shoal swarm init", "shoal swarm join"],
+            &["this node is not part of a cluster", "shoal swarm init", "shoal swarm join"],
         )?;
     }
     refused_on(

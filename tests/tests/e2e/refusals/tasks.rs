@@ -48,15 +48,15 @@ fn a_task_that_can_not_be_prepared_is_rejected_and_says_what_to_do() -> Result<(
     rejected("port", &publish, &["test:1"], &words)?;
     drop(taken);
 
-    let words = ["cannot mount `/no/such` at `/data`", "no such file or folder on this node", "create it"];
+    let words = ["cannot mount `/no/such` at `/data`", "no such file or directory on this node", "create it"];
     rejected("mount", &["--mount", "type=bind,source=/no/such,target=/data"], &["test:1"], &words)?;
-    let words = ["the image has no user `nobody-here`", "use one it has"];
+    let words = ["user `nobody-here` not found in the image", "use an existing user"];
     rejected("user", &["--user", "nobody-here"], &["test:1"], &words)?;
 
     let words = [
         "image `127.0.0.1:1/app:1` is not on this node",
         "cannot reach registry 127.0.0.1:1",
-        "check the image's name",
+        "check the image name",
     ];
     rejected("registry", &[], &["127.0.0.1:1/app:1"], &words)?;
     let registry = cluster.on(cluster.node("m1").exec_in_netns(|| TcpListener::bind("127.0.0.1:0")))??;

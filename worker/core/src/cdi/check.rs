@@ -11,7 +11,9 @@ pub(super) fn variables<'de, D: Deserializer<'de>>(from: D) -> Result<Vec<String
     let variables = Vec::<String>::deserialize(from)?;
     let is_one = |text: &&String| text.find('=').is_some_and(|at| at > 0);
     match variables.iter().find(|text| !is_one(text)) {
-        Some(other) => Err(D::Error::custom(format!("invalid environment variable `{other}`: expected NAME=VALUE"))),
+        Some(other) => {
+            Err(D::Error::custom(format!("invalid environment variable `{other}`: expected NAME=VALUE")))
+        }
         None => Ok(variables),
     }
 }
@@ -47,7 +49,9 @@ pub(super) fn access<'de, D: Deserializer<'de>>(from: D) -> Result<DeviceAccess,
     match letters.as_str() {
         "" => Ok(DeviceAccess::ALL),
         _ => letters.parse().map_err(|()| {
-            D::Error::custom(format!("invalid permissions `{letters}`: expected letters of rwm, each at most once"))
+            D::Error::custom(format!(
+                "invalid permissions `{letters}`: expected letters of rwm, each at most once"
+            ))
         }),
     }
 }
@@ -72,9 +76,9 @@ pub(super) fn version<'de, D: Deserializer<'de>>(from: D) -> Result<(), D::Error
     let numbers: Result<Vec<u32>, _> = version.trim_start_matches('v').split('.').map(str::parse).collect();
     match numbers.as_deref() {
         Ok([0 | 1, _, _]) => Ok(()),
-        Ok([_, _, _]) => {
-            Err(D::Error::custom(format!("version `{version}` is not supported: this node supports up to 1.1.0")))
-        }
+        Ok([_, _, _]) => Err(D::Error::custom(format!(
+            "version `{version}` is not supported: this node supports up to 1.1.0"
+        ))),
         _ => Err(D::Error::custom(format!("invalid version `{version}`: expected a version such as 0.6.0"))),
     }
 }

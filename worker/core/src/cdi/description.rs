@@ -102,7 +102,11 @@ mod tests {
             ("kind: a.example/x\ndevices: []".to_owned(), "top level", "missing field `cdiVersion`"),
             ("cdiVersion: 2.0.0".to_owned(), "cdiVersion", "supports up to"),
             ("cdiVersion: 0.6.0\nkind: gpu".to_owned(), "kind", "invalid device kind `gpu`"),
-            ("cdiVersion: 0.6.0\nkind: a.example/x\ndevices: []".to_owned(), "devices", "at least one device"),
+            (
+                "cdiVersion: 0.6.0\nkind: a.example/x\ndevices: []".to_owned(),
+                "devices",
+                "at least one device",
+            ),
             (device("deviceNodes: [{path: /etc/x}]"), "deviceNodes[0].path", "must be under /dev"),
             (device("deviceNodes: [{path: /dev/../x}]"), "deviceNodes[0].path", "without `..`"),
             (device("deviceNodes: [{path: /dev/x, permissions: rx}]"), "deviceNodes[0].permissions", "`rx`"),

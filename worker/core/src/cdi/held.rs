@@ -139,9 +139,7 @@ mod tests {
         let held = cards(&[("a", "one"), ("b", "two")]).held(&named("a"));
         let after = cards(&[("b", "one"), ("c", "two")]);
         let refused = after.check_free(&named("b"), &held).unwrap_err().to_string();
-        assert!(
-            refused.contains("a.example/card=b is in use by another task as a.example/card=a")
-        );
+        assert!(refused.contains("a.example/card=b is in use by another task as a.example/card=a"));
         assert_eq!(after.check_free(&named("c"), &held), Ok(()));
         assert_eq!(after.check_free(&named("b"), &[]), Ok(()));
     }

@@ -97,10 +97,7 @@ impl Devices {
             let twice = devices.iter().filter(|(_, by)| by.len() > 1);
             let text = |(name, by): (&String, &Vec<Described>)| {
                 let paths: Vec<&str> = by.iter().map(|one| one.file.path.as_str()).collect();
-                format!(
-                    "{kind}={name} is ignored: conflicting definitions in {}",
-                    paths.join(" and ")
-                )
+                format!("{kind}={name} is ignored: conflicting definitions in {}", paths.join(" and "))
             };
             twice.map(text).collect::<Vec<_>>()
         };

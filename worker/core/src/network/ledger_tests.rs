@@ -85,7 +85,10 @@ fn a_published_port_has_one_owner_until_it_is_released() {
     ledger.attach("api", dir(), Access::SIBLINGS).unwrap();
     ledger.set_ports("web", &[tcp(80, 8080)]).unwrap();
     let refused = ledger.plan_ports("api", &[tcp(80, 9090)]).unwrap_err();
-    assert_eq!(refused.to_string(), "task api cannot publish 80/tcp: task web already publishes it on this node");
+    assert_eq!(
+        refused.to_string(),
+        "task api cannot publish 80/tcp: task web already publishes it on this node"
+    );
     ledger.release("web").unwrap();
     assert_eq!(ledger.plan_ports("api", &[tcp(80, 9090)]).unwrap().add.len(), 1);
 }

@@ -204,11 +204,10 @@ impl Wiring {
             self.routes.iter().find(is_same).is_some_and(|ours| !found.routes.contains(ours))
         };
         let routes = foreign.filter(|route| !is_instead(route));
-        let routes = routes
-            .map(|route| format!("unexpected route to {} with metric {}", route.net, route.metric));
+        let routes =
+            routes.map(|route| format!("unexpected route to {} with metric {}", route.net, route.metric));
         let addresses = self.foreign_addresses(found);
-        let addresses =
-            addresses.map(|(link, address)| format!("unexpected address {address} on {link}"));
+        let addresses = addresses.map(|(link, address)| format!("unexpected address {address} on {link}"));
         addresses.chain(routes).collect()
     }
 

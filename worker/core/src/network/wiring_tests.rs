@@ -73,10 +73,8 @@ fn a_route_of_another_metric_or_kind_is_foreign_and_takes_no_place() {
     ];
     found.routes.extend(foreign);
     assert_eq!(wiring().missing_in(&found), [""; 0]);
-    let expected = [
-        "unexpected route to 0.0.0.0/0 with metric 4000",
-        "unexpected route to 172.30.0.9/32 with metric 0",
-    ];
+    let expected =
+        ["unexpected route to 0.0.0.0/0 with metric 4000", "unexpected route to 172.30.0.9/32 with metric 0"];
     assert_eq!(wiring().foreign_in(&found), expected);
 }
 

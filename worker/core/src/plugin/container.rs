@@ -117,8 +117,10 @@ fn mount(asked: &PluginMount, problems: &mut Problems) -> Option<Mount> {
             return None;
         }
         (other, _) => {
-            problems
-                .add("Mounts", format!("`{destination}` has type {other}: only bind and tmpfs are supported"));
+            problems.add(
+                "Mounts",
+                format!("`{destination}` has type {other}: only bind and tmpfs are supported"),
+            );
             return None;
         }
     };

@@ -102,7 +102,8 @@ fn what_is_no_volume_driver_is_refused() {
         parse(&config.to_string()).unwrap_err().to_string()
     };
     assert!(
-        refused(json!(["docker.networkdriver/1.0"]), "x.sock").contains("implements docker.networkdriver/1.0")
+        refused(json!(["docker.networkdriver/1.0"]), "x.sock")
+            .contains("implements docker.networkdriver/1.0")
     );
     assert!(refused(json!(null), "x.sock").contains("implements nothing"));
     assert!(refused(json!(["docker.volumedriver/1.0"]), "../x.sock").contains("expected a file name"));

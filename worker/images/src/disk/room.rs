@@ -79,9 +79,6 @@ mod tests {
         let mut room = Room::on(folder.path());
         room.take(1, 1).unwrap();
         let refused = room.take(u64::MAX, 0).unwrap_err().to_string();
-        assert!(
-            refused.contains("are reserved") && refused.contains("remove unused images"),
-            "{refused}"
-        );
+        assert!(refused.contains("are reserved") && refused.contains("remove unused images"), "{refused}");
     }
 }

@@ -18,9 +18,7 @@ pub enum LoadError {
     #[error("cannot read the image archive")]
     Archive(#[from] ArchiveError),
     /// It holds something else.
-    #[error(
-        "the archive has neither `index.json` nor `manifest.json`: use `docker save` or an OCI layout"
-    )]
+    #[error("the archive has neither `index.json` nor `manifest.json`: use `docker save` or an OCI layout")]
     NoImage,
     /// It refers to something that it does not hold.
     #[error("`{path}` is missing from the image archive: save it again")]

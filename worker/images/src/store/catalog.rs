@@ -23,7 +23,9 @@ pub enum CatalogError {
         source: serde_json::Error,
     },
     /// A later program wrote it.
-    #[error("the index `{path}` has format {found}, but this version supports up to {VERSION}: upgrade this daemon")]
+    #[error(
+        "the index `{path}` has format {found}, but this version supports up to {VERSION}: upgrade this daemon"
+    )]
     Newer {
         /// The file.
         path: PathBuf,

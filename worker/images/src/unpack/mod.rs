@@ -234,14 +234,10 @@ impl Unpacker<'_> {
             return FsError::new("unpack into", self.root, error).into();
         }
         match error.raw_os_error().map(Errno::from_raw) {
-            Some(Errno::EXDEV) => UnpackError::Escape {
-                entry,
-                reason: "it follows a symbolic link out of the layer",
-            },
-            Some(Errno::ELOOP) => UnpackError::Escape {
-                entry,
-                reason: "it follows a symbolic link loop",
-            },
+            Some(Errno::EXDEV) => {
+                UnpackError::Escape { entry, reason: "it follows a symbolic link out of the layer" }
+            }
+            Some(Errno::ELOOP) => UnpackError::Escape { entry, reason: "it follows a symbolic link loop" },
             _ => UnpackError::Entry { entry, source: error },
         }
     }

@@ -25,7 +25,9 @@ pub(crate) fn plain_name(name: &[u8]) -> Result<OsString, &'static str> {
     match name {
         b"" | b"." => Err("a path component is empty"),
         b".." => Err("`..` in it escapes its directory"),
-        _ if name.contains(&b'/') || name.contains(&0) => Err("a path component contains a slash or a NUL byte"),
+        _ if name.contains(&b'/') || name.contains(&0) => {
+            Err("a path component contains a slash or a NUL byte")
+        }
         _ if name.len() > MAX_NAME => Err("a path component is longer than 255 bytes"),
         _ => Ok(OsString::from_vec(name.to_vec())),
     }

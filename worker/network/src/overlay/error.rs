@@ -27,7 +27,9 @@ pub enum OverlayError {
     #[error(transparent)]
     Plan(#[from] PlanError),
     /// A task is to join a network nothing is known of.
-    #[error("task {task} cannot join network {network} yet: this node has not received the network from the managers")]
+    #[error(
+        "task {task} cannot join network {network} yet: this node has not received the network from the managers"
+    )]
     Unknown {
         /// The task.
         task: TaskId,

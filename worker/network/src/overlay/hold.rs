@@ -95,7 +95,10 @@ impl Holding {
             // Who is held by an earlier table would wait for nothing. Where this fails too there is none.
             drop(ground.nft.load(sandbox, &hold.table, hold.removal()).await);
             if before.as_ref() != Some(&tried) {
-                warn!(reason, "cannot hold connections to services without tasks; rejecting them without waking the service");
+                warn!(
+                    reason,
+                    "cannot hold connections to services without tasks; rejecting them without waking the service"
+                );
             }
         }
         self.tried = Some(tried);

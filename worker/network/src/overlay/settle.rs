@@ -210,7 +210,9 @@ impl Overlay {
         if self.table.is_some() {
             match self.settle(ground).await {
                 Ok(_) => return Ok(()),
-                Err(error) => warn!(%network, %task, %error, "cannot reconcile network while detaching container"),
+                Err(error) => {
+                    warn!(%network, %task, %error, "cannot reconcile network while detaching container")
+                }
             }
         }
         let cut = self.cut(task).await;

@@ -151,10 +151,7 @@ async fn packets_that_the_hosts_link_does_not_take_are_not_promised() {
         network.macvlans().join(task(20), info, 20, Interface(0), true, None).await
     };
     let refused = join(&info).await.unwrap_err().to_string();
-    assert!(
-        refused.contains("MTU of 1401, but parent interface wan0 on this node has 1400"),
-        "{refused}"
-    );
+    assert!(refused.contains("MTU of 1401, but parent interface wan0 on this node has 1400"), "{refused}");
     join(&NetworkInfo { mtu: Some(1300), ..info.clone() }).await.unwrap();
     let namespace =
         Namespace::open(&world.config("node1").run_dir.join("netns").join(&task(20).to_string()[..12]));

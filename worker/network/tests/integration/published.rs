@@ -131,7 +131,10 @@ async fn a_port_that_another_task_publishes_is_refused_by_name() {
     network.publish("web", &[port(Protocol::Tcp, 8080, 80)]).await.unwrap();
     let error = network.publish("api", &[port(Protocol::Tcp, 8080, 90)]).await.unwrap_err();
     assert!(matches!(error, NetworkError::Ledger(_)), "{error:?}");
-    assert_eq!(error.to_string(), "task api cannot publish 8080/tcp: task web already publishes it on this node");
+    assert_eq!(
+        error.to_string(),
+        "task api cannot publish 8080/tcp: task web already publishes it on this node"
+    );
 }
 
 #[tokio::test(flavor = "multi_thread")]

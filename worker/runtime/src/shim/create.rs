@@ -119,8 +119,9 @@ fn output_pipe(user: u32) -> Result<(PipeReader, PipeWriter), String> {
 
 /// Has a user own a pipe, without which it can't be opened by name.
 pub(super) fn give_to(pipe: impl AsFd, user: u32) -> Result<(), String> {
-    fchown(pipe, Some(Uid::from_raw(user)), None)
-        .map_err(|errno| format!("cannot change the owner of the output pipe to user {user}: {}", errno.desc()))
+    fchown(pipe, Some(Uid::from_raw(user)), None).map_err(|errno| {
+        format!("cannot change the owner of the output pipe to user {user}: {}", errno.desc())
+    })
 }
 
 /// Waits until the program runs, or for the reason why it does not.

@@ -52,7 +52,8 @@ pub(super) fn main(container: &ContainerDir, cgroups: &Hierarchies) -> ExitCode 
 }
 
 fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> Result<ExecEvent, String> {
-    let (request, streams) = receive(socket).map_err(|error| format!("cannot read the exec request: {error}"))?;
+    let (request, streams) =
+        receive(socket).map_err(|error| format!("cannot read the exec request: {error}"))?;
     env::set_current_dir(container.path())
         .map_err(|error| format!("cannot enter the container directory: {error}"))?;
     let (program, terminal) = exec_start::start(container, cgroups, &request, streams)?;
@@ -65,7 +66,8 @@ fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> 
     // Held by the daemon alone from now on, so that the terminal is hung up with it.
     drop(terminal);
     let code = Watch { program, socket, is_tied: request.is_tied }.until_ended();
-    code.map(|code| ExecEvent::Ended { code }).map_err(|error| format!("cannot wait for the exec process: {error}"))
+    code.map(|code| ExecEvent::Ended { code })
+        .map_err(|error| format!("cannot wait for the exec process: {error}"))
 }
 
 fn receive(socket: &UnixStream) -> io::Result<(ExecRequest, Vec<OwnedFd>)> {

@@ -78,9 +78,9 @@ fn filtered(
     if filter.is_some() || config.runtime.is_some() || !is_described {
         return Ok((spec, filter));
     }
-    let (spec, filter) = SeccompCache::default().take_out(&spec).ok_or(
-        "cannot compile the container's seccomp filter, which exec requires",
-    )?;
+    let (spec, filter) = SeccompCache::default()
+        .take_out(&spec)
+        .ok_or("cannot compile the container's seccomp filter, which exec requires")?;
     Ok((spec, Some(filter.to_vec())))
 }
 
@@ -139,7 +139,9 @@ fn with_runtime(
     let config = fs::read_link(&config).unwrap_or(config);
     let described = config.with_file_name(format!("exec-{}.json", getpid()));
     let written = serde_json::to_vec(process).map_err(io::Error::from);
-    written.and_then(|bytes| fs::write(&described, bytes)).map_err(|error| format!("cannot write the exec process spec: {error}"))?;
+    written
+        .and_then(|bytes| fs::write(&described, bytes))
+        .map_err(|error| format!("cannot write the exec process spec: {error}"))?;
     let started = runtime.exec(&described, pipes, terminal);
     // It has been read, or never will be.
     let _ = fs::remove_file(&described);

@@ -117,7 +117,11 @@ pub(super) fn exec(program: &Path, errno: Errno) -> String {
     let head = head(program);
     match (errno, &head) {
         (Errno::ENOEXEC, Head::Elf(machine)) if *machine != NATIVE => {
-            format!("exec format error: {shown} is built for {}, but this node is {}", name(*machine), name(NATIVE))
+            format!(
+                "exec format error: {shown} is built for {}, but this node is {}",
+                name(*machine),
+                name(NATIVE)
+            )
         }
         (Errno::ENOEXEC, Head::Elf(_)) => format!("exec format error: {shown} is corrupt"),
         (Errno::ENOEXEC, _) => {

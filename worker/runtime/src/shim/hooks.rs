@@ -23,8 +23,8 @@ impl Hooks {
     /// Takes those of a container whose folder is the working directory, if it has any.
     pub fn take(spec: &Spec) -> Result<Option<Self>, String> {
         let Some(all) = spec.hooks().clone() else { return Ok(None) };
-        let folder =
-            env::current_dir().map_err(|error| format!("cannot determine the container directory: {error}"))?;
+        let folder = env::current_dir()
+            .map_err(|error| format!("cannot determine the container directory: {error}"))?;
         let id = folder.file_name().unwrap_or_default().to_string_lossy();
         let state = ContainerDir::at(&folder).runtime_state();
         let container = Container::new(&id, ContainerStatus::Creating, None, &folder, &state);

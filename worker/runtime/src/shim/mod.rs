@@ -178,7 +178,8 @@ fn announce(container: &ContainerDir) -> Result<UnixListener, String> {
         process_id::ProcessId::own().map_err(|error| format!("cannot read the shim's own state: {error}"))?;
     fs::write(container.pid_file(), own.to_string())
         .map_err(|error| format!("cannot write the process id: {error}"))?;
-    let listener = UnixListener::bind(SOCKET).map_err(|error| format!("cannot create the socket: {error}"))?;
+    let listener =
+        UnixListener::bind(SOCKET).map_err(|error| format!("cannot create the socket: {error}"))?;
     listener.set_nonblocking(true).map_err(|error| format!("cannot create the socket: {error}"))?;
     Ok(listener)
 }

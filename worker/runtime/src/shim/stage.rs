@@ -125,7 +125,11 @@ fn whole(path: &Path) -> Result<OwnedFd, String> {
 fn beneath(place: &Beneath) -> Result<OwnedFd, String> {
     place.open().map_err(|errno| match errno {
         Errno::EXDEV | Errno::ELOOP => {
-            format!("cannot mount `{}`: it resolves outside `{}`", place.path().display(), place.root.display())
+            format!(
+                "cannot mount `{}`: it resolves outside `{}`",
+                place.path().display(),
+                place.root.display()
+            )
         }
         other => text(&place.path(), &other.into()),
     })

@@ -169,7 +169,9 @@ impl Watch {
             Ok(descriptors) => {
                 CommandResponse { event: Event::Holding { count: descriptors.len() }, descriptors }
             }
-            Err(error) => Event::Refused { reason: format!("cannot pass the held file descriptors: {error}") }.into(),
+            Err(error) => {
+                Event::Refused { reason: format!("cannot pass the held file descriptors: {error}") }.into()
+            }
         }
     }
 

@@ -35,7 +35,8 @@ impl Terminal {
 
     /// The way to bring it.
     pub fn connect(&self) -> Result<UnixStream, String> {
-        UnixStream::connect(&self.name).map_err(|error| format!("cannot connect to the console socket: {error}"))
+        UnixStream::connect(&self.name)
+            .map_err(|error| format!("cannot connect to the console socket: {error}"))
     }
 
     /// Takes it. To be called when the container runs: it was brought before.

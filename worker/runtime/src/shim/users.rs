@@ -52,7 +52,8 @@ impl<'a> Users<'a> {
         let network = File::open(&config.network).map_err(gone)?;
         let namespace = os::owner_of(&network).map_err(|errno| gone(errno.into()))?;
         for place in [container.users(), container.network()] {
-            File::create_new(&place).map_err(|error| format!("cannot create `{}`: {error}", place.display()))?;
+            File::create_new(&place)
+                .map_err(|error| format!("cannot create `{}`: {error}", place.display()))?;
         }
         Ok(Self { config, namespace, network })
     }
@@ -91,8 +92,9 @@ impl<'a> Users<'a> {
         }
         attach(&shown, &container.rootfs()).map_err(|error| layers_failed(&error))?;
         let (user, group) = self.config.root()?;
-        chown(&container.upper(), Some(user), Some(group))
-            .map_err(|errno| format!("cannot change the owner of the container's root to the remapped user: {}", errno.desc()))?;
+        chown(&container.upper(), Some(user), Some(group)).map_err(|errno| {
+            format!("cannot change the owner of the container's root to the remapped user: {}", errno.desc())
+        })?;
         Ok(shown)
     }
 }
@@ -116,7 +118,9 @@ fn attach(mounts: &[OwnedFd], folder: &Path) -> io::Result<()> {
 /// Puts folders that anybody may come by in the place of those on the way to a container's folder that only root may: the
 /// container's root is nobody here. Only the shim and the container see that, and nothing else that is there.
 fn open_way(container: &Path) -> Result<(), String> {
-    let failed = |error: io::Error| format!("cannot make `{}` accessible to the remapped user: {error}", container.display());
+    let failed = |error: io::Error| {
+        format!("cannot make `{}` accessible to the remapped user: {error}", container.display())
+    };
     fs::set_permissions(container, Permissions::from_mode(OPEN)).map_err(failed)?;
     let mut above: Vec<&Path> = container.ancestors().skip(1).collect();
     above.reverse();

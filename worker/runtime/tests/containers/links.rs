@@ -101,7 +101,10 @@ fn a_link_that_leads_a_volume_to_a_containers_devices_is_refused() {
         request
     };
     let refused = node.refusal(&request("/volume/link", "true"));
-    assert!(refused.contains("at `/volume/link`: a symlink in the enclosing volume points outside"), "{refused}");
+    assert!(
+        refused.contains("at `/volume/link`: a symlink in the enclosing volume points outside"),
+        "{refused}"
+    );
     // Others are followed.
     let (_, listed) = node.run(&request("/volume/inner/made", "ls /volume/folder/made"));
     assert_eq!(listed, "console\nnull\ntheirs");

@@ -34,14 +34,19 @@ fn a_program_that_may_not_be_executed_is_named() {
 fn a_program_for_another_machine_is_named() {
     let native = if cfg!(target_arch = "aarch64") { "arm64" } else { "amd64" };
     let said = refusal(Request::command(&["riscv"]));
-    assert_eq!(said, format!("exec format error: /bin/riscv is built for riscv64, but this node is {native}"));
+    assert_eq!(
+        said,
+        format!("exec format error: /bin/riscv is built for riscv64, but this node is {native}")
+    );
 }
 
 #[test]
 fn a_script_without_its_interpreter_is_explained() {
     let python = refusal(Request::command(&["python-script"]));
     assert!(
-        python.starts_with("the image has no /usr/bin/python3, the interpreter in the #! line of script /bin/python-script"),
+        python.starts_with(
+            "the image has no /usr/bin/python3, the interpreter in the #! line of script /bin/python-script"
+        ),
         "{python}"
     );
     let plain = refusal(Request::command(&["no-hashbang"]));
@@ -102,8 +107,7 @@ fn a_file_that_is_to_be_mounted_over_a_folder_is_named() {
     let mut request = Request::command(&["true"]);
     let source = ResolvedSource::Path("/bin/busybox".into());
     request.mounts = vec![ResolvedMount { target: "/bin".into(), read_only: false, source }];
-    let said =
-        "cannot mount `/bin/busybox` at `/bin`: the target is a directory, but the source is a file";
+    let said = "cannot mount `/bin/busybox` at `/bin`: the target is a directory, but the source is a file";
     assert_eq!(refusal(request), said);
 }
 

@@ -72,7 +72,9 @@ pub(crate) enum VolumeError {
         #[source]
         source: CopyError,
     },
-    #[error("cannot copy the image's content at `{target}` into volume `{name}`; use volume-nocopy to skip the copy")]
+    #[error(
+        "cannot copy the image's content at `{target}` into volume `{name}`; use volume-nocopy to skip the copy"
+    )]
     Device {
         name: String,
         target: String,

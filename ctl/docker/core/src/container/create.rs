@@ -231,8 +231,7 @@ fn refuse_missing(host: &HostConfig, problems: &mut Problems) {
         problems.add("HostConfig.RestartPolicy", why);
     }
     if host.network_mode.starts_with("container:") {
-        let why =
-            "cannot share the network namespace of another container: use an attachable network";
+        let why = "cannot share the network namespace of another container: use an attachable network";
         problems.add("HostConfig.NetworkMode", why);
     }
 }
@@ -393,7 +392,9 @@ impl DeviceRequest {
         match (count, &device_ids[..]) {
             (0, []) | (-1, _) => Ok(vec![format!("{kind}={ALL_DEVICES}")]),
             (0, names) => Ok(names.iter().map(|name| format!("{kind}={name}")).collect()),
-            _ => Err(format!("a device count is not supported: use --device {kind}=0, or --device {kind}=all")),
+            _ => {
+                Err(format!("a device count is not supported: use --device {kind}=0, or --device {kind}=all"))
+            }
         }
     }
 }

@@ -44,7 +44,8 @@ impl EndpointConfig {
     pub(crate) fn aliases(self, problems: &mut Problems) -> Vec<String> {
         let IpamConfig { ipv4_address, ipv6_address } = &self.ipam_config;
         if !ipv4_address.is_empty() || !ipv6_address.is_empty() {
-            problems.add("EndpointConfig.IPAMConfig", "static IP addresses are not supported: remove the field");
+            problems
+                .add("EndpointConfig.IPAMConfig", "static IP addresses are not supported: remove the field");
         }
         self.aliases
     }

@@ -82,8 +82,10 @@ impl NetworkBody {
         let driver = if self.driver.is_empty() { "bridge".to_owned() } else { self.driver };
         let is_local = driver == "bridge";
         if !self.scope.is_empty() && (self.scope == "local") != is_local {
-            problems
-                .add("Scope", format!("`{driver}` networks do not support scope `{}`: remove the field", self.scope));
+            problems.add(
+                "Scope",
+                format!("`{driver}` networks do not support scope `{}`: remove the field", self.scope),
+            );
         }
         if self.enable_ipv4 == Some(false) {
             problems.add("EnableIPv4", "IPv4 cannot be disabled");
@@ -92,7 +94,10 @@ impl NetworkBody {
             problems.add("IPAM.Driver", "only the built-in IPAM driver is supported: use `default`");
         }
         if self.config_only || !self.config_from.network.is_empty() {
-            problems.add("ConfigOnly", "config-only networks are not supported: specify all settings on this network");
+            problems.add(
+                "ConfigOnly",
+                "config-only networks are not supported: specify all settings on this network",
+            );
         }
         let mut spec = NetworkSpec {
             name: self.name,

@@ -9,9 +9,7 @@ use proto::wire::{
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum BindError {
     /// It has too many or empty parts.
-    #[error(
-        "`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or /etc/app:/etc/app:ro"
-    )]
+    #[error("`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or /etc/app:/etc/app:ro")]
     Form(String),
     /// No such option.
     #[error("unknown mount option `{0}`: use ro, rw, nocopy, or a propagation mode such as rshared")]

@@ -63,10 +63,7 @@ impl TaskMachine {
         let started = (TaskState::Starting..=TaskState::Running).contains(&task.status.state);
         let mut held = Self::new(task, Origin::Managers);
         if started {
-            held.fail(
-                "the node has no record of this previously started task: its data was lost",
-                now,
-            );
+            held.fail("the node has no record of this previously started task: its data was lost", now);
         }
         held
     }

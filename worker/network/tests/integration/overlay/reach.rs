@@ -178,7 +178,10 @@ async fn what_cannot_be_set_up_is_refused_with_the_reason() {
     assert!(matches!(error, OverlayError::Unknown { .. }), "{error:?}");
     table.peers.get_mut(&node(0)).unwrap().data_path = "192.0.2.77".parse().unwrap();
     let error = host.apply(&table).await.unwrap_err();
-    assert!(error.to_string().contains("no interface on this host has the data path address 192.0.2.77"), "{error}");
+    assert!(
+        error.to_string().contains("no interface on this host has the data path address 192.0.2.77"),
+        "{error}"
+    );
     table.peers.get_mut(&node(0)).unwrap().data_path = data_path(0, false);
     ip(
         &host.namespace,

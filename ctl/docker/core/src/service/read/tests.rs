@@ -126,7 +126,10 @@ fn what_can_not_be_had_is_refused_with_a_reason() {
             json!({"TaskTemplate": {"Runtime": "plugin"}}),
             "TaskTemplate.Runtime: only container tasks are supported",
         ),
-        (json!({"TaskTemplate": {"LogDriver": {"Name": "splunk"}}}), "LogDriver.Name: `splunk` is not supported"),
+        (
+            json!({"TaskTemplate": {"LogDriver": {"Name": "splunk"}}}),
+            "LogDriver.Name: `splunk` is not supported",
+        ),
         (json!({"TaskTemplate": {"Resources": {"Limits": {"NanoCPUs": -1}}}}), "service: invalid value"),
     ] {
         let said = read_new(sent).unwrap_err().to_string();
