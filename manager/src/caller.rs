@@ -53,7 +53,8 @@ impl Caller {
         let kind = match peer.identity {
             Some(Identity::Late(late)) if path != RENEW => {
                 return Err(Status::unauthenticated(format!(
-                    "the certificate of node {} has ended or not begun: the node renews it by itself, and can't do anything else before",
+                    "the certificate of node {} is expired or not yet valid: the node renews it \
+                     automatically and cannot make other calls until then",
                     late.node
                 )));
             }
@@ -100,7 +101,7 @@ pub fn caller_of<T>(request: &Request<T>) -> Result<Caller, Status> {
         .extensions()
         .get::<Caller>()
         .copied()
-        .ok_or_else(|| Status::internal("a call that did not come through the gate"))
+        .ok_or_else(|| Status::internal("the request bypassed authentication"))
 }
 
 /// The calling node; other callers are rejected.

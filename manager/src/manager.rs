@@ -114,7 +114,7 @@ pub struct ManagerConfig {
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The folder can't be made.
-    #[error("failed to make the managers' folder `{path}`")]
+    #[error("cannot create the manager's directory `{path}`")]
     Folder {
         /// The folder.
         path: PathBuf,
@@ -123,31 +123,31 @@ pub enum StartError {
         source: std::io::Error,
     },
     /// The database can't be opened.
-    #[error("failed to open the manager's database")]
+    #[error("cannot open the manager's database")]
     Disk(#[source] DiskError),
     /// There is no data key, as long as this manager is locked.
     #[error(transparent)]
     Vault(#[from] VaultError),
     /// The database can't be read with the data key.
-    #[error("failed to unlock the manager's database")]
+    #[error("cannot unlock the manager's database")]
     Seal(#[source] SealError),
     /// The log can't be read.
-    #[error("failed to read the manager's log")]
+    #[error("cannot read the manager's Raft log")]
     Log(#[source] RaftStoreError),
     /// The snapshot can't be taken up.
-    #[error("failed to read the manager's snapshot")]
+    #[error("cannot read the manager's snapshot")]
     Snapshot(#[source] openraft::StorageError<RaftId>),
     /// The program is older than the cluster's state.
     #[error(transparent)]
     Older(#[from] OlderProgram),
     /// openraft does not start.
-    #[error("failed to start the consensus group: {0}")]
+    #[error("cannot start Raft: {0}")]
     Group(String),
     /// The new cluster could not be written down.
-    #[error("failed to write the new cluster down")]
+    #[error("cannot store the new cluster")]
     Bootstrap(#[source] ProposeError),
     /// The leader did not take this manager in.
-    #[error("the cluster's leader did not take this manager in: {}", .0.message())]
+    #[error("the leader did not add this manager to the cluster: {}", .0.message())]
     Join(Status),
 }
 
@@ -333,7 +333,7 @@ impl Manager {
         match timeout(JOIN_TIME_MAX, MembershipClient::new(channel).join_group(request)).await {
             Ok(joined) => joined.map(drop).map_err(StartError::Join),
             Err(_) => Err(StartError::Join(Status::deadline_exceeded(format!(
-                "it does not answer within {JOIN_TIME_MAX:?}"
+                "no response within {JOIN_TIME_MAX:?}"
             )))),
         }
     }
@@ -406,7 +406,7 @@ impl Manager {
         while ended.changed().await.is_ok() {}
         match &self.raft.metrics().borrow().running_state {
             Err(reason) => reason.to_string(),
-            Ok(()) => "the consensus group has ended".to_owned(),
+            Ok(()) => "Raft has stopped".to_owned(),
         }
     }
 
@@ -428,18 +428,18 @@ impl Manager {
     /// Hands the lead over, then stops deciding, then serving, then the log. Calls under way get a moment to end.
     pub async fn stop(&self) {
         let mut running = self.running.lock().await;
-        self.succession.hand_over("this manager stops").await;
+        self.succession.hand_over("this manager is stopping").await;
         // Before the sessions end, which would look as if every node were down.
         running.tasks.shutdown().await;
         self.hub.clear();
         drop(running.stop.take());
         running.closing.send_replace(true);
         if timeout(STOP_TIME_MAX, running.serving.join_next()).await.is_err() {
-            info!("calls that are still under way are cut off");
+            info!("aborting in-flight RPCs");
             running.serving.shutdown().await;
         }
         if let Err(error) = self.raft.shutdown().await {
-            warn!(%error, "the consensus group did not stop cleanly");
+            warn!(%error, "Raft did not shut down cleanly");
         }
         info!("manager stopped");
     }

@@ -20,7 +20,7 @@ const CONNECT: Duration = Duration::from_secs(5);
 #[derive(Debug, thiserror::Error)]
 pub enum CallError {
     /// Nobody listens.
-    #[error("can't reach the daemon at `{socket}`")]
+    #[error("cannot connect to the daemon at `{socket}`")]
     Connect {
         /// The socket.
         socket: PathBuf,
@@ -29,7 +29,7 @@ pub enum CallError {
         source: tonic::transport::Error,
     },
     /// It refuses.
-    #[error("the daemon at `{socket}` refuses to {call}: {}", .status.message())]
+    #[error("the daemon at `{socket}` failed to {call}: {}", .status.message())]
     Refused {
         /// The socket.
         socket: PathBuf,

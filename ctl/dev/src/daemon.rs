@@ -31,7 +31,7 @@ pub enum DaemonError {
     #[error(transparent)]
     Namespace(#[from] NamespaceError),
     /// An argument or variable can't be passed to a program.
-    #[error("can't start `{program}`: an argument or a variable of the environment contains a NUL character")]
+    #[error("cannot start `{program}`: an argument or environment variable contains a NUL character")]
     Nul {
         /// The program.
         program: PathBuf,
@@ -40,7 +40,7 @@ pub enum DaemonError {
         source: NulError,
     },
     /// The program can't be started.
-    #[error("can't start `{program}`")]
+    #[error("cannot start `{program}`")]
     Start {
         /// The program.
         program: PathBuf,
@@ -49,7 +49,7 @@ pub enum DaemonError {
         source: Errno,
     },
     /// It ended at once.
-    #[error("the daemon of {node} ended as soon as it was started; see `{log}`")]
+    #[error("the daemon of {node} exited immediately after starting; see `{log}`")]
     Ended {
         /// The node.
         node: String,
@@ -57,7 +57,7 @@ pub enum DaemonError {
         log: PathBuf,
     },
     /// The file with its process can't be read or written.
-    #[error("can't {verb} `{path}`")]
+    #[error("cannot {verb} `{path}`")]
     PidFile {
         /// What was being done.
         verb: &'static str,

@@ -30,7 +30,7 @@ nix::ioctl_read!(ext4_shutdown, b'X', 125, u32);
 #[derive(Debug, thiserror::Error)]
 pub enum DiskImageError {
     /// A file or folder can't be made, read or written.
-    #[error("can't prepare `{path}`")]
+    #[error("cannot prepare `{path}`")]
     File {
         /// Which.
         path: PathBuf,
@@ -47,7 +47,7 @@ pub enum DiskImageError {
         said: String,
     },
     /// It can't be unmounted, or its power can't be cut.
-    #[error("can't {verb} `{root}`")]
+    #[error("cannot {verb} `{root}`")]
     Mount {
         /// What was being done.
         verb: &'static str,
@@ -96,7 +96,7 @@ impl DiskImage {
         // SAFETY: the descriptor is open, and the kernel only reads the u32 behind the pointer, which
         // lives until the call returns.
         let cut = unsafe { ext4_shutdown(root.as_raw_fd(), &mut flags) };
-        cut.map(drop).map_err(|source| self.failed("cut the power of", source))
+        cut.map(drop).map_err(|source| self.failed("simulate a power loss on", source))
     }
 
     /// Mounts it again, as a boot would.
@@ -120,7 +120,7 @@ impl DiskImage {
 
     /// Fills it up to so many bytes with a file, which makes room again when it is removed.
     pub fn leave_free(&self, bytes: u64) -> Result<PathBuf, DiskImageError> {
-        let stats = statvfs(&self.root).map_err(|source| self.failed("see the room of", source))?;
+        let stats = statvfs(&self.root).map_err(|source| self.failed("read the free space of", source))?;
         let free = stats.blocks_available() * stats.fragment_size();
         let ballast = self.root.join("ballast");
         let filled = File::create(&ballast).and_then(|mut file| {

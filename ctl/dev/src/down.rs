@@ -49,13 +49,13 @@ pub async fn down(options: DownOptions, progress: &(dyn Fn(&str) + Send + Sync))
     stop_daemons(&roots, &names, progress).await?;
     let ids = record.map(|record| record.ids.into_values().collect()).unwrap_or_default();
     let paths = vec![roots.run().to_owned(), roots.data().to_owned()];
-    progress("ending what is left of the containers");
+    progress("killing remaining containers");
     let scope = Scope { paths: paths.clone(), ids };
     blocking(move || scope.end()).await?;
     progress("removing the network");
     HostLink::new(&roots, &options.name).remove().await?;
     blocking(move || mounts::unmount_below(&paths)).await?;
-    progress("removing the folders");
+    progress("removing the directories");
     let keep_data = options.keep_data;
     blocking(move || {
         if !keep_data {
@@ -71,7 +71,7 @@ pub async fn down(options: DownOptions, progress: &(dyn Fn(&str) + Send + Sync))
 fn readable(record: Result<Option<Record>, RecordError>) -> Result<Option<Record>, RecordError> {
     match record {
         Err(RecordError::Damaged { path, source }) => {
-            tracing::warn!(path = %path.display(), %source, "the cluster's record is damaged and is removed with it");
+            tracing::warn!(path = %path.display(), %source, "the cluster record is corrupt; removing it with the cluster");
             Ok(None)
         }
         other => other,

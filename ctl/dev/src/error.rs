@@ -47,7 +47,7 @@ pub enum Error {
     #[error(transparent)]
     Folder(#[from] FolderError),
     /// Work on a thread of its own was lost.
-    #[error("the work on a thread of its own panicked or was cut short by the runtime's end")]
+    #[error("a background thread panicked or was canceled by runtime shutdown")]
     Thread(#[source] tokio::task::JoinError),
 }
 

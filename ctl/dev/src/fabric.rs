@@ -41,17 +41,18 @@ pub enum FabricError {
     Link(#[from] LinkError),
     /// A link was switched on and does not come up.
     #[error(
-        "the link of {node} carries nothing {CARRIER_PATIENCE:?} after it was switched on: switch on `{NODE_END}` in the node's namespace"
+        "the link of {node} has no carrier {CARRIER_PATIENCE:?} after it was brought up: bring up \
+         `{NODE_END}` in the node's namespace"
     )]
     NoCarrier {
         /// The node.
         node: String,
     },
     /// Packets that leave the network can't be refused.
-    #[error("can't write `{FORWARDING}` in the cluster's own namespace")]
+    #[error("cannot write `{FORWARDING}` in the cluster's namespace")]
     Forwarding(#[source] io::Error),
     /// The bridge can't be made as plain as a switch.
-    #[error("can't write `{path}` in the cluster's own namespace")]
+    #[error("cannot write `{path}` in the cluster's namespace")]
     BridgeFilter {
         /// The setting.
         path: &'static str,

@@ -10,7 +10,7 @@ use std::{
 
 /// Says which file or folder can't be made, read or removed.
 #[derive(Debug, thiserror::Error)]
-#[error("can't {verb} `{path}`")]
+#[error("cannot {verb} `{path}`")]
 pub struct FolderError {
     verb: &'static str,
     path: PathBuf,
@@ -26,7 +26,7 @@ impl FolderError {
 
 /// Makes a folder and those above it.
 pub(crate) fn make(path: &Path) -> Result<(), FolderError> {
-    fs::create_dir_all(path).map_err(|source| FolderError::new("make", path, source))
+    fs::create_dir_all(path).map_err(|source| FolderError::new("create", path, source))
 }
 
 /// The names of the nodes that have a folder in either root.
@@ -74,7 +74,7 @@ fn remove_node_folders(root: &Path) -> Result<(), FolderError> {
 }
 
 fn entries(folder: &Path) -> Result<Vec<String>, FolderError> {
-    let failed = |source| FolderError::new("read the folder", folder, source);
+    let failed = |source| FolderError::new("read directory", folder, source);
     match fs::read_dir(folder) {
         Ok(entries) => entries
             // Names that are not UTF-8 are none of ours.

@@ -30,7 +30,7 @@ pub enum FormationError {
     #[error(transparent)]
     Daemon(#[from] crate::DaemonError),
     /// A daemon ended.
-    #[error("the daemon of {node} has ended; the end of its log, `{log}`:\n{words}")]
+    #[error("the daemon of {node} exited; last lines of `{log}`:\n{words}")]
     Ended {
         /// The node.
         node: String,
@@ -40,7 +40,7 @@ pub enum FormationError {
         words: String,
     },
     /// A daemon can't take part in its cluster.
-    #[error("{node} can't take part in the cluster: {reason}")]
+    #[error("{node} cannot join the cluster: {reason}")]
     Failed {
         /// The node.
         node: String,
@@ -48,7 +48,7 @@ pub enum FormationError {
         reason: String,
     },
     /// Workers remember a cluster that no manager knows.
-    #[error("no manager remembers the cluster, but {0} does: begin anew after `shoal down`")]
+    #[error("no manager has the cluster state, but {0} is still a member: run `shoal down` and start over")]
     NoManager(String),
     /// It takes too long.
     #[error("{node} is not {wanted} after {patience:?}; see its log, `{log}`")]
@@ -138,7 +138,7 @@ pub(crate) async fn form(
                 return Err(FormationError::NoManager(name.clone()));
             }
             let id = begin(first).await?;
-            progress(&format!("{} began the cluster", first.name()));
+            progress(&format!("{} initialized the cluster", first.name()));
             ids.insert(first.name().to_owned(), id);
             first
         }
@@ -212,7 +212,7 @@ async fn begin(node: &Node) -> Result<String, FormationError> {
         availability: wire::Availability::Active.into(),
         ..Default::default()
     };
-    let answer = client.node().init(request).await.map_err(client.refused("begin a cluster"))?;
+    let answer = client.node().init(request).await.map_err(client.refused("initialize a cluster"))?;
     Ok(answer.into_inner().node_id)
 }
 
@@ -223,10 +223,10 @@ async fn tokens(seed: &Node, patience: Patience) -> Result<JoinTokensResponse, F
             Ok(tokens) => Ok(Some(tokens.into_inner())),
             // There is no leader at the moment.
             Err(status) if is_passing(&status) => Ok(None),
-            Err(status) => Err(client.refused("tell the join tokens")(status).into()),
+            Err(status) => Err(client.refused("return the join tokens")(status).into()),
         }
     };
-    patience.poll(seed, "able to tell the join tokens", ask).await
+    patience.poll(seed, "able to return the join tokens", ask).await
 }
 
 async fn join(node: &Node, seed: &Node, token: &str, patience: Patience) -> Result<String, FormationError> {

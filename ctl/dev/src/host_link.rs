@@ -31,7 +31,8 @@ pub enum HostLinkError {
     Fabric(#[from] FabricError),
     /// The network is in use.
     #[error(
-        "the machine already uses {used}, which {subnet} overlaps: choose another network with --subnet, or do without the link to the machine with --no-host-link"
+        "subnet {subnet} overlaps {used}, which the host already uses: choose another with --subnet, or \
+         skip the host link with --no-host-link"
     )]
     Collision {
         /// The network that was asked for, or that the cluster has.
@@ -41,16 +42,17 @@ pub enum HostLinkError {
     },
     /// All networks are in use.
     #[error(
-        "the machine uses every network from 10.88.0.0/24 to 10.89.255.0/24: choose another one with --subnet"
+        "the host uses every subnet from 10.88.0.0/24 to 10.89.255.0/24: choose another one with --subnet"
     )]
     NoSubnet,
     /// There is a link of that name which the cluster did not make.
     #[error(
-        "the machine has a link `{0}` that is not of this cluster: choose another --name, or remove the link"
+        "host interface `{0}` already exists and does not belong to this cluster: choose another --name, \
+         or remove the interface"
     )]
     Taken(String),
     /// The note that there is a link can't be written.
-    #[error("can't write `{path}`")]
+    #[error("cannot write `{path}`")]
     Mark {
         /// The file.
         path: PathBuf,
@@ -60,11 +62,12 @@ pub enum HostLinkError {
     },
     /// The program `nft` can't be run.
     #[error(
-        "can't run `nft`, which gives the nodes a way out: install nftables, or do without the link to the machine with --no-host-link"
+        "cannot run `nft` to set up NAT for the nodes: install nftables, or skip the host link with \
+         --no-host-link"
     )]
     NftStart(#[source] io::Error),
     /// The program `nft` refuses.
-    #[error("`nft` refuses to {action} the table `{table}`: {said}")]
+    #[error("`nft` failed to {action} table `{table}`: {said}")]
     Nft {
         /// What was being done.
         action: &'static str,

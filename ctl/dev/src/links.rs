@@ -28,7 +28,7 @@ pub enum LinkError {
     #[error(transparent)]
     Namespace(#[from] NamespaceError),
     /// There is no socket to the kernel.
-    #[error("can't open a netlink socket in the namespace `{namespace}`")]
+    #[error("cannot open a netlink socket in namespace `{namespace}`")]
     Socket {
         /// The namespace.
         namespace: PathBuf,
@@ -37,7 +37,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// The kernel refuses something.
-    #[error("can't {action} {subject} in the namespace `{namespace}`")]
+    #[error("cannot {action} {subject} in namespace `{namespace}`")]
     Refused {
         /// What was being done.
         action: &'static str,
@@ -51,7 +51,7 @@ pub enum LinkError {
     },
     /// A link that has to be there is not.
     #[error(
-        "there is no link `{link}` in the namespace `{namespace}`: run `shoal up` again to make what is missing"
+        "link `{link}` not found in namespace `{namespace}`: run `shoal up` again to recreate it"
     )]
     Missing {
         /// The link.
@@ -128,7 +128,7 @@ impl Links {
     pub async fn set(&self, name: &str, on: bool) -> Result<(), LinkError> {
         let link = LinkUnspec::new_with_index(self.expect(name).await?);
         let message = if on { link.up() } else { link.down() }.build();
-        let action = if on { "switch on" } else { "switch off" };
+        let action = if on { "bring up" } else { "bring down" };
         self.handle.link().change(message).execute().await.map_err(|error| self.refused(action, name, error))
     }
 
@@ -157,7 +157,7 @@ impl Links {
     pub async fn add_default_route(&self, gateway: Ipv4Addr) -> Result<(), LinkError> {
         let route = RouteMessageBuilder::<Ipv4Addr>::new().gateway(gateway).build();
         let added = self.handle.route().add(route).replace().execute().await;
-        added.map_err(|error| self.refused("add the default route by", &gateway.to_string(), error))
+        added.map_err(|error| self.refused("add the default route via", &gateway.to_string(), error))
     }
 
     /// Whether a link is there and switched on.

@@ -16,7 +16,7 @@ use std::{
 #[derive(Debug, thiserror::Error)]
 pub enum LockError {
     /// The folder can't be made or looked at.
-    #[error("can't make the folder `{folder}`")]
+    #[error("cannot create directory `{folder}`")]
     Folder {
         /// The folder.
         folder: PathBuf,
@@ -25,13 +25,13 @@ pub enum LockError {
         source: io::Error,
     },
     /// Another command holds the lock.
-    #[error("another `shoal up` or `shoal down` is at work in `{folder}`: wait until it has ended")]
+    #[error("another `shoal up` or `shoal down` is running in `{folder}`: wait for it to finish")]
     Busy {
         /// The folder.
         folder: PathBuf,
     },
     /// The lock can't be taken.
-    #[error("can't lock the folder `{folder}`")]
+    #[error("cannot lock directory `{folder}`")]
     Lock {
         /// The folder.
         folder: PathBuf,

@@ -13,10 +13,10 @@ const MOUNTINFO: &str = "/proc/thread-self/mountinfo";
 #[derive(Debug, thiserror::Error)]
 pub enum MountsError {
     /// The list of mounts can't be read.
-    #[error("can't read the list of mounts in {MOUNTINFO}")]
+    #[error("cannot read the list of mounts in {MOUNTINFO}")]
     Read(#[source] io::Error),
     /// A mount can't be taken off.
-    #[error("can't unmount `{point}`")]
+    #[error("cannot unmount `{point}`")]
     Unmount {
         /// Where it is mounted.
         point: PathBuf,

@@ -50,21 +50,23 @@ pub struct DownOptions {
 pub enum OptionsError {
     /// The name can't be part of a link's name.
     #[error(
-        "`{0}` can't name a development cluster: use 1 to {NAME_CHARS_MAX} lower-case letters, digits and `-`, beginning with a letter or digit"
+        "invalid development cluster name `{0}`: use 1 to {NAME_CHARS_MAX} lower-case letters, digits and \
+         `-`, starting with a letter or digit"
     )]
     Name(String),
     /// Too few or too many managers.
-    #[error("a development cluster can't have {0} managers: use 1 to {MANAGERS_MAX}")]
+    #[error("a development cluster cannot have {0} managers: use 1 to {MANAGERS_MAX}")]
     Managers(u8),
     /// Too many workers.
-    #[error("a development cluster can't have {0} workers: use at most {WORKERS_MAX}")]
+    #[error("a development cluster cannot have {0} workers: use at most {WORKERS_MAX}")]
     Workers(u8),
     /// A path that depends on the working directory.
     #[error("`{0}` must be an absolute path")]
     Relative(PathBuf),
     /// Fewer nodes than there are.
     #[error(
-        "the cluster has {have} {role}s and can't be made smaller to {want}: take nodes away with `shoal node rm`, or begin anew after `shoal down`"
+        "the cluster has {have} {role}s and cannot shrink to {want}: remove nodes with `shoal node rm`, \
+         or run `shoal down` and start over"
     )]
     Smaller {
         /// The nodes' role.
@@ -75,7 +77,7 @@ pub enum OptionsError {
         want: u8,
     },
     /// Another network than the one the nodes know each other in.
-    #[error("the cluster's network is {have} and can't become {want}: begin anew after `shoal down`")]
+    #[error("the cluster's subnet is {have} and cannot be changed to {want}: run `shoal down` and start over")]
     Subnet {
         /// The network.
         have: Subnet,
@@ -84,7 +86,7 @@ pub enum OptionsError {
     },
     /// The folders belong to a cluster of another name.
     #[error(
-        "the folder `{folder}` belongs to the cluster `{have}`, not to `{want}`: use another folder or that name"
+        "directory `{folder}` belongs to cluster `{have}`, not `{want}`: use another directory or that name"
     )]
     OtherName {
         /// The folder.
@@ -95,7 +97,7 @@ pub enum OptionsError {
         want: String,
     },
     /// Not the superuser.
-    #[error("a development cluster needs namespaces and mounts: run this as root")]
+    #[error("a development cluster requires root to create namespaces and mounts: run this as root")]
     NotRoot,
 }
 

@@ -22,10 +22,10 @@ const STEP: Duration = Duration::from_millis(5);
 #[derive(Debug, thiserror::Error)]
 pub enum ProcessError {
     /// The list of processes can't be read.
-    #[error("can't read the list of processes in /proc")]
+    #[error("cannot read the list of processes in /proc")]
     List(#[source] io::Error),
     /// A process can't be held on to.
-    #[error("can't open process {pid}")]
+    #[error("cannot open process {pid}")]
     Open {
         /// The process.
         pid: i32,
@@ -34,7 +34,7 @@ pub enum ProcessError {
         source: io::Error,
     },
     /// A process can't be sent a signal.
-    #[error("can't send {signal:?} to process {pid}")]
+    #[error("cannot send {signal:?} to process {pid}")]
     Signal {
         /// The process.
         pid: i32,
@@ -45,7 +45,7 @@ pub enum ProcessError {
         source: io::Error,
     },
     /// Processes were killed and do not end, as when a disk hangs.
-    #[error("processes {0:?} were killed but have not ended: see what holds them in /proc/PID/stack")]
+    #[error("processes {0:?} were killed but have not exited: see /proc/PID/stack for where they are blocked")]
     StillAlive(Vec<i32>),
 }
 
@@ -113,7 +113,7 @@ impl FromStr for ProcessId {
         match numbers {
             Some((pid, began)) if pid > 0 => Ok(Self { pid, began }),
             _ => Err(format!(
-                "`{}` is not a process's number and start time",
+                "invalid process ID `{}`: expected a PID and a start time",
                 text.chars().take(40).collect::<String>()
             )),
         }

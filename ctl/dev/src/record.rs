@@ -32,7 +32,7 @@ pub(crate) struct Record {
 #[derive(Debug, thiserror::Error)]
 pub enum RecordError {
     /// The file can't be read.
-    #[error("can't read `{path}`")]
+    #[error("cannot read `{path}`")]
     Read {
         /// The file.
         path: PathBuf,
@@ -41,7 +41,7 @@ pub enum RecordError {
         source: io::Error,
     },
     /// The file does not hold what it should.
-    #[error("`{path}` is damaged: remove the cluster with `shoal down` and begin anew")]
+    #[error("`{path}` is corrupt: remove the cluster with `shoal down` and start over")]
     Damaged {
         /// The file.
         path: PathBuf,
@@ -51,7 +51,8 @@ pub enum RecordError {
     },
     /// A program of another version wrote it.
     #[error(
-        "`{path}` has format {format}, and this program knows {FORMAT}: use the program that made the cluster"
+        "`{path}` has format {format}, but this version supports {FORMAT}: use the version that created \
+         the cluster"
     )]
     Format {
         /// The file.
@@ -60,7 +61,7 @@ pub enum RecordError {
         format: u32,
     },
     /// The file can't be written.
-    #[error("can't write `{path}`")]
+    #[error("cannot write `{path}`")]
     Write {
         /// The file.
         path: PathBuf,
@@ -69,7 +70,7 @@ pub enum RecordError {
         source: io::Error,
     },
     /// Its contents can't be put into a file.
-    #[error("can't write `{path}`: a path in it is not UTF-8")]
+    #[error("cannot write `{path}`: a path in it is not UTF-8")]
     Encode {
         /// The file.
         path: PathBuf,

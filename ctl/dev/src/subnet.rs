@@ -20,7 +20,7 @@ pub struct Subnet([u8; 3]);
 /// Says why a text is not a subnet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a subnet for a development cluster: write an IPv4 network of 24 bits, such as 10.88.0.0/24"
+    "invalid development cluster subnet `{0}`: expected an IPv4 /24, such as 10.88.0.0/24"
 )]
 pub struct SubnetError(String);
 

@@ -74,7 +74,7 @@ async fn network(
         changed |= HostLink::new(roots, &record.name).ensure(&fabric, record.subnet).await?;
     }
     if changed {
-        progress(&format!("made the network {}", record.subnet));
+        progress(&format!("created network {}", record.subnet));
     }
     Ok(changed)
 }
@@ -84,8 +84,8 @@ async fn notes(record: &Record, roots: &Roots) -> Result<Vec<String>, Error> {
         return Ok(Vec::new());
     }
     Ok(vec![
-        "the nodes reach each other and this machine, but nothing beyond it, until you switch forwarding on: \
-         sysctl -w net.ipv4.ip_forward=1"
+        "the nodes can reach only each other and this host until you enable IP forwarding: sysctl -w \
+         net.ipv4.ip_forward=1"
             .to_owned(),
     ])
 }

@@ -63,7 +63,7 @@ impl Check {
 
 /// Says that a machine can't be a node, or not with everything a node has.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("this machine lacks what a node needs ({}): do what the table says and check again", names.join(", "))]
+#[error("this host does not meet the requirements for a node ({}): apply the fixes in the table and check again", names.join(", "))]
 pub struct Unfit {
     /// The names of the checks that found something missing.
     pub names: Vec<String>,
@@ -87,7 +87,7 @@ mod tests {
         let broken = [Check::missing("c", "none", "get it"), Check::ok("a", ""), Check::missing("d", "", "")];
         assert_eq!(
             unfit(&broken).unwrap().to_string(),
-            "this machine lacks what a node needs (c, d): do what the table says and check again"
+            "this host does not meet the requirements for a node (c, d): apply the fixes in the table and check again"
         );
     }
 }

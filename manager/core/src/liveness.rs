@@ -191,7 +191,7 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
         Some(_) if node.description.is_none() => (now, "it has not registered yet".to_owned()),
         Some(heard) if contact.goodbye => (
             heard + PLANNED_RESTART,
-            format!("it announced a restart and is not back after {PLANNED_RESTART:?}"),
+            format!("did not return within {PLANNED_RESTART:?} of a planned restart"),
         ),
         Some(heard) if contact.connected => {
             let period = period.max(contact.period);
@@ -201,32 +201,32 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
             if heard + silence <= now && is_cut {
                 let grace = grace(period);
                 let why = format!(
-                    "nothing was heard from it for {grace:?}, nor from the manager that it had called"
+                    "no heartbeat for {grace:?} from it or from the manager it was connected to"
                 );
                 // The manager may answer again before that, and the node not.
                 ((now + period).min(heard + grace), why)
             } else {
-                (heard + silence, format!("nothing was heard from it for {silence:?}"))
+                (heard + silence, format!("no heartbeat for {silence:?}"))
             }
         }
         Some(heard) => {
             let silence = period.saturating_add(RECONNECT);
-            (heard + silence, format!("its connection broke, and it has not called again for {silence:?}"))
+            (heard + silence, format!("connection lost and not reestablished within {silence:?}"))
         }
         // Only what was ready is waited for; a node that was down stays so until it calls.
         None if node.status.state == NodeState::Ready => {
             let grace = grace(period);
             match cluster.generation.since.map(|since| moment.due(since + CALL_TIME_MAX, CALL_TIME_MAX)) {
                 Some(until) if until > liveness.leader_since + grace => {
-                    (until, "it has not called since the cluster was founded anew".to_owned())
+                    (until, "has not connected since the cluster was recovered".to_owned())
                 }
                 _ => (
                     liveness.leader_since + grace,
-                    format!("it has not called for {grace:?} since the leader changed"),
+                    format!("has not connected within {grace:?} of the leader change"),
                 ),
             }
         }
-        None => (now, "it has not called since the leader changed".to_owned()),
+        None => (now, "has not connected since the leader changed".to_owned()),
     };
     if until > now { Verdict::Ready { until } } else { Verdict::Down { reason } }
 }
@@ -314,7 +314,7 @@ mod tests {
         assert_eq!(after(&mut harness, node, 3 * PERIOD_MS - 1), NodeState::Ready);
         assert_eq!(after(&mut harness, node, 1), NodeState::Down);
         assert!(
-            harness.state.node(node).unwrap().status.message.contains("nothing was heard from it for 3s")
+            harness.state.node(node).unwrap().status.message.contains("no heartbeat for 3s")
         );
     }
 

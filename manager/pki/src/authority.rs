@@ -25,16 +25,16 @@ pub struct Authority {
 #[derive(Debug, thiserror::Error)]
 pub enum AuthorityError {
     /// The root could not be made.
-    #[error("failed to make a certificate authority")]
+    #[error("cannot create a CA")]
     Create(#[source] rcgen::Error),
     /// The stored root could not be read.
-    #[error("the cluster's certificate authority can't be read")]
+    #[error("cannot read the cluster's CA")]
     Load(#[source] rcgen::Error),
     /// The request of a node is not one.
-    #[error("the certificate request can't be read, or its signature is wrong")]
+    #[error("the certificate signing request is malformed or has an invalid signature")]
     Request(#[source] rcgen::Error),
     /// Signing failed.
-    #[error("failed to sign a certificate for {holder}")]
+    #[error("cannot sign a certificate for {holder}")]
     Sign {
         /// Whose: a node's or a user's id.
         holder: String,

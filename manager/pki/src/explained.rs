@@ -12,12 +12,13 @@ use tokio::{
 };
 use tokio_rustls::client::TlsStream;
 
-const OTHER_ROOT: &str = "the certificates of the two machines are not signed by the same root: they belong to different clusters, or \
-     one of them was away while the cluster's root certificate was replaced. A node that was has to be joined again, after `shoal swarm \
-     leave --force` on it; a context has to be made again with a new token";
+const OTHER_ROOT: &str = "the certificates of the two hosts are not signed by the same root CA: they belong to different clusters, \
+ or one was offline during a root CA rotation; for a node, run `shoal swarm leave --force` on it and join \
+ it again; for a context, recreate it with a new token";
 
-const OTHER_TIME: &str = "the other machine takes this one's certificate for one that has ended, or has not begun yet: compare what `date` says on \
-     both and set the clock that is wrong. If both are right, a context was not used for too long and has to be made again with a new token";
+const OTHER_TIME: &str = "the peer rejected this host's certificate as expired or not yet valid: compare `date` on both hosts and \
+ correct the wrong clock; if both are right, the context was unused for too long and must be recreated \
+ with a new token";
 
 /// The dialling end of a connection. With TLS 1.3 it learns that its certificate was refused only when it reads.
 pub(crate) struct Explained(pub TlsStream<TcpStream>);
@@ -27,8 +28,8 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
     let cause = error.get_ref().and_then(|cause| cause.downcast_ref::<Error>());
     let other_time = |happens: &str, apart: u64| {
         let text = format!(
-            "by this machine's clock the other one's certificate {happens} {} hours: compare what `date` says on both and set the clock \
-             that is wrong",
+            "by this host's clock, the peer's certificate {happens} {} hours: compare `date` on both \
+             hosts and correct the wrong clock",
             apart.div_ceil(3600)
         );
         io::Error::new(error.kind(), text)
@@ -36,10 +37,10 @@ pub(crate) fn explain(error: io::Error) -> io::Error {
     let between = |earlier: &UnixTime, later: &UnixTime| later.as_secs().saturating_sub(earlier.as_secs());
     match cause {
         Some(Error::InvalidCertificate(CertificateError::NotValidYetContext { time, not_before })) => {
-            other_time("begins only in", between(time, not_before))
+            other_time("only becomes valid in", between(time, not_before))
         }
         Some(Error::InvalidCertificate(CertificateError::ExpiredContext { time, not_after })) => {
-            other_time("has been over for", between(not_after, time))
+            other_time("has been expired for", between(not_after, time))
         }
         Some(Error::AlertReceived(AlertDescription::CertificateExpired)) => {
             io::Error::new(error.kind(), OTHER_TIME)

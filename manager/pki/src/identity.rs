@@ -73,8 +73,8 @@ impl Identity {
         let person = text(subject.iter_common_name().next()).and_then(|text| text.parse().ok());
         let cluster = text(subject.iter_organization().next()).and_then(|text| text.parse().ok());
         Ok(Identity::Person(PersonIdentity {
-            person: person.ok_or(IdentityError::Subject { part: "common name (a user's id)" })?,
-            cluster: cluster.ok_or(IdentityError::Subject { part: "organisation (a cluster's id)" })?,
+            person: person.ok_or(IdentityError::Subject { part: "common name (user ID)" })?,
+            cluster: cluster.ok_or(IdentityError::Subject { part: "organization (cluster ID)" })?,
             not_before: time(cert.validity().not_before.timestamp()),
             not_after: time(cert.validity().not_after.timestamp()),
         }))
@@ -95,7 +95,7 @@ impl PersonIdentity {
 #[derive(Debug, thiserror::Error)]
 pub enum IdentityError {
     /// Not a certificate.
-    #[error("the certificate can't be read: {0}")]
+    #[error("cannot parse the certificate: {0}")]
     Parse(String),
     /// A part of the subject is missing or not what it should be.
     #[error("the certificate's {part} is missing or not valid")]
@@ -115,9 +115,9 @@ impl NodeIdentity {
         let role = text(subject.iter_organizational_unit().next()).and_then(|text| text.parse().ok());
         let cluster = text(subject.iter_organization().next()).and_then(|text| text.parse().ok());
         Ok(Self {
-            node: node.ok_or(IdentityError::Subject { part: "common name (a node's id)" })?,
-            role: role.ok_or(IdentityError::Subject { part: "organisational unit (a role)" })?,
-            cluster: cluster.ok_or(IdentityError::Subject { part: "organisation (a cluster's id)" })?,
+            node: node.ok_or(IdentityError::Subject { part: "common name (node ID)" })?,
+            role: role.ok_or(IdentityError::Subject { part: "organizational unit (role)" })?,
+            cluster: cluster.ok_or(IdentityError::Subject { part: "organization (cluster ID)" })?,
             issued: issued(&cert),
             not_before: time(cert.validity().not_before.timestamp()),
             not_after: time(cert.validity().not_after.timestamp()),
@@ -159,7 +159,7 @@ pub fn validity(pem: &str) -> Option<CertificateValidity> {
 /// Names a certificate, which may be of any authority, for people: whom it is of, and the number that its authority gave it.
 pub fn certificate_in_words(der: &CertificateDer<'_>) -> String {
     let Ok((_, cert)) = X509Certificate::from_der(der) else {
-        return "a certificate that can't be read".to_owned();
+        return "an unreadable certificate".to_owned();
     };
     let holder = text(cert.subject().iter_common_name().next()).unwrap_or("nobody");
     let holder: String = holder.chars().filter(|c| !c.is_control()).take(NAME_CHARS_MAX).collect();
@@ -236,7 +236,7 @@ mod tests {
         assert!(number.contains(':') && number.len() < 64, "{named}");
         assert_eq!(
             certificate_in_words(&CertificateDer::from(vec![0x30, 0x03])),
-            "a certificate that can't be read"
+            "an unreadable certificate"
         );
     }
 
@@ -253,6 +253,6 @@ mod tests {
     fn a_certificate_without_a_nodes_id_names_nobody() {
         let root = crate::Authority::create(SystemTime::now()).unwrap();
         let error = NodeIdentity::of_pem(&root.cert_pem).unwrap_err();
-        assert_eq!(error.to_string(), "the certificate's common name (a node's id) is missing or not valid");
+        assert_eq!(error.to_string(), "the certificate's common name (node ID) is missing or not valid");
     }
 }

@@ -24,7 +24,7 @@ pub fn read_root(cert_pem: &str, key_pem: &str, now: SystemTime) -> Result<RootC
     let der = one_certificate(cert_pem);
     let cert = der.as_ref().map_err(|why| *why).and_then(|der| match X509Certificate::from_der(der) {
         Ok((_, cert)) => Ok(cert),
-        Err(_) => Err("has a certificate that can't be read"),
+        Err(_) => Err("contains a malformed certificate"),
     });
     let mut key = String::new();
     match &cert {
@@ -47,7 +47,7 @@ pub fn settle_roots(cas: &mut [ExternalCa], present: Option<&RootCa>) -> Result<
     for ca in cas {
         let settled = match (ca.root_pem.trim().is_empty(), present) {
             (true, Some(present)) => Ok(present.cert_pem.clone()),
-            (true, None) => Err("say cacert=FILE: the root certificate that it signs for"),
+            (true, None) => Err("cacert=FILE is required: the root certificate that it signs for"),
             (false, _) => one_certificate(&ca.root_pem).map(|der| of_certificate(&der)),
         };
         match settled {
@@ -77,34 +77,35 @@ fn check(cert: &X509Certificate<'_>, now: SystemTime, problems: &mut Problems) {
     let constraints = cert.basic_constraints().ok().flatten();
     refuse(
         !constraints.is_some_and(|found| found.value.ca),
-        "is not the certificate of an authority: it has to say CA:TRUE",
+        "is not a CA certificate: it must have CA:TRUE",
     );
     let usage = cert.key_usage().ok().flatten();
     refuse(
         usage.is_some_and(|usage| !usage.value.key_cert_sign()),
-        "its key may not sign certificates: it has to say keyUsage=keyCertSign",
+        "its key may not sign certificates: it must have keyUsage=keyCertSign",
     );
     let seconds =
         |time: SystemTime| time.duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs().cast_signed());
     let validity = cert.validity();
     let ends = validity.not_after.timestamp();
-    refuse(validity.not_before.timestamp() > seconds(now), "is not valid yet: look at this machine's clock");
+    refuse(validity.not_before.timestamp() > seconds(now), "is not valid yet: check this host's clock");
     refuse(ends <= seconds(now), "has expired");
     refuse(
         (seconds(now) + 1..seconds(now + LIFE_MIN)).contains(&ends),
-        "expires in less than a year: make one that lasts longer",
+        "expires in less than a year: create one with a longer validity",
     );
     refuse(
         !is_supported(cert),
-        "its key is of a kind that the nodes' TLS does not know: use ECDSA (P-256, P-384), Ed25519 or RSA of 2048 bits or more",
+        "its key type is not supported: use ECDSA (P-256, P-384), Ed25519 or RSA of 2048 bits or more",
     );
     refuse(
         key_id(&of_certificate(&CertificateDer::from(cert.as_raw()))).is_empty(),
-        "has no subject key identifier, by which certificates name their root: make it with subjectKeyIdentifier=hash",
+        "has no subject key identifier: create it with subjectKeyIdentifier=hash",
     );
     refuse(
         name_of(cert.subject()).is_none(),
-        "its subject has an attribute twice, or in an uncommon text encoding: give it a plain one, such as /O=Example/CN=Example Root",
+        "its subject has a duplicate attribute or an unsupported string encoding: use a plain one, such \
+         as /O=Example/CN=Example Root",
     );
 }
 
@@ -122,7 +123,7 @@ fn read_key(pem: &str, cert: &X509Certificate<'_>) -> Result<String, &'static st
         return Err("is encrypted: decrypt it first, with `openssl pkey -in FILE`");
     }
     let der = PrivateKeyDer::from_pem_slice(pem.as_bytes())
-        .map_err(|_| "has no key: give it in PEM, which begins with -----BEGIN PRIVATE KEY-----")?;
+        .map_err(|_| "contains no key: expected PEM, starting with -----BEGIN PRIVATE KEY-----")?;
     let pkcs8 = match der {
         PrivateKeyDer::Pkcs8(key) => Some(key.secret_pkcs8_der().to_vec()),
         PrivateKeyDer::Sec1(key) => wrapped(cert, key.secret_sec1_der()),
@@ -132,7 +133,7 @@ fn read_key(pem: &str, cert: &X509Certificate<'_>) -> Result<String, &'static st
     // One of another kind than the certificate's does not even parse once it is wrapped.
     let key = pkcs8.and_then(|der| KeyPair::try_from(&PrivatePkcs8KeyDer::from(der)).ok());
     let key = key.filter(|key| key.subject_public_key_info() == cert.public_key().raw);
-    key.map(|key| key.serialize_pem()).ok_or("is not the key of the certificate")
+    key.map(|key| key.serialize_pem()).ok_or("does not match the certificate")
 }
 
 /// A key of the older forms as PKCS#8 has it (RFC 5958), with the algorithm that the certificate names; `None` if that names none.
@@ -226,7 +227,7 @@ mod tests {
             params.not_after = (SystemTime::now() - YEAR).into();
         };
         let said = refused(&made(ended, &key), &other.serialize_pem());
-        for part in ["CA:TRUE", "keyCertSign", "has expired", "--ca-key: is not the key of the certificate"] {
+        for part in ["CA:TRUE", "keyCertSign", "has expired", "--ca-key: does not match the certificate"] {
             assert!(said.contains(part), "{part}: {said}");
         }
         let short = |params: &mut CertificateParams| params.not_after = (SystemTime::now() + YEAR / 2).into();
@@ -243,7 +244,7 @@ mod tests {
         let mut cas = [ca(""), ca(&format!("subject=x\n{}", root.cert_pem))];
         settle_roots(&mut cas, Some(&root)).unwrap();
         assert!(cas.iter().all(|ca| ca.root_pem == root.cert_pem));
-        assert!(settle_roots(&mut [ca("")], None).unwrap_err().to_string().contains("say cacert=FILE"));
+        assert!(settle_roots(&mut [ca("")], None).unwrap_err().to_string().contains("cacert=FILE is required"));
         assert!(settle_roots(&mut [ca("nothing")], Some(&root)).is_err());
     }
 }

@@ -165,7 +165,7 @@ impl House {
                 return None;
             }
             Err(_) => {
-                debug!(%addr, "handshake took too long");
+                debug!(%addr, "handshake timed out");
                 return None;
             }
         };
@@ -175,7 +175,7 @@ impl House {
                 Ok(Identity::Node(node)) if !node.is_good_at(SystemTime::now()) => Some(Identity::Late(node)),
                 Ok(identity) => Some(identity),
                 Err(error) => {
-                    debug!(%addr, %error, "certificate names nobody");
+                    debug!(%addr, %error, "certificate has no valid identity");
                     return None;
                 }
             },
@@ -188,7 +188,7 @@ impl House {
         };
         let seat = match crowd.map(|crowd| crowd.enter(addr.ip())) {
             Some(None) => {
-                debug!(%addr, "too many connections of others than nodes");
+                debug!(%addr, "too many connections from clients other than nodes");
                 return None;
             }
             seat => seat.flatten(),

@@ -59,7 +59,7 @@ impl Material {
 #[derive(Debug, thiserror::Error)]
 pub enum MaterialError {
     /// A PEM text is not what it should be.
-    #[error("the node's {what} can't be read")]
+    #[error("cannot read the node's {what}")]
     Pem {
         /// Which.
         what: &'static str,
@@ -68,13 +68,13 @@ pub enum MaterialError {
         source: rustls::pki_types::pem::Error,
     },
     /// The certificate names no node.
-    #[error("the node's certificate does not say who it is")]
+    #[error("the node's certificate has no valid identity")]
     Identity(#[source] IdentityError),
     /// rustls refuses the parts.
-    #[error("the node's certificate, key and root do not go together")]
+    #[error("the node's certificate, key and root certificate do not match")]
     Tls(#[source] rustls::Error),
     /// rustls refuses the root.
-    #[error("the cluster's root certificate can't be used to check others")]
+    #[error("the cluster's root certificate cannot be used to verify peers")]
     Verifier(#[source] rustls::client::VerifierBuilderError),
 }
 

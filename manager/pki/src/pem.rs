@@ -22,9 +22,9 @@ pub(crate) fn one_certificate(text: &str) -> Result<CertificateDer<'static>, &'s
     let mut found = CertificateDer::pem_slice_iter(text.as_bytes());
     match (found.next(), found.next()) {
         (Some(Ok(der)), None) => Ok(der),
-        (Some(Ok(_)), Some(_)) => Err("has several certificates: leave the root certificate alone in it"),
-        (None, _) => Err("has no certificate: give it in PEM, which begins with -----BEGIN CERTIFICATE-----"),
-        (Some(Err(_)), _) => Err("has a certificate that can't be read"),
+        (Some(Ok(_)), Some(_)) => Err("contains several certificates: keep only the root certificate"),
+        (None, _) => Err("contains no certificate: expected PEM, starting with -----BEGIN CERTIFICATE-----"),
+        (Some(Err(_)), _) => Err("contains a malformed certificate"),
     }
 }
 

@@ -12,7 +12,7 @@ pub struct KeyAndRequest {
 
 /// Says that a key could not be made.
 #[derive(Debug, thiserror::Error)]
-#[error("failed to make a key for this node's certificate")]
+#[error("cannot generate a key for this node's certificate")]
 pub struct RequestError(#[source] rcgen::Error);
 
 /// Makes a key (ECDSA P-256) and a request for it. The request names nobody: the authority decides

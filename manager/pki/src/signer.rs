@@ -20,8 +20,8 @@ pub enum SignError {
     External(#[from] ExternalError),
     /// There is nobody.
     #[error(
-        "nobody can sign certificates: the managers don't have the key of the cluster's root certificate, and no external authority signs \
-         for it. Name one with `shoal swarm update --external-ca protocol=cfssl,url=URL`"
+        "cannot sign certificates: the managers do not have the root CA key, and no external CA is \
+         configured for it; add one with `shoal swarm update --external-ca protocol=cfssl,url=URL`"
     )]
     Nobody,
 }

@@ -30,7 +30,7 @@ pub struct ApiToken(Parts);
 /// Says why a text is not a person's token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is not a user's token: one begins with {API_PREFIX} and is printed whole by `shoal user create`"
+    "invalid user token: expected the full token printed by `shoal user create`, starting with {API_PREFIX}"
 )]
 pub struct ApiTokenError;
 
@@ -91,7 +91,8 @@ impl Parts {
 /// Says why a text is not a join token.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is not a join token: a token begins with {PREFIX} and is printed whole by `shoal swarm join-token` on a manager"
+    "invalid join token: expected the full token, starting with {PREFIX}, that `shoal swarm join-token` \
+     prints on a manager"
 )]
 pub struct TokenError;
 

@@ -75,13 +75,13 @@ impl Trust {
 #[derive(Debug, thiserror::Error)]
 pub enum DialError {
     /// Not `HOST:PORT`.
-    #[error("`{addr}` is not an address: write HOST:PORT, such as 10.0.0.5:2377")]
+    #[error("invalid address `{addr}`: expected HOST:PORT, such as 10.0.0.5:2377")]
     Address {
         /// As it was given.
         addr: String,
     },
     /// The root certificate can't be used.
-    #[error("the root certificate can't be used")]
+    #[error("the root certificate cannot be used")]
     Root(#[source] MaterialError),
 }
 
@@ -154,7 +154,7 @@ impl PersonConnection {
 /// Opens a connection to any manager, with a person's certificate.
 pub async fn open_as_person(addr: &str, material: &Material) -> io::Result<PersonConnection> {
     let unusable = |error: &dyn std::error::Error| {
-        io::Error::new(io::ErrorKind::InvalidData, format!("the certificate can't be used: {error}"))
+        io::Error::new(io::ErrorKind::InvalidData, format!("the certificate cannot be used: {error}"))
     };
     let config = material.client_config().map_err(|error| unusable(&error))?;
     let name = ServerName::try_from(MANAGER_NAME).map_err(|error| unusable(&error))?;
@@ -230,7 +230,7 @@ pub fn endpoint(uri: Uri) -> Endpoint {
 }
 
 fn silent() -> io::Error {
-    io::Error::new(io::ErrorKind::TimedOut, format!("nobody answers within {CONNECT_TIME_MAX:?}"))
+    io::Error::new(io::ErrorKind::TimedOut, format!("connection timed out after {CONNECT_TIME_MAX:?}"))
 }
 
 pub(crate) async fn connect(
@@ -242,7 +242,7 @@ pub(crate) async fn connect(
     stream.set_nodelay(true)?;
     TlsConnector::from(config).connect(name, stream).await.map_err(|error| match error.get_ref() {
         Some(cause) if matches!(cause.downcast_ref(), Some(rustls::Error::InvalidMessage(_))) => {
-            io::Error::new(io::ErrorKind::InvalidData, "what answers there is no shoal manager")
+            io::Error::new(io::ErrorKind::InvalidData, "the peer is not a shoal manager")
         }
         _ => explain(error),
     })
@@ -324,7 +324,7 @@ mod tests {
             &format!("{}:1", "a".repeat(300)),
         ] {
             let error = check_addr(bad).unwrap_err().to_string();
-            assert!(error.contains("write HOST:PORT"), "{bad}: {error}");
+            assert!(error.contains("expected HOST:PORT"), "{bad}: {error}");
         }
     }
 }

@@ -195,7 +195,7 @@ async fn a_certificate_that_has_ended_serves_no_listener_and_a_node_with_one_is_
     let good = cluster.node(TWO, Role::Manager);
     let (of_expired, mut of_good) = (Listening::start(&expired).await, Listening::start(&good).await);
     let refused = call_as(&good, &of_expired.addr, Peer::AnyManager).await.unwrap_err();
-    assert!(refused.contains("has been over for 9 hours"), "{refused}");
+    assert!(refused.contains("has been expired for 9 hours"), "{refused}");
     call_as(&expired, &of_good.addr, Peer::AnyManager).await.unwrap();
     let late = of_good.callers.recv().await.unwrap().identity;
     assert_eq!(late, Some(Identity::Late(expired.identity())));
@@ -220,7 +220,7 @@ async fn a_certificate_that_begins_later_serves_no_listener_and_its_node_may_ren
     let good = cluster.node(TWO, Role::Manager);
     let (of_early, mut of_good) = (Listening::start(&early).await, Listening::start(&good).await);
     let refused = call_as(&good, &of_early.addr, Peer::AnyManager).await.unwrap_err();
-    assert!(refused.contains("begins only in 719 hours") && refused.contains("clock"), "{refused}");
+    assert!(refused.contains("only becomes valid in 719 hours") && refused.contains("clock"), "{refused}");
     call_as(&early, &of_good.addr, Peer::AnyManager).await.unwrap();
     assert_eq!(of_good.callers.recv().await.unwrap().identity, Some(Identity::Late(early.identity())));
 }
@@ -282,10 +282,10 @@ async fn while_the_root_is_rotated_each_node_gets_through_to_each_and_later_no_o
     }
     for left_behind in [untouched(TWO), trusting(TWO)] {
         let refused = call_as(&left_behind, &manager.addr, Peer::AnyManager).await.unwrap_err();
-        assert!(refused.contains("joined again"), "{refused}");
+        assert!(refused.contains("join it again"), "{refused}");
         let manager = Listening::start(&left_behind).await;
         let refused = call_as(&done(ONE), &manager.addr, Peer::AnyManager).await.unwrap_err();
-        assert!(refused.contains("joined again"), "{refused}");
+        assert!(refused.contains("join it again"), "{refused}");
     }
 }
 

@@ -51,7 +51,7 @@ impl CaService {
         state
             .cluster()
             .cloned()
-            .ok_or_else(|| Status::unavailable("this manager does not know its cluster yet; try again"))
+            .ok_or_else(|| Status::unavailable("this manager has not loaded the cluster state yet; try again"))
     }
 
     async fn sign(
@@ -103,7 +103,7 @@ impl CaService {
             description: Some(description),
             status: NodeStatus {
                 state: NodeState::Unknown,
-                message: "has joined and not registered yet".to_owned(),
+                message: "joined but not registered yet".to_owned(),
                 addr: caller.addr,
                 since: now,
             },
@@ -186,8 +186,8 @@ fn admission(cluster: &Cluster, text: &str, now: Timestamp) -> Result<Admission,
         text.parse().map_err(|error: pki::token::TokenError| Status::invalid_argument(error.to_string()))?;
     if !token.is_for_root(&cluster.root_ca.cert_pem) {
         return Err(Status::permission_denied(
-            "the join token belongs to another cluster, or is older than this one's root certificate: run `shoal swarm join-token` on a \
-             manager of this one",
+            "the join token belongs to another cluster, or predates a root CA rotation: run `shoal swarm \
+             join-token` on a manager of this cluster",
         ));
     }
     admit(cluster, token.secret(), now).map_err(|refused| Status::permission_denied(refused.to_string()))

@@ -105,9 +105,9 @@ impl containers_server::Containers for ContainersService {
         let mut inputs = request.into_inner();
         let first = timeout(REQUEST_TIME_MAX, inputs.message())
             .await
-            .map_err(|_| Status::deadline_exceeded("the caller does not say what it wants"))??;
+            .map_err(|_| Status::deadline_exceeded("timed out waiting for the first message"))??;
         let Some(ContainerInput { kind: Some(Kind::Request(request)) }) = first else {
-            return Err(Status::invalid_argument("the first message says what is wanted"));
+            return Err(Status::invalid_argument("the first message must be the request"));
         };
         let state = self.store.current().await.map_err(of_propose)?;
         let place = allowed(&author, &state, &request)?;
@@ -139,7 +139,7 @@ fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result
         container::check_privileged(state).map_err(of_container)?;
         if author.person.as_ref().is_some_and(|person| person.level < UserRole::Admin) {
             return Err(Status::permission_denied(
-                "--privileged: this reaches into the node, and is for admins",
+                "--privileged: this grants host access and requires the admin role",
             ));
         }
     }
@@ -147,7 +147,7 @@ fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result
     let must_run = !matches!(request.action, Some(Action::Logs(_) | Action::Look(_) | Action::CopyOut(_)));
     let place = container::place(state, &request.task, must_run).map_err(of_container)?;
     match author.lacks(state, ObjectId::Task(place.task)) {
-        true => Err(Status::permission_denied(format!("container {} is not one of yours", request.task))),
+        true => Err(Status::permission_denied(format!("container {} is outside your stacks", request.task))),
         false => Ok(place),
     }
 }
@@ -171,7 +171,7 @@ fn until_over(
 fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, silence: Silence) -> Status {
     let name = state.node(node).and_then(|node| node.description.as_ref()).map(|said| said.hostname.clone());
     let name = name.unwrap_or_else(|| node.to_string());
-    let text = format!("container {task} can't be reached on node {name}: {silence}");
+    let text = format!("cannot reach container {task} on node {name}: {silence}");
     match silence {
         Silence::Old => Status::failed_precondition(text),
         Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text),

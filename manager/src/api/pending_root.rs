@@ -24,7 +24,7 @@ use tonic::Status;
 pub(crate) fn brought(request: &RotateRootRequest) -> Result<Option<RootCa>, Problems> {
     match (request.ca_cert_pem.is_empty(), request.ca_key_pem.is_empty()) {
         (true, true) => Ok(None),
-        (true, false) => Err(Problems::one("--ca-cert", "is missing: a key alone is of no use")),
+        (true, false) => Err(Problems::one("--ca-cert", "is required with --ca-key")),
         (false, _) => read_root(&request.ca_cert_pem, &request.ca_key_pem, SystemTime::now()).map(Some),
     }
 }
@@ -73,14 +73,14 @@ fn refusal(cluster: &Cluster, root: &RootCa) -> Option<Problems> {
     if have_same_key(&root.cert_pem, &cluster.root_ca.cert_pem) {
         return Some(Problems::one(
             "--ca-cert",
-            "has the key of the present root certificate: make it with a new one",
+            "has the same key as the current root certificate: create it with a new key",
         ));
     }
     (!cluster.spec.can_sign_for(root)).then(|| {
         Problems::one(
             "--ca-key",
-            "is missing, and no external authority signs for this certificate: give its key, or say who has it with --external-ca \
-             protocol=cfssl,url=URL",
+            "is required because no external CA signs for this certificate: provide the key, or add a CA \
+             with --external-ca protocol=cfssl,url=URL",
         )
     })
 }
@@ -95,8 +95,9 @@ async fn vouched_for(cluster: &Cluster, incoming: &RootCa, own: &Credentials) ->
     }
     if incoming.key_pem.is_empty() {
         return Err(Status::failed_precondition(
-            "the managers have neither the key of the present root certificate nor that of the new one, and one of them is needed to lead \
-             over: rotate to a root of the cluster's own first (shoal swarm ca --rotate), or give --ca-key",
+            "cross-signing requires the key of the current or the new root certificate, and the managers \
+             have neither: rotate to a cluster-generated root first (shoal swarm ca --rotate), or specify \
+             --ca-key",
         ));
     }
     let cas: Vec<&ExternalCa> = cluster.spec.external_cas_of(present).collect();
@@ -150,7 +151,7 @@ mod tests {
         let cluster = Cluster { root_ca: root_ca.clone(), spec, ..testing::cluster() };
         let keyless = RootCa { key_pem: String::new(), ..root_ca.clone() };
         let refused = kept(&cluster, &keyless, &own).await.unwrap_err();
-        assert!(refused.message().contains("can't be reached"), "{refused}");
+        assert!(refused.message().contains("is unreachable"), "{refused}");
         // The way out while it is away.
         let cluster = Cluster { root_ca: keyless, ..cluster };
         assert_eq!(kept(&cluster, &root_ca, &own).await.unwrap().unwrap().root_ca, root_ca);

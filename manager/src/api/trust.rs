@@ -52,7 +52,7 @@ impl TrustService {
     async fn state(&self) -> Result<(State, Arc<Cluster>), Status> {
         let state = self.store.current().await.map_err(of_propose)?;
         let cluster = state.cluster().cloned();
-        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is being made; try again"))?;
+        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is initializing; try again"))?;
         Ok((state, cluster))
     }
 }
@@ -79,7 +79,7 @@ impl trust_server::Trust for TrustService {
             let transaction = grant::add(&state, made.clone(), now).map_err(of_grant)?;
             match store.propose(transaction).await {
                 Ok(_) => {
-                    info!(token = made.id(), %role, "join token made");
+                    info!(token = made.id(), %role, "join token created");
                     return Ok(Response::new(CreateJoinTokenResponse {
                         grant: Some((&made).into()),
                         token: JoinToken::new(&cluster.root_ca.cert_pem, &secret).to_string(),
@@ -156,14 +156,14 @@ impl trust_server::Trust for TrustService {
             let Some(transaction) = transaction else { return Ok(answer) };
             match store.propose(transaction).await {
                 Ok(_) if called_off => {
-                    info!("the rotation of the root certificate is called off");
+                    info!("root CA rotation canceled");
                     return Ok(answer);
                 }
                 Ok(_) => {
                     info!(
                         is_brought = brought.is_some(),
                         deadline = deadline.0,
-                        "the root certificate is being rotated"
+                        "root CA rotation started"
                     );
                     return Ok(answer);
                 }
@@ -181,15 +181,15 @@ fn read(request: CreateJoinTokenRequest) -> Result<(Role, Option<Duration>, Opti
         wire::Role::Worker => Role::Worker,
         wire::Role::Manager => Role::Manager,
         wire::Role::Unspecified => {
-            problems.add("ROLE", "is not given: use worker or manager");
+            problems.add("ROLE", "is required: use worker or manager");
             Role::Worker
         }
     };
     if request.life_ms == Some(0) {
-        problems.add("--expires", "0 is not valid: the token would let nobody in");
+        problems.add("--expires", "0 is not valid: no node could join with the token");
     }
     if request.uses == Some(0) {
-        problems.add("--uses", "0 is not valid: the token would let nobody in");
+        problems.add("--uses", "0 is not valid: no node could join with the token");
     }
     problems.finish((role, request.life_ms.map(Duration::from_millis), request.uses))
 }

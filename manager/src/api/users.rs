@@ -50,7 +50,7 @@ impl UsersService {
     async fn state(&self) -> Result<(State, Arc<Cluster>), Status> {
         let state = self.store.current().await.map_err(of_propose)?;
         let cluster = state.cluster().cloned();
-        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is being made; try again"))?;
+        let cluster = cluster.ok_or_else(|| Status::unavailable("the cluster is initializing; try again"))?;
         Ok((state, cluster))
     }
 }
@@ -61,7 +61,7 @@ impl access_server::Access for UsersService {
 
     async fn certify(&self, request: Request<CertifyRequest>) -> Result<Response<CertifyResponse>, Status> {
         let author = author_of(&request)?;
-        let nobody = || Status::failed_precondition("only users get certificates: show a user's token");
+        let nobody = || Status::failed_precondition("only users can request a certificate: authenticate with a user token");
         let person = author.person.as_ref().ok_or_else(nobody)?;
         let (_, cluster) = self.state().await?;
         let life = cluster.spec.cert_expiry;
@@ -69,7 +69,7 @@ impl access_server::Access for UsersService {
         let (request, own) = (request.into_inner(), self.credentials.material());
         let signed = signer::sign(&cluster, &request.csr_pem, issue, Some(&own)).await;
         let certificate_pem = signed.map_err(of_sign)?;
-        info!(user = %person.name, from = author.from, "certificate given to a user");
+        info!(user = %person.name, from = author.from, "user certificate issued");
         let roots_pem = cluster.trusted_roots();
         Ok(Response::new(CertifyResponse { certificate_pem, user: Some(person.into()), roots_pem }))
     }

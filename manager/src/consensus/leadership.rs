@@ -196,7 +196,7 @@ impl Leadership {
         let channel = self
             .dial
             .channel(member)
-            .map_err(|error| Status::unavailable(format!("the cluster's leader can't be called: {error}")))?;
+            .map_err(|error| Status::unavailable(format!("cannot connect to the cluster's leader: {error}")))?;
         *kept = Some((member.clone(), channel.clone()));
         Ok(channel)
     }
@@ -211,14 +211,15 @@ impl Leadership {
             members.voter_ids().map(|id| member(id).map_or_else(|| id.to_string(), |it| it.addr)).collect();
         if voters.is_empty() {
             return Status::unavailable(
-                "this manager is joining the others and has not heard a leader yet: try again in a moment",
+                "this manager is still joining and has not heard from a leader yet: try again in a moment",
             );
         }
         Status::unavailable(format!(
-            "the cluster has no leader: {} of its {} managers ({}) must be running and reach each other. Start the \
-             missing managers or mend the network between them; services keep running meanwhile. If managers are gone for good, \
-             `shoal swarm init --force-new-cluster` on one that is left goes on without the others. If others took their place while this one \
-             was away, name one of them by `manager-addrs` in /etc/shoal/config.toml and restart this daemon",
+            "the cluster has no leader: quorum requires {} of its {} managers ({}) to be running and \
+             connected. Start the missing managers or fix the network between them; services keep running \
+             in the meantime. If managers are permanently lost, run `shoal swarm init \
+             --force-new-cluster` on a remaining one. If they were replaced while this one was offline, \
+             add a current manager to `manager-addrs` in /etc/shoal/config.toml and restart this daemon",
             voters.len() / 2 + 1,
             voters.len(),
             voters.join(", ")

@@ -36,7 +36,7 @@ pub(crate) async fn look(voter: PreVoter, places: Vec<String>) {
         for (id, node) in lost {
             for addr in &addrs {
                 if voter.look_for(id, Member { node, addr: addr.to_string() }).await {
-                    info!(%node, %addr, "a manager that had moved is found");
+                    info!(%node, %addr, "found a manager at its new address");
                     break;
                 }
             }

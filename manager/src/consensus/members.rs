@@ -12,19 +12,19 @@ pub type Members = BTreeMap<RaftId, NodeId>;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NewcomerError {
     /// It is to be a worker.
-    #[error("this node was demoted meanwhile")]
+    #[error("this node was demoted during the request")]
     Demoted,
     /// Nobody would listen to it.
-    #[error("the managers' group has let this number go: the node has to become a manager anew")]
+    #[error("this Raft ID was removed from the Raft membership: the node must be promoted again")]
     LetGo,
     /// It would drop what it does not know, and its state would not be that of the others.
     #[error(
-        "this node runs a version of shoal that is too old to be a manager here: the cluster uses features of level {0}. \
-         Upgrade it first"
+        "this node runs a version of shoal that is too old to be a manager here: the cluster uses feature \
+         level {0}; upgrade it first"
     )]
     TooOld(u32),
     /// Two members with one number would vote for each other.
-    #[error("another manager, node {0}, has this number in the group already")]
+    #[error("this Raft ID is already in use by another manager, node {0}")]
     NumberTaken(NodeId),
 }
 

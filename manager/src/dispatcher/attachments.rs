@@ -90,10 +90,10 @@ fn checked(request: &AttachContainerRequest) -> Result<(TaskId, Name), Problems>
     let id = problems.take("CONTAINER", request.container_id.parse::<TaskId>());
     let name = problems.take("--name", request.name.parse::<Name>());
     if request.networks.len() > NETWORKS_MAX {
-        problems.add("--network", format!("a container can be in {NETWORKS_MAX} networks at most"));
+        problems.add("--network", format!("a container can join at most {NETWORKS_MAX} networks"));
     }
     if request.networks.iter().any(|wanted| wanted.aliases.len() > ALIASES_MAX) {
-        problems.add("--network-alias", format!("a container can have {ALIASES_MAX} aliases at most"));
+        problems.add("--network-alias", format!("a container can have at most {ALIASES_MAX} aliases"));
     }
     match (id, name) {
         (Some(id), Some(name)) => problems.finish((id, name)),

@@ -22,7 +22,7 @@ use tokio::{
 /// Chunks that may wait for a reader; then the nodes wait too.
 const CHUNKS_WAITING: usize = 64;
 /// What a reader is told of the tasks of a node that says nothing.
-const SILENT: &str = "its log can't be read: the node does not answer";
+const SILENT: &str = "cannot read its log: the node is not responding";
 
 /// Knows every log stream that is open. Clones share it.
 #[derive(Clone, Default)]
@@ -238,7 +238,7 @@ mod tests {
     #[tokio::test]
     async fn a_node_without_a_session_costs_a_warning_and_not_the_stream() {
         let mut stream = read(&LogBroker::default(), &Hub::default());
-        assert!(next(&mut stream).unwrap().unwrap().warning.contains("does not answer"));
+        assert!(next(&mut stream).unwrap().unwrap().warning.contains("is not responding"));
         assert_eq!(next(&mut stream), Some(None));
     }
 
@@ -263,7 +263,7 @@ mod tests {
         let read =
             || broker.read_within(&hub, [(NODE, vec![TASK])].into(), &LogOptions::default(), Duration::ZERO);
         let mut stream = read();
-        assert!(stream.next().await.unwrap().warning.contains("does not answer"));
+        assert!(stream.next().await.unwrap().warning.contains("is not responding"));
         assert_eq!(stream.next().await, None);
 
         let stream = read();

@@ -40,10 +40,10 @@ pub enum Silence {
     #[error("the connection to it was lost")]
     Lost,
     /// It took too long.
-    #[error("it did not answer within {PATIENCE:?}")]
+    #[error("it did not respond within {PATIENCE:?}")]
     Late,
     /// It can't answer such a question.
-    #[error("its daemon is older than this and does not know how")]
+    #[error("its daemon is too old to support this request")]
     Old,
 }
 

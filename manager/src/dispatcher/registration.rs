@@ -161,8 +161,8 @@ fn explained(state: &State, mut node: Node) -> Node {
     let hidden = state.networks().find_map(|network| Some((network, networks::hidden_by(network, &node)?)));
     node.status.message = match hidden {
         Some((network, addr)) => format!(
-            "registered, but its address {addr} lies in the subnet of network `{}`, of which it gets no tasks: change the \
-             address, or create the network with another --subnet",
+            "registered, but its address {addr} is in the subnet of network `{}`, so it gets no tasks on \
+             that network: change the address, or create the network with another --subnet",
             network.spec.name
         ),
         None => "registered".to_owned(),
@@ -267,6 +267,6 @@ mod tests {
         let message = |addr: &str| explained(&harness.state, node(1).data_path(addr).build()).status.message;
         assert_eq!(message("10.9.1.7"), "registered");
         let said = message("10.9.0.7");
-        assert!(said.contains("10.9.0.7 lies in the subnet of network `front`"), "{said}");
+        assert!(said.contains("10.9.0.7 is in the subnet of network `front`"), "{said}");
     }
 }

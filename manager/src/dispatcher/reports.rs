@@ -21,7 +21,7 @@ fn change(state: &State, node: NodeId, told: TaskReport) -> Option<Change> {
     }
     match TaskStatus::try_from(told.status?) {
         Ok(status) if status.state == TaskState::Orphaned => {
-            warn!(task = %id, "report ignored: only managers give a task up");
+            warn!(task = %id, "report ignored: only managers can mark a task as orphaned");
             None
         }
         Ok(status) => state.is_news(id, &status).then_some(Change::ReportStatus { task: id, status }),

@@ -85,7 +85,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
             .await
             .map_err(|_| Status::deadline_exceeded("the agent did not register"))??;
         let Some(AgentMessage { kind: Some(agent_message::Kind::Register(register)) }) = first else {
-            return Err(Status::invalid_argument("a session begins with the registration"));
+            return Err(Status::invalid_argument("the first message of a session must be the registration"));
         };
         let serves_containers = register.serves_containers;
         registration::record(&self.store, self.clock, node, &caller, register).await?;
@@ -117,7 +117,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let node = caller_node(&request)?;
         let mut messages = request.into_inner();
         let Some(PublishLogsRequest { demand_id, mut chunk }) = messages.message().await? else {
-            return Err(Status::invalid_argument("the first message names the demand"));
+            return Err(Status::invalid_argument("the first message must identify the subscription"));
         };
         // However the node's stream ends, its part of the logs ends with it.
         let _part = self.logs.part(demand_id.clone(), node);
@@ -125,7 +125,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
             if let Some(chunk) = chunk.take()
                 && !self.logs.deliver(&demand_id, node, chunk).await
             {
-                return Err(Status::cancelled("nobody reads these logs any more"));
+                return Err(Status::cancelled("the log subscription is closed"));
             }
             match messages.message().await? {
                 Some(message) => chunk = message.chunk,
@@ -141,11 +141,11 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let node = caller_node(&request)?;
         let mut outputs = request.into_inner();
         let Some(ServedOutput { demand_id, .. }) = outputs.message().await? else {
-            return Err(Status::invalid_argument("the first message names the demand"));
+            return Err(Status::invalid_argument("the first message must identify the request"));
         };
         let outputs = outputs.filter_map(|said| ready(said.map(|said| said.output).transpose()));
         let inputs = self.containers.answered(&demand_id, node, Box::pin(outputs));
-        inputs.map(Response::new).ok_or_else(|| Status::cancelled("nobody waits for this any more"))
+        inputs.map(Response::new).ok_or_else(|| Status::cancelled("the request is no longer pending"))
     }
 
     async fn attach_container(

@@ -40,21 +40,21 @@ pub(super) struct Session {
 /// Why a session ended.
 #[derive(Debug, thiserror::Error)]
 enum End {
-    #[error("the agent hung up")]
+    #[error("the agent closed the session")]
     HungUp,
-    #[error("the agent said goodbye: its daemon restarts")]
+    #[error("the agent's daemon is restarting")]
     Goodbye,
     #[error("the connection was lost: {}", .0.message())]
     Lost(#[from] Status),
-    #[error("the agent opened another session, or this manager ends them all")]
+    #[error("the agent opened another session, or this manager is closing all sessions")]
     Dismissed,
     #[error("the node was removed")]
     Removed,
-    #[error("another manager leads")]
+    #[error("another manager is the leader")]
     NotLeader,
-    #[error("the heartbeat period has changed, and agents are told it when they register")]
+    #[error("the heartbeat period changed; agents must register again")]
     NewPeriod,
-    #[error("the report could not be written: {0}")]
+    #[error("cannot store the status report: {0}")]
     Report(crate::consensus::store::ProposeError),
 }
 
@@ -175,7 +175,7 @@ impl Session {
             for task in assignments.put.iter().filter(|task| task.desired > DesiredState::Running) {
                 let silent = self.service.hub.silent(self.node, task.id);
                 if !silent.is_empty() {
-                    warn!(task = %task.id, ?silent, "nodes have not let go of a task that is stopped now");
+                    warn!(task = %task.id, ?silent, "stopping a task before all nodes confirmed its removal from load balancing");
                 }
             }
             let message = wire::Assignments {
@@ -253,7 +253,7 @@ impl Session {
         let noted = registration::record_heartbeat(&self.service.store, self.node, heartbeat);
         if let Err(status) = self.attending(noted).await {
             // The next heartbeat says it again.
-            debug!(reason = status.message(), "what a heartbeat tells of the node is not noted yet");
+            debug!(reason = status.message(), "cannot store the node update from a heartbeat yet");
         }
     }
 
@@ -265,7 +265,7 @@ impl Session {
                 }
             }
             // Stops that concern its networks take their time then.
-            Err(error) => warn!(%error, "malformed word of networks ignored"),
+            Err(error) => warn!(%error, "malformed network report ignored"),
         }
     }
 

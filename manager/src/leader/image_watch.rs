@@ -36,7 +36,7 @@ pub(crate) async fn follow_always(store: &Store, clock: Clock, registries: Arc<d
         let now = clock.now();
         for request in rounds.next(&store.snapshot(), now, &mut RandomIds) {
             let registries = registries.clone();
-            debug!(image = request.question.image, "asking for an image that services follow");
+            debug!(image = request.question.image, "checking the registry for a watched image");
             asking.spawn(async move {
                 let said = registries.look_up(&request).await;
                 (request, said)
@@ -53,7 +53,7 @@ pub(crate) async fn follow_always(store: &Store, clock: Clock, registries: Arc<d
                     }
                 }
                 Err(error) => {
-                    warn!(%error, "a look at a registry has died; all images are asked for anew");
+                    warn!(%error, "a registry check panicked; checking all images again");
                     rounds = Rounds::default();
                 }
             },
@@ -80,12 +80,12 @@ async fn carry_out(store: &Store, clock: Clock, answer: &RegistryResponse) {
             let Some(transaction) = decided else { break };
             match store.propose(transaction).await {
                 Ok(_) => {
-                    info!(%service, image = answer.question.image, "a look at the registry has changed the service");
+                    info!(%service, image = answer.question.image, "service changed after a registry check");
                     break;
                 }
                 Err(ProposeError::Refused(refusal)) => debug!(%service, %refusal, "an update was stale"),
                 Err(error) => {
-                    warn!(%service, %error, "what a registry said was not carried out");
+                    warn!(%service, %error, "cannot apply the result of a registry check");
                     break;
                 }
             }

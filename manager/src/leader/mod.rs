@@ -92,23 +92,23 @@ impl LeaderLoop {
                 this.hub.clear();
             }
             let Some(number) = term else { continue };
-            info!(term = number, "this manager leads the cluster");
+            info!(term = number, "this manager is now the leader");
             // A task of its own, so that this one outlives its panic.
             let mut leading = JoinSet::new();
             leading.spawn(this.clone().lead().instrument(info_span!("leader", term = number)));
             leading.spawn(this.clone().stay_awake());
             tokio::select! {
                 ended = leading.join_next() => {
-                    error!(?ended, "the leader's decisions have died: another manager should lead");
+                    error!(?ended, "a leader control loop exited; stepping down");
                     this.step_down(term).await;
                     // A group that has nobody else decides anew here.
                     term = None;
                 }
                 // Nothing is lost by stopping in the middle: what a decision needs is in the state.
-                () = this.leadership.my_term_changed(term) => info!("this manager does not lead any more"),
+                () = this.leadership.my_term_changed(term) => info!("this manager is no longer the leader"),
                 () = this.cut_off() => {
                     leading.shutdown().await;
-                    warn!("no majority of the managers answers this one: it sends its nodes to the others");
+                    warn!("leader lost quorum; disconnecting nodes so that they try other managers");
                     // Whoever else leads by now would take them for lost. Nothing can be decided here anyway.
                     this.hub.clear();
                     this.wait_for_majority(term).await;
@@ -126,7 +126,7 @@ impl LeaderLoop {
     async fn step_down(&self, term: Option<u64>) {
         // What has died here may die there as well, and the lead should not go round and round at full speed.
         tokio::time::sleep(DEATH_PAUSE).await;
-        if self.succession.hand_over("its decisions have died").await {
+        if self.succession.hand_over("a control loop exited").await {
             return;
         }
         let resigns = &self.succession.voter.resigns;
@@ -153,7 +153,7 @@ impl LeaderLoop {
     /// may reach those that it does not reach: so that one is asked to lead.
     async fn wait_for_majority(&self, term: Option<u64>) {
         loop {
-            self.succession.hand_over("no majority of the managers answers it").await;
+            self.succession.hand_over("it lost quorum").await;
             if timeout(HAND_OVER_PAUSE, self.leadership.heard_again(term)).await.is_ok() {
                 return;
             }
@@ -280,7 +280,7 @@ impl LeaderLoop {
         loop {
             changes.mark_unchanged();
             if let Err(error) = self.membership.let_demoted_go().await {
-                warn!(%error, "a demoted manager is still in the group");
+                warn!(%error, "a demoted manager is still in the Raft membership");
                 tokio::time::sleep(DEMOTE_PAUSE).await;
                 continue;
             }

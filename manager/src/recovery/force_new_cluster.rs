@@ -30,25 +30,25 @@ pub enum ForceNewClusterError {
     #[error(transparent)]
     Start(#[from] StartError),
     /// The log can't be read.
-    #[error("failed to read the manager's log")]
+    #[error("cannot read the manager's Raft log")]
     Log(#[source] RaftStoreError),
     /// Something can't be read or written.
-    #[error("failed to read or write the manager's database")]
+    #[error("cannot read or write the manager's database")]
     Storage(#[source] StorageError<RaftId>),
     /// The new state can't be written.
-    #[error("failed to write the cluster's state down")]
+    #[error("cannot store the cluster state")]
     Save(#[source] RaftStoreError),
     /// The state can't be put into bytes.
-    #[error("failed to write the cluster's state down")]
+    #[error("cannot store the cluster state")]
     Encode(#[from] rmp_serde::encode::Error),
     /// A part of the log is missing.
     #[error(
-        "the manager's log lacks what is between its snapshot and entry {0}: use another manager, or a backup"
+        "the manager's Raft log has a gap between its snapshot and entry {0}: use another manager, or a backup"
     )]
     Gap(u64),
     /// It has nothing to go on with.
     #[error(
-        "this manager has nothing of the cluster: run this on a manager that had it, or restore a backup with \
+        "this manager has no cluster state: run this on a manager that does, or restore a backup with \
          `shoal swarm backup restore`"
     )]
     NoCluster,
@@ -114,7 +114,7 @@ async fn found(
     let member = Member { node: config.node, addr: config.advertise_addr.clone() };
     write(disk, config.raft_id, member, known.last, &state).await?;
     log_audit(&state);
-    info!(generation = cluster.generation.number, node = %config.node, "the cluster is founded anew with one manager");
+    info!(generation = cluster.generation.number, node = %config.node, "cluster recovered with a single manager");
     Ok(cluster)
 }
 

@@ -28,7 +28,7 @@ pub struct SecretKey<P> {
 /// Says why a text is no key.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "this is not the key of {of}: it begins with {prefix} and is printed whole by `{printed_by}` on a manager"
+    "invalid key for {of}: expected the full key, starting with {prefix}, that `{printed_by}` prints on a manager"
 )]
 pub struct KeyError {
     of: &'static str,

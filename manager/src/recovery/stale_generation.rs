@@ -80,13 +80,13 @@ impl StaleGenerationCheck {
                     own,
                     other = generation,
                     at = addr,
-                    "the cluster was founded anew without this manager, which stops"
+                    "the cluster was recovered without this manager; stopping"
                 );
                 self.found.send_replace(Some(Successor { generation, addr }));
                 // By itself, since this task is ended with the manager as soon as the group has stopped.
                 tokio::spawn(async move {
                     if let Err(error) = self.raft.shutdown().await {
-                        warn!(%error, "the consensus group did not stop cleanly");
+                        warn!(%error, "Raft did not shut down cleanly");
                     }
                     write_last(self.store.snapshot(), Clock::wall(), self.folder).await;
                 });

@@ -81,8 +81,8 @@ impl AuthLayer {
         let path = request.uri().path();
         if OF_NODES.iter().any(|service| path.starts_with(service)) {
             return Err(Status::failed_precondition(
-                "this is asked of one node, and not of a cluster: run the command on that node, or with --host ssh://NODE \
-                 instead of a context",
+                "this request applies to a single node, not a cluster: run the command on that node, or \
+                 with --host ssh://NODE instead of a context",
             ));
         }
         let rule =
@@ -91,7 +91,7 @@ impl AuthLayer {
         let answered = tokio::time::timeout(longest, self.answer_by(rule, caller, request)).await;
         answered.unwrap_or_else(|_| {
             Err(Status::deadline_exceeded(format!(
-                "not done within {longest:?}, and given up; a change may still be made: look before trying again"
+                "timed out after {longest:?}; a change may still be applied: check before trying again"
             )))
         })
     }
@@ -105,7 +105,7 @@ impl AuthLayer {
         let passed_on = forward::passed_on_for(&caller, request.headers())?;
         let (connected, caller) = (caller, passed_on.unwrap_or(caller));
         if passed_on.is_some() && rule.place != ServedBy::Leader {
-            return Err(Status::permission_denied("nobody passes this call on"));
+            return Err(Status::permission_denied("this call cannot be forwarded"));
         }
         if let Some(shown) = passed_on.and_then(|_| forward::shown(request.headers())) {
             request.extensions_mut().insert(shown);
@@ -249,11 +249,11 @@ impl AuthLayer {
         let state = self.store.latest();
         match state.node(node) {
             None => Err(Status::permission_denied(format!(
-                "node {node} is not part of this cluster (any more): run `shoal swarm leave --force` on it, then join again"
+                "node {node} is not part of this cluster: run `shoal swarm leave --force` on it, then join again"
             ))),
             Some(_) if matches!(who, Who::Anyone | Who::Node) || role == Role::Worker => Ok(()),
             Some(known) if known.spec.role == Role::Worker && known.manager.is_none() => {
-                Err(Status::permission_denied(format!("node {node} is not a manager any more")))
+                Err(Status::permission_denied(format!("node {node} is no longer a manager")))
             }
             // It was made a manager anew, and the node knows what to do then.
             Some(_) => fence::check_certificate(&state, node, issued)
@@ -270,7 +270,7 @@ fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<User>, S
     }
     let person = authz::find(state, proof).ok_or_else(|| {
         Status::unauthenticated(
-            "the cluster knows no user by this token or certificate (any more): ask an admin for a new one (`shoal user create`)",
+            "unknown or revoked user token or certificate: ask an admin for a new one (`shoal user create`)",
         )
     })?;
     check_person(rule, person).map_err(|error| Status::permission_denied(error.to_string()))?;
@@ -280,7 +280,7 @@ fn person(state: &State, caller: &Caller, rule: &Rule) -> Result<Option<User>, S
 fn refusal(caller: &Caller) -> Status {
     match caller.kind {
         CallerKind::Stranger => {
-            Status::unauthenticated("this call needs a certificate of the cluster, or a user's token")
+            Status::unauthenticated("this call requires a cluster certificate or a user token")
         }
         CallerKind::Node { node, role, .. } => {
             Status::permission_denied(format!("node {node} is a {role} and may not make this call"))
@@ -301,7 +301,7 @@ pub struct NetworkAuthLayer {
 impl NetworkAuthLayer {
     async fn answer(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let peer = request.extensions().get::<PeerInfo>().cloned();
-        let peer = peer.ok_or_else(|| Status::internal("a connection without a peer"))?;
+        let peer = peer.ok_or_else(|| Status::internal("the connection has no peer information"))?;
         let caller = Caller::of_peer(&peer, request.uri().path(), request.headers())
             .map_err(|refused| forward::of_passer(request.headers(), refused))?;
         if let Some(room) = self.limits.count(&caller, self.gate.knows(&caller))? {

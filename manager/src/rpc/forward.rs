@@ -123,7 +123,7 @@ pub async fn pass_on(caller: &Caller, call: &mut Call, mut leader: Channel) -> R
         Ok(response) => of_answer(response),
         Err(error) => {
             let status =
-                Status::unavailable(format!("the cluster's leader can't be reached ({error}); try again"));
+                Status::unavailable(format!("cannot reach the cluster's leader ({error}); try again"));
             match call.rule.reads || has_not_connected(&error) {
                 true => Ok(Passed::Repeat(status)),
                 false => Err(status),
@@ -137,7 +137,7 @@ fn of_answer(response: Response<Body>) -> Result<Passed, Status> {
     if headers.contains_key(NO_MANAGER) {
         // A node that was demoted gets a worker's certificate before its manager stops. The caller has done nothing wrong.
         return Err(Status::unavailable(
-            "this node is no manager any more; nothing was done: ask another manager",
+            "this node is no longer a manager; nothing was done: ask another manager",
         ));
     }
     Ok(match headers.contains_key(NOT_RUN) {
@@ -171,9 +171,9 @@ fn marked(mut status: Status, mark: &'static str) -> Status {
 pub fn passed_on_for(caller: &Caller, headers: &HeaderMap) -> Result<Option<Caller>, Status> {
     let Some(named) = headers.get(CALLER) else { return Ok(None) };
     if !matches!(caller.kind, CallerKind::Node { role: Role::Manager, .. }) {
-        return Err(marked(Status::permission_denied("only managers pass calls on"), NO_MANAGER));
+        return Err(marked(Status::permission_denied("only managers can forward calls"), NO_MANAGER));
     }
-    let malformed = || Status::invalid_argument("the call was passed on with a malformed caller");
+    let malformed = || Status::invalid_argument("the forwarded call has a malformed caller");
     let named = named.to_str().map_err(|_| malformed())?;
     let kind = match named.split_once(' ') {
         None if named == "local" => CallerKind::Local,

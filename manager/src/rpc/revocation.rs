@@ -64,7 +64,7 @@ impl http_body::Body for WhileKnown {
         self.answer = Body::empty();
         let mut trailers = HeaderMap::new();
         Status::unauthenticated(
-            "this ends here: the user was removed from the cluster, and their token revoked",
+            "stream closed: the user was removed from the cluster and their token revoked",
         )
         .add_header(&mut trailers)?;
         Poll::Ready(Some(Ok(Frame::trailers(trailers))))

@@ -20,7 +20,7 @@ pub fn of_propose(error: ProposeError) -> Status {
     let text = error.to_string();
     match error {
         ProposeError::Refused(Refusal::Stale { .. }) => Status::aborted(
-            "update out of sequence: it was changed by someone else meanwhile; look at it and try again",
+            "update out of sequence: the object was modified concurrently; inspect it and try again",
         ),
         ProposeError::Refused(Refusal::NameTaken(_) | Refusal::Exists(_)) => Status::already_exists(text),
         ProposeError::Refused(Refusal::NotFound(_)) => Status::not_found(text),
@@ -33,11 +33,11 @@ pub fn of_propose(error: ProposeError) -> Status {
             | Refusal::NoSuchNumber { .. }
             | Refusal::BlockTaken { .. }
             | Refusal::NoLease { .. },
-        ) => Status::aborted(format!("{text}: look at the networks and try again")),
+        ) => Status::aborted(format!("{text}: check the networks and try again")),
         ProposeError::Denied(_) => Status::permission_denied(text),
         ProposeError::NotLeader => Status::unavailable("the cluster's leader is changing; try again"),
         ProposeError::Unconfirmed => Status::deadline_exceeded(format!(
-            "{text}. Make sure that more than half of the managers are running and reach each other"
+            "{text}. Make sure that more than half of the managers are running and can reach each other"
         )),
         ProposeError::TooLarge { .. } => Status::invalid_argument(text),
         ProposeError::Storage(_) => Status::internal(text),
@@ -191,5 +191,5 @@ pub fn of_membership(error: MembershipError) -> Status {
 /// In whose name a call is made.
 pub fn author_of<T>(request: &Request<T>) -> Result<Arc<Author>, Status> {
     let author = request.extensions().get::<Arc<Author>>().cloned();
-    author.ok_or_else(|| Status::internal("a call in nobody's name"))
+    author.ok_or_else(|| Status::internal("the call has no caller identity"))
 }

@@ -74,7 +74,7 @@ fn a_link_of_somebody_else_is_left_alone() {
     on_a_machine_of_its_own(async |home| {
         run("ip", &["link", "add", "shoal-test", "type", "veth", "peer", "name", "other"]);
         let error = up(linked(&home), &|_| {}).await.unwrap_err().to_string();
-        assert!(error.contains("has a link `shoal-test` that is not of this cluster"), "{error}");
+        assert!(error.contains("`shoal-test` already exists and does not belong to this cluster"), "{error}");
         home.down().await;
         assert!(run("ip", &["-o", "link"]).contains("shoal-test"));
     });

@@ -16,7 +16,7 @@ pub fn clock() -> Clock {
     };
     Clock {
         unix_seconds,
-        discipline: discipline().map_err(|error| format!("the kernel does not tell: {error}")),
+        discipline: discipline().map_err(|error| format!("cannot read the kernel clock status: {error}")),
     }
 }
 

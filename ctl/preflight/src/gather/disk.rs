@@ -26,7 +26,7 @@ impl Scratch {
     pub fn near(data_dir: &Path) -> Result<Self, String> {
         let above = existing(data_dir);
         let made = tempfile::Builder::new().prefix(".shoal-check-").tempdir_in(&above);
-        made.map(Self).map_err(|error| format!("cannot make a folder: {error}"))
+        made.map(Self).map_err(|error| format!("cannot create a directory: {error}"))
     }
 
     /// Where it is.
@@ -57,7 +57,7 @@ fn existing(path: &Path) -> PathBuf {
 
 fn space(folder: &Path) -> Result<Space, String> {
     let told =
-        statvfs(folder).map_err(|errno| format!("{} does not tell: {}", folder.display(), errno.desc()))?;
+        statvfs(folder).map_err(|errno| format!("cannot read the free space of {}: {}", folder.display(), errno.desc()))?;
     Ok(Space {
         free_bytes: told.blocks_available().saturating_mul(told.fragment_size()),
         free_inodes: (told.files() > 0).then(|| told.files_available()),

@@ -22,11 +22,11 @@ pub fn firewalls(nft_program: &Path) -> Result<Firewalls, String> {
         .map_err(|error| format!("cannot run {}: {error}", nft_program.display()))?;
     if !listed.status.success() {
         let complaint = String::from_utf8_lossy(&listed.stderr);
-        let first = complaint.lines().next().unwrap_or("it does not say why");
-        return Err(format!("nft can't list the rules: {first}"));
+        let first = complaint.lines().next().unwrap_or("no error message");
+        return Err(format!("nft cannot list the rules: {first}"));
     }
     let closed = ruleset::closed_chains(&listed.stdout)
-        .map_err(|error| format!("nft's list can't be read: {error}"))?;
+        .map_err(|error| format!("cannot parse the output of nft: {error}"))?;
     Ok(Firewalls { closed, has_legacy_iptables: LEGACY_TABLES.into_iter().any(filters) })
 }
 

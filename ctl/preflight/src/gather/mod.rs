@@ -51,7 +51,7 @@ fn may_listen(addr: SocketAddr) -> Result<(), String> {
 fn memory() -> Result<Memory, String> {
     const PATH: &str = "/proc/meminfo";
     let text = fs::read_to_string(PATH).map_err(|error| format!("cannot read {PATH}: {error}"))?;
-    meminfo::memory(&text).ok_or_else(|| format!("{PATH} does not tell the memory"))
+    meminfo::memory(&text).ok_or_else(|| format!("{PATH} does not report the memory size"))
 }
 
 fn has_bridge() -> bool {

@@ -22,20 +22,20 @@ fn time(clock: &Clock) -> Check {
     }
     Check::missing(
         "clock",
-        format!("{date} can't be right"),
-        "set the clock ('date -s' or a time service): certificates are valid from and to a date",
+        format!("{date} is not a plausible date"),
+        "set the clock ('date -s' or a time service): certificate validation depends on it",
     )
 }
 
 fn synchronisation(clock: &Clock) -> Check {
-    let remedy = "start a time service (systemd-timesyncd, chrony or ntpd): nodes whose clocks differ refuse each other's \
-                  certificates, and their logs don't fit together";
+    let remedy = "start a time service (systemd-timesyncd, chrony or ntpd): clock skew makes nodes reject each other's \
+     certificates and misaligns their logs";
     match &clock.discipline {
         Ok(discipline) if discipline.is_synchronised => {
             let error = discipline.error_max.as_millis();
-            Check::ok("time service", format!("synchronised, at most {error} ms off"))
+            Check::ok("time service", format!("synchronized, at most {error} ms off"))
         }
-        Ok(_) => Check::warning("time service", "the clock is not synchronised", remedy),
+        Ok(_) => Check::warning("time service", "the clock is not synchronized", remedy),
         Err(why) => Check::warning("time service", why, remedy),
     }
 }

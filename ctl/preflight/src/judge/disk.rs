@@ -29,21 +29,21 @@ fn file_system(disk: &Disk) -> Check {
     const NAME: &str = "file system";
     let at = disk.data_dir.display();
     let Some(kind) = &disk.file_system else {
-        return Check::warning(NAME, format!("{at} is on an unknown kind"), "use ext4 or xfs");
+        return Check::warning(NAME, format!("{at} is on an unknown file system"), "use ext4 or xfs");
     };
     let found = format!("{at} is on {kind}");
-    let remedy = "keep the state on ext4 or xfs: give another folder with --data-dir, or mount a disk there";
+    let remedy = "keep the state on ext4 or xfs: choose another directory with --data-dir, or mount a disk there";
     match kind.as_str() {
         "tmpfs" | "ramfs" => {
-            Check::warning(NAME, format!("{found}, which is forgotten when the machine restarts"), remedy)
+            Check::warning(NAME, format!("{found}, which does not survive a reboot"), remedy)
         }
         "overlay" => Check::warning(
             NAME,
-            format!("{found}, on which the layers of images can't be stacked again"),
+            format!("{found}, which cannot hold overlayfs image layers"),
             remedy,
         ),
         kind if OVER_THE_NETWORK.contains(&kind) || kind.starts_with("fuse") => {
-            Check::warning(NAME, format!("{found}, whose locks and layers can't be relied on"), remedy)
+            Check::warning(NAME, format!("{found}, where file locks and image layers are unreliable"), remedy)
         }
         _ => Check::ok(NAME, found),
     }
@@ -53,23 +53,23 @@ fn space(disk: &Disk) -> Check {
     const NAME: &str = "disk space";
     let free = match &disk.space {
         Ok(Space { free_bytes, .. }) => *free_bytes,
-        Err(why) => return Check::warning(NAME, why, "look with 'df' at the file system"),
+        Err(why) => return Check::warning(NAME, why, "check the file system with 'df'"),
     };
     let found = format!("{} free for {}", bytes(free), disk.data_dir.display());
-    let remedy = format!("make room: a node needs {} at least, images come on top", bytes(SPACE_MIN));
+    let remedy = format!("free up disk space: a node needs at least {}, plus space for images", bytes(SPACE_MIN));
     by_room(NAME, free, [SPACE_MIN, SPACE_COMFORTABLE], found, &remedy)
 }
 
 fn inodes(disk: &Disk) -> Check {
     const NAME: &str = "inodes";
     let free = match &disk.space {
-        Ok(Space { free_inodes: None, .. }) => return Check::ok(NAME, "made as they are needed"),
+        Ok(Space { free_inodes: None, .. }) => return Check::ok(NAME, "allocated dynamically"),
         Ok(Space { free_inodes: Some(free), .. }) => *free,
-        Err(why) => return Check::warning(NAME, why, "look with 'df -i' at the file system"),
+        Err(why) => return Check::warning(NAME, why, "check the file system with 'df -i'"),
     };
     let found = format!("{free} free for {}", disk.data_dir.display());
     let remedy =
-        "remove small files, or make the file system anew with more inodes: each file of an image takes one";
+        "remove small files, or recreate the file system with more inodes: each file in an image uses one";
     by_room(NAME, free, [INODES_MIN, INODES_COMFORTABLE], found, remedy)
 }
 
@@ -87,15 +87,15 @@ fn sync(disk: &Disk) -> Check {
     const NAME: &str = "fsync";
     match &disk.sync {
         Ok(took) if *took <= SYNC_SLOW => {
-            Check::ok(NAME, format!("a small write is safe after {}", duration(*took)))
+            Check::ok(NAME, format!("a small synced write takes {}", duration(*took)))
         }
         Ok(took) => Check::warning(
             NAME,
-            format!("a small write is safe only after {}", duration(*took)),
-            "use a faster disk for managers: every change of the cluster waits for this",
+            format!("slow: a small synced write takes {}", duration(*took)),
+            "use a faster disk for managers: every cluster change waits for an fsync",
         ),
         Err(why) => {
-            Check::missing(NAME, why, "give a folder that root can write to and sync with --data-dir")
+            Check::missing(NAME, why, "set --data-dir to a directory that root can write to and sync")
         }
     }
 }

@@ -12,7 +12,7 @@ pub fn all(firewalls: &Result<Firewalls, String>) -> Vec<Check> {
     let firewalls = match firewalls {
         Ok(firewalls) => firewalls,
         Err(why) => {
-            let remedy = "see with 'nft list ruleset' whether a chain drops what is forwarded";
+            let remedy = "check with 'nft list ruleset' whether a chain drops forwarded packets";
             return vec![Check::warning(NAME, why, remedy)];
         }
     };
@@ -20,12 +20,12 @@ pub fn all(firewalls: &Result<Firewalls, String>) -> Vec<Check> {
     if firewalls.has_legacy_iptables {
         checks.push(Check::warning(
             NAME,
-            "there are rules of the old iptables, which nft can't list",
-            "see with 'iptables-legacy -S FORWARD' whether they drop; accept what has '-i sh+' or '-o sh+' there",
+            "legacy iptables rules exist, which nft cannot list",
+            "check 'iptables-legacy -S FORWARD' for rules that drop packets; accept '-i sh+' and '-o sh+' there",
         ));
     }
     if checks.is_empty() {
-        checks.push(Check::ok(NAME, "none drops what nodes need"));
+        checks.push(Check::ok(NAME, "none blocks cluster traffic"));
     }
     checks
 }
@@ -40,28 +40,28 @@ fn closed(chain: &ClosedChain) -> Check {
     };
     if *hook == Hook::Input {
         let found = format!(
-            "{by}chain {name} in table {family} {table} drops what comes in, other nodes' packets too"
+            "{by}chain {name} in table {family} {table} drops incoming packets, including those from other nodes"
         );
         return Check::warning(NAME, found, let_nodes_in(chain));
     }
     let found = format!(
-        "{by}chain {name} in table {family} {table} drops what is forwarded, containers' packets too"
+        "{by}chain {name} in table {family} {table} drops forwarded packets, including container traffic"
     );
     let remedy = match owner {
         Owner::Docker => {
             let iptables = if family == "ip6" { "ip6tables" } else { "iptables" };
             format!(
-                "let them pass: {iptables} -I DOCKER-USER -i sh+ -j ACCEPT; {iptables} -I DOCKER-USER -o sh+ -j ACCEPT"
+                "allow it: {iptables} -I DOCKER-USER -i sh+ -j ACCEPT; {iptables} -I DOCKER-USER -o sh+ -j ACCEPT"
             )
         }
-        Owner::Ufw => "let them pass: 'ufw route allow in on LINK' and 'ufw route allow out on LINK', where LINK is the \
-                       node's link sh...u that 'ip link' shows once the node runs"
+        Owner::Ufw => "allow it: 'ufw route allow in on LINK' and 'ufw route allow out on LINK', where LINK is the \
+         node's interface sh...u, which 'ip link' shows once the node is running"
             .to_owned(),
         Owner::Firewalld => {
-            "let them pass: firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload".to_owned()
+            "allow it: firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload".to_owned()
         }
         Owner::Unknown => {
-            format!("let chain {name} in table {family} {table} accept what comes from or goes to links named sh*")
+            format!("in chain {name} in table {family} {table}, accept traffic from and to interfaces named sh*")
         }
     };
     Check::warning(NAME, found, remedy)
@@ -71,15 +71,16 @@ fn closed(chain: &ClosedChain) -> Check {
 fn let_nodes_in(chain: &ClosedChain) -> String {
     let ClosedChain { family, table, chain: name, owner, .. } = chain;
     match owner {
-        Owner::Ufw => "let them in: 'ufw allow 4789/udp', and 'ufw allow 2377/tcp' on managers".to_owned(),
+        Owner::Ufw => "allow them: 'ufw allow 4789/udp', and 'ufw allow 2377/tcp' on managers".to_owned(),
         Owner::Firewalld => {
-            "let them in: firewall-cmd --permanent --add-port=4789/udp && firewall-cmd --reload, and \
-                             --add-port=2377/tcp on managers"
+            "allow them: firewall-cmd --permanent --add-port=4789/udp && firewall-cmd --reload, and \
+             --add-port=2377/tcp on managers"
                 .to_owned()
         }
         Owner::Docker | Owner::Unknown => format!(
-            "let chain {name} in table {family} {table} accept udp dport 4789 from the other nodes, tcp dport 2377 on \
-             managers, and what comes from links named sh* for containers with host-gateway"
+            "in chain {name} in table {family} {table}, accept udp dport 4789 from the other nodes, tcp \
+             dport 2377 on managers, and traffic from interfaces named sh* for containers with \
+             host-gateway"
         ),
     }
 }
@@ -116,7 +117,7 @@ mod tests {
             let (family, table, chain) = ("inet".into(), "filter".into(), "INPUT".into());
             let chain = ClosedChain { hook: Hook::Input, family, table, chain, owner };
             let check = &all(&Ok(Firewalls { closed: vec![chain], has_legacy_iptables: false }))[0];
-            assert!(check.found.contains("drops what comes in"), "{}", check.found);
+            assert!(check.found.contains("drops incoming packets"), "{}", check.found);
             assert!(check.remedy.contains(words) && check.remedy.contains("2377"), "{}", check.remedy);
         }
     }
@@ -124,7 +125,7 @@ mod tests {
     #[test]
     fn without_one_that_drops_there_is_one_good_word() {
         let checks = all(&Ok(Firewalls::default()));
-        assert_eq!(checks, [Check::ok(NAME, "none drops what nodes need")]);
+        assert_eq!(checks, [Check::ok(NAME, "none blocks cluster traffic")]);
     }
 
     #[test]

@@ -13,15 +13,15 @@ pub fn memory(memory: &Result<Memory, String>) -> Check {
     const NAME: &str = "memory";
     let memory = match memory {
         Ok(memory) => memory,
-        Err(why) => return Check::warning(NAME, why, "look with 'free' at the memory"),
+        Err(why) => return Check::warning(NAME, why, "check the memory with 'free'"),
     };
     let found = format!("{}, {} available", bytes(memory.total), bytes(memory.available));
     if memory.total < TOTAL_MIN {
-        let remedy = format!("use a machine with {} at least", bytes(TOTAL_MIN));
+        let remedy = format!("use a host with at least {}", bytes(TOTAL_MIN));
         return Check::warning(NAME, found, remedy);
     }
     if memory.available < AVAILABLE_MIN {
-        return Check::warning(NAME, found, "stop something: containers have next to nothing left");
+        return Check::warning(NAME, found, "free up memory: almost none is left for containers");
     }
     Check::ok(NAME, found)
 }

@@ -22,8 +22,8 @@ pub fn listen_addr(addr: SocketAddr, tried: &Result<(), String>) -> Check {
         Ok(()) => Check::ok("listen address", addr.to_string()),
         Err(why) => Check::missing(
             "listen address",
-            format!("{addr} can't be listened on: {why}"),
-            "give an address of this machine with --listen-addr; 'ip address' lists them",
+            format!("cannot listen on {addr}: {why}"),
+            "set --listen-addr to an address of this host; 'ip address' lists them",
         ),
     }
 }
@@ -38,12 +38,12 @@ fn wanted(listen_addr: SocketAddr) -> [Wanted; 2] {
         Wanted {
             protocol: Protocol::Tcp,
             addr: listen_addr,
-            remedy: "stop that program, or give managers another port with --listen-addr of 'swarm init' and 'swarm join'",
+            remedy: "stop that process, or give managers another port with --listen-addr of 'swarm init' and 'swarm join'",
         },
         Wanted {
             protocol: Protocol::Udp,
             addr: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), VXLAN),
-            remedy: "stop that program: overlay networks need this port on every node",
+            remedy: "stop that process: overlay networks need this port on every node",
         },
     ]
 }
@@ -53,25 +53,26 @@ fn judge(port: &Wanted, sockets: &Result<Vec<Bound>, String>) -> Check {
     let name = format!("port {}/{protocol}", port.addr.port());
     let sockets = match sockets {
         Ok(sockets) => sockets,
-        Err(why) => return Check::warning(name, why, "look with 'ss -lntup' whether the port is free"),
+        Err(why) => return Check::warning(name, why, "check with 'ss -lntup' whether the port is free"),
     };
     let in_the_way = |bound: &&Bound| bound.protocol == port.protocol && overlap(bound.addr, port.addr);
     let Some(bound) = sockets.iter().find(in_the_way) else { return Check::ok(name, "free") };
     let at = bound.addr;
     let found = match &bound.holder {
         Holder::Process { pid, is_daemon: true, .. } => {
-            return Check::ok(name, format!("used by the daemon that runs here (process {pid})"));
+            return Check::ok(name, format!("used by the local daemon (process {pid})"));
         }
         Holder::Kernel if port.protocol == Protocol::Udp => {
             return Check::warning(
                 name,
-                format!("used by the kernel at {at}, as a VXLAN device does"),
-                "nothing if it is Shoal's; otherwise stop the other overlay network, whose numbers may collide",
+                format!("used by the kernel at {at}, probably for a VXLAN device"),
+                "ignore this if the device is Shoal's; otherwise stop the other overlay network, whose \
+                 VNIs may collide",
             );
         }
         Holder::Process { pid, name, .. } => format!("used by {name} (process {pid}) at {at}"),
         Holder::Kernel => format!("used by the kernel at {at}"),
-        Holder::Hidden => format!("used at {at} by a process that can't be seen from here"),
+        Holder::Hidden => format!("used at {at} by a process that is not visible from here"),
     };
     Check::missing(name, found, port.remedy)
 }

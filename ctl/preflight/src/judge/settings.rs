@@ -12,12 +12,12 @@ fn rp_filter(settings: &Settings) -> Check {
     match settings.rp_filter {
         Some(1) => Check::warning(
             NAME,
-            "strict: what comes in by another link than the one its answer leaves by is dropped",
-            "set net.ipv4.conf.all.rp_filter=2 in /etc/sysctl.d, for machines with more than one link",
+            "strict: packets with asymmetric routes are dropped",
+            "set net.ipv4.conf.all.rp_filter=2 in /etc/sysctl.d on hosts with more than one interface",
         ),
         Some(2) => Check::ok(NAME, "loose"),
         Some(_) => Check::ok(NAME, "off"),
-        None => Check::ok(NAME, "the kernel has none"),
+        None => Check::ok(NAME, "not available in this kernel"),
     }
 }
 
@@ -32,10 +32,9 @@ fn bridge_calls(settings: &Settings) -> Check {
     if settings.ip_forward.is_some_and(|value| value != 0) {
         return Check::ok(NAME, "on, and so is forwarding");
     }
-    let found = "on while forwarding is off: what crosses this machine's bridges will be dropped, since a node that \
-                 switches forwarding on drops what is forwarded for others";
-    let remedy = "set net.bridge.bridge-nf-call-iptables=0 in /etc/sysctl.d, or net.ipv4.ip_forward=1 to keep \
-                  forwarding for all";
+    let found = "on while IP forwarding is off: traffic across this host's bridges will be dropped, because a node \
+     that enables forwarding drops forwarded traffic other than its own";
+    let remedy = "set net.bridge.bridge-nf-call-iptables=0 in /etc/sysctl.d, or net.ipv4.ip_forward=1 to forward all traffic";
     Check::warning(NAME, found, remedy)
 }
 

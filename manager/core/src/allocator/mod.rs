@@ -89,7 +89,7 @@ mod tests {
         harness.change(Change::PutService(Box::new(proto::model::Service::clone(&service))));
         harness.settle();
         let waiting = harness.live(web)[0].status.message.clone();
-        assert!(waiting.starts_with("no network carries its published ports: "), "{waiting}");
+        assert!(waiting.starts_with("no ingress network for its published ports: "), "{waiting}");
         harness
             .add_network(proto::model::NetworkSpec { ingress: true, ..crate::testing::network_spec("mesh") });
         harness.settle();

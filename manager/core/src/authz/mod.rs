@@ -55,7 +55,7 @@ pub enum Denied {
         object: String,
     },
     /// It is not theirs.
-    #[error("{object} is out of reach: {name} may only change what belongs to {stacks}")]
+    #[error("{object} is out of scope: {name} may only change objects in {stacks}")]
     OutOfReach {
         /// The person.
         name: Name,
@@ -65,7 +65,7 @@ pub enum Denied {
         stacks: String,
     },
     /// A service would get at more of its nodes than it has.
-    #[error("{options}: this reaches into nodes, and only an admin may give it to {object}")]
+    #[error("{options}: this grants host access, and only an admin may set it on {object}")]
     IntoNodes {
         /// What asks for it.
         options: String,
@@ -196,7 +196,7 @@ fn out_of_reach(person: &User, object: String) -> Denied {
 
 /// What people call an object that is there, or was, or is about to be.
 fn words(before: &State, after: &State, object: ObjectId) -> String {
-    before.words(object).or_else(|| after.words(object)).unwrap_or_else(|| "what is gone".to_owned())
+    before.words(object).or_else(|| after.words(object)).unwrap_or_else(|| "a removed object".to_owned())
 }
 
 /// The most objects that are named of one deed.

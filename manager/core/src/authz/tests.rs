@@ -67,7 +67,7 @@ fn a_service_is_changed_by_operators_of_its_stack_and_of_the_cluster() {
     }
     let free = creating(&harness, service("web"));
     let refused = may(&person(UserRole::Operator, &["shop"]), &harness.state, &free).unwrap_err();
-    assert_eq!(refused, "service web is out of reach: eve may only change what belongs to stack shop");
+    assert_eq!(refused, "service web is out of scope: eve may only change objects in stack shop");
 }
 
 #[test]
@@ -89,7 +89,7 @@ fn only_an_admin_lets_a_service_reach_into_nodes_and_it_keeps_what_it_has() {
     let mut harness = TestHarness::new();
     let change = creating(&harness, service("web").mount(bind("/etc")));
     let refused = may(&person(UserRole::Operator, &[]), &harness.state, &change).unwrap_err();
-    assert!(refused.starts_with("--mount type=bind,source=/etc: this reaches into nodes"), "{refused}");
+    assert!(refused.starts_with("--mount type=bind,source=/etc: this grants host access"), "{refused}");
     assert_eq!(may(&person(UserRole::Admin, &[]), &harness.state, &change), Ok(()));
 
     let id = harness.create(service("web").mount(bind("/etc")));
@@ -150,7 +150,7 @@ fn a_label_leads_a_service_to_nothing_else() {
     let change = Transaction::of(vec![Change::PutService(Box::new(changed))]);
     let refused = may(&person(UserRole::Operator, &[]), &harness.state, &change).unwrap_err();
     assert!(
-        refused.starts_with("--mount type=bind,source=/srv/others: this reaches into nodes"),
+        refused.starts_with("--mount type=bind,source=/srv/others: this grants host access"),
         "{refused}"
     );
 
@@ -170,7 +170,7 @@ fn what_takes_an_admin_to_make_takes_one_to_use() {
     let [operator, admin] = [UserRole::Operator, UserRole::Admin].map(|level| person(level, &[]));
     let attached = creating(&harness, service("web").network(lan));
     let refused = may(&operator, &harness.state, &attached).unwrap_err();
-    assert!(refused.starts_with("--network lan: this reaches into nodes"), "{refused}");
+    assert!(refused.starts_with("--network lan: this grants host access"), "{refused}");
     assert_eq!(may(&admin, &harness.state, &attached), Ok(()));
 
     let volumes = |spec: &ServiceSpec| {

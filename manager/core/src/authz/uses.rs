@@ -56,7 +56,7 @@ impl Uses {
             _ => None,
         });
         let volumes = volumes.filter(|name| !is_own_volume(person, state, name)).map(|name| {
-            format!("volume {name} (its name would have to begin with that of the stack and `_`)")
+            format!("volume {name} (its name must start with the stack name and `_`)")
         });
         let of_others = others.filter_map(|object| state.words(object)).chain(volumes).collect();
         Self { of_nodes, of_others }
@@ -80,7 +80,7 @@ pub(super) fn of_network(person: &User, spec: &NetworkSpec) -> Uses {
         uses.of_nodes.insert("--driver macvlan".to_owned());
     }
     if spec.ingress && !person.stacks.is_empty() {
-        uses.of_others.insert("the network of all published ports".to_owned());
+        uses.of_others.insert("the ingress network".to_owned());
     }
     uses
 }
@@ -108,7 +108,7 @@ fn reaching_mount(mount: &Mount) -> Option<String> {
             // What it is on the nodes only they know.
             (None, None) => volumes::named(mount)
                 .filter(|(_, options)| !options.folder_only)
-                .map(|(name, _)| format!("--mount type=volume,source={name}, whatever that shows")),
+                .map(|(name, _)| format!("--mount type=volume,source={name}, which may be backed by a host path")),
         },
         MountKind::Tmpfs { .. } => None,
     }

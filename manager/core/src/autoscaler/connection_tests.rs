@@ -53,7 +53,7 @@ fn the_connections_of_all_nodes_are_shared_among_the_tasks() {
     let mut web = Balanced::new();
     assert_eq!(web.told(&[60.0, 60.0, 60.0, 20.0]), 4);
     let reason = web.harness.service(web.web).autoscaling.as_ref().unwrap().reason.clone();
-    assert_eq!(reason, "connections: 200.0 new ones a second, 50 for each task are aimed at: 4 instead of 1");
+    assert_eq!(reason, "connections: 200.0 new per second, target 50 per task: 4 instead of 1");
     assert_eq!(web.told(&[0.0, 0.0, 0.0, 90.0]), 2);
 }
 
@@ -62,9 +62,9 @@ fn a_silent_node_takes_no_tasks_away_until_it_is_down() {
     let mut web = Balanced::new();
     assert_eq!(web.told(&[200.0, 0.0, 0.0, 0.0]), 4);
     assert_eq!(web.told(&[10.0, 10.0, 10.0]), 4);
-    assert!(web.findings().contains("1 of 4 nodes say nothing"), "{}", web.findings());
+    assert!(web.findings().contains("no data from 1 of 4 nodes"), "{}", web.findings());
     assert_eq!(web.told(&[]), 4);
-    assert_eq!(web.findings(), "connections: not known yet");
+    assert_eq!(web.findings(), "connections: no data yet");
     web.harness.run_for(ScalingStep::PERIOD);
     assert_eq!(web.told(&[100.0, 100.0, 100.0]), 6, "what is known is enough for more");
     let silent = web.nodes[3];
@@ -82,6 +82,6 @@ fn a_service_that_nobody_balances_can_not_follow_its_connections() {
         requests::service::create(&harness.state, ServiceId::from_bits(9), spec, harness.now)
     };
     let refused = create(service("web").host_port(80)).unwrap_err().to_string();
-    assert!(refused.contains("give --network or --publish too"), "{refused}");
+    assert!(refused.contains("add --network or --publish"), "{refused}");
     assert!(create(service("web").ingress_port(80)).is_ok());
 }

@@ -52,16 +52,16 @@ impl History {
             (false, _) if wanted > current => {
                 let window = bounds.up.window;
                 Some(format!(
-                    "there are to be more once the last {window:?} have asked for them all the time"
+                    "scaling up waits until the load has stayed high for {window:?}"
                 ))
             }
             (false, _) => {
                 let window = bounds.down.window;
-                Some(format!("there are to be fewer once the last {window:?} have not asked for more"))
+                Some(format!("scaling down waits until the load has stayed low for {window:?}"))
             }
-            (true, false) if !pace.steps.is_empty() => Some(format!("it takes steps to get to {steady}")),
-            (true, false) if steady > current => Some("none is added, by up-step=0".to_owned()),
-            (true, false) => Some("none is taken away, by down-step=0".to_owned()),
+            (true, false) if !pace.steps.is_empty() => Some(format!("scaling to {steady} in steps")),
+            (true, false) if steady > current => Some("scaling up is disabled by up-step=0".to_owned()),
+            (true, false) => Some("scaling down is disabled by down-step=0".to_owned()),
         };
         (replicas, held_by)
     }

@@ -61,11 +61,11 @@ impl fmt::Display for Contacts {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Over(quiet) | Self::Quiet(quiet) => {
-                write!(f, "nobody has been connected for {:?}", Duration::from_secs(quiet.as_secs()))
+                write!(f, "no connections for {:?}", Duration::from_secs(quiet.as_secs()))
             }
-            Self::NotYet => f.write_str("nobody can connect yet, as no task serves"),
+            Self::NotYet => f.write_str("no task is accepting connections yet"),
             Self::Unknown(tasks) => {
-                write!(f, "nodes do not say whether anybody is connected to {tasks} tasks")
+                write!(f, "no connection data for {tasks} tasks")
             }
         }
     }

@@ -107,11 +107,11 @@ fn a_service_without_connections_has_no_task_until_somebody_connects() {
     (0..10).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 2);
     web.learn(News::Quiet);
-    assert_eq!((web.tasks(), web.reason()), (0, "nobody has been connected for 30s".to_owned()));
+    assert_eq!((web.tasks(), web.reason()), (0, "no connections for 30s".to_owned()));
     (0..100).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 0);
     web.learn(News::Awaited);
-    assert_eq!((web.tasks(), web.reason()), (2, "somebody connects".to_owned()));
+    assert_eq!((web.tasks(), web.reason()), (2, "incoming connection".to_owned()));
 }
 
 #[test]
@@ -221,7 +221,7 @@ fn an_update_that_comes_while_there_is_no_task_is_tried_and_a_broken_one_is_roll
         assert_eq!(web.tasks(), 0);
         web.harness.update_image(web.web, image);
         web.learn(News::Quiet);
-        assert_eq!((web.tasks(), web.reason()), (2, "an update or rollback is tried".to_owned()));
+        assert_eq!((web.tasks(), web.reason()), (2, "an update or rollback is in progress".to_owned()));
         (0..30).for_each(|_| web.learn(News::Quiet));
         let service = web.harness.service(web.web);
         assert_eq!(service.rollout.as_ref().map(|rollout| rollout.state), Some(state));

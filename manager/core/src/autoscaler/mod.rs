@@ -44,8 +44,8 @@ use readings::MetricKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a service has tasks that would have none while nobody connects.
-const UNSEEN: &str = "there are tasks though nobody may be connected, as nodes would not see who connects: attach the service to an \
-                      overlay network, or publish a port without mode=host";
+const UNSEEN: &str = "cannot scale to zero because nodes cannot detect new connections: attach the service to an overlay \
+ network, or publish a port without mode=host";
 
 /// What Prometheus was asked, and what it has answered, or why it has not.
 pub type QueryResult = (MetricQuery, Result<f64, String>);
@@ -109,12 +109,12 @@ impl Autoscaler {
             let work = wishes.iter().find(|wish| wish.has_work).map(|wish| wish.words.clone());
             // Else whoever connects next would be the first to see whether the new spec works.
             let is_tried = service.rollout.as_ref().is_some_and(|rollout| rollout.state.in_progress());
-            let work = work.or_else(|| is_tried.then(|| "an update or rollback is tried".to_owned()));
+            let work = work.or_else(|| is_tried.then(|| "an update or rollback is in progress".to_owned()));
             let unknown = wishes.iter().filter(|wish| wish.replicas.is_none());
             if current == 0 && bounds.idle.is_some() {
                 // What was before tells nothing of what there will be to do.
                 *known = Known::new(bounds.min, now);
-                known.findings.push("no task is needed until somebody connects or there is work".to_owned());
+                known.findings.push("scaled to zero until there is a connection or load".to_owned());
                 known.findings.extend(unknown.map(|wish| wish.words.clone()));
                 transactions.extend(work.map(|work| change(service, bounds.min, work, now)));
                 continue;
@@ -154,7 +154,7 @@ impl Autoscaler {
                 known.asked_for = now;
             }
             if let (Some(bounds), Some(0)) = (&service.spec.autoscale, service.replicas()) {
-                transactions.push(change(service, bounds.min, "somebody connects".to_owned(), now));
+                transactions.push(change(service, bounds.min, "incoming connection".to_owned(), now));
             }
         }
         transactions
@@ -200,7 +200,7 @@ fn wishes(
     let of_query = bounds.query.as_ref().map(|query| match answer_to(query) {
         Some(Ok(value)) => recommendation::by_value(current, (query.target, bounds.tolerance), *value),
         Some(Err(error)) => Recommendation::unknown(format!("query: {error}")),
-        None => Recommendation::unknown("query: not answered yet".to_owned()),
+        None => Recommendation::unknown("query: no result yet".to_owned()),
     });
     let of_connections = bounds.connections.map(|target| {
         let told = connections::of(state, service, &usage.connections, now);

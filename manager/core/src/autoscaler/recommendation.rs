@@ -43,7 +43,7 @@ pub(super) fn by_share(
     });
     let used: Vec<f64> = used.collect();
     if used.is_empty() {
-        return Recommendation::unknown(format!("{name}: not known yet"));
+        return Recommendation::unknown(format!("{name}: no data yet"));
     }
     let count = |what: Reading| readings.iter().filter(|reading| **reading == what).count();
     let (not_yet, silent) = (count(Reading::NotYet), count(Reading::Silent));
@@ -62,9 +62,9 @@ pub(super) fn by_share(
         true => current,
         false => scaled(current, ratio, ratio * tasks as f64, tolerance),
     };
-    let mut words = format!("{name}: tasks use {average:.0}% on average, {target:.0}% is aimed at");
+    let mut words = format!("{name}: average usage {average:.0}%, target {target:.0}%");
     if silent > 0 {
-        words += &format!(", and nodes say nothing of {silent}");
+        words += &format!(", no data for {silent}");
     }
     // Programs do a little now and then also if there is no work.
     let has_work = used.iter().any(|share| share * 10.0 >= target);
@@ -74,10 +74,10 @@ pub(super) fn by_share(
 /// What is wished for by a value that is to be shared among the tasks.
 pub(super) fn by_value(current: u32, (target, tolerance): (f64, u32), value: f64) -> Recommendation {
     if !value.is_finite() {
-        return Recommendation::unknown(format!("query: its value is {value}, which is no number"));
+        return Recommendation::unknown(format!("query: value {value} is not a finite number"));
     }
     let replicas = shared(current, (target, tolerance), value);
-    let words = format!("query: {value:.2}, {target} for each task is aimed at");
+    let words = format!("query: {value:.2}, target {target} per task");
     Recommendation {
         replicas: Some(replicas),
         has_work: value > 0.0,
@@ -93,22 +93,22 @@ pub(super) fn by_connections(
 ) -> Recommendation {
     let known: Vec<f64> = told.iter().flatten().copied().collect();
     if known.is_empty() {
-        return Recommendation::unknown("connections: not known yet".to_owned());
+        return Recommendation::unknown("connections: no data yet".to_owned());
     }
     let (sum, silent) = (known.iter().sum::<f64>(), told.len() - known.len());
     let wanted = shared(current, (target, tolerance), sum);
     // Those that are not known of might need the tasks that the others do not.
     let replicas = if silent > 0 { wanted.max(current) } else { wanted };
-    let mut words = format!("connections: {sum:.1} new ones a second, {target} for each task are aimed at");
+    let mut words = format!("connections: {sum:.1} new per second, target {target} per task");
     if silent > 0 {
-        words += &format!(", and {silent} of {} nodes say nothing", told.len());
+        words += &format!(", no data from {silent} of {} nodes", told.len());
     }
     Recommendation { replicas: Some(replicas), has_work: sum > 0.0, words: wished(words, current, replicas) }
 }
 
 /// What is wished for where no load is looked at: as few tasks as are allowed.
 pub(super) fn fewest(current: u32, min: u32) -> Recommendation {
-    let words = "no load is followed".to_owned();
+    let words = "no load metric is configured".to_owned();
     Recommendation { replicas: Some(min), has_work: false, words: wished(words, current, min) }
 }
 

@@ -80,12 +80,12 @@ fn a_service_grows_with_its_load_and_falls_once_that_is_over_for_long_enough() {
     let known = web.harness.service(web.web);
     let reason = &known.autoscaling.as_ref().unwrap().reason;
     assert!(
-        reason.starts_with("cpu: tasks use 200% on average, 50% is aimed at: 4 instead of 1"),
+        reason.starts_with("cpu: average usage 200%, target 50%: 4 instead of 1"),
         "{reason}"
     );
     assert_eq!(known.spec.mode, ServiceMode::Replicated { replicas: 1 }, "people's wish is left alone");
     assert_eq!(web.work(100, 45), 4);
-    assert!(web.findings().contains("fewer once the last 60s"), "{}", web.findings());
+    assert!(web.findings().contains("scaling down waits until the load has stayed low for 60s"), "{}", web.findings());
     assert_eq!(web.work(100, 30), 1);
     assert_eq!(web.work(90_000, 60), 8);
     assert!(web.findings().contains("no more than 8 tasks are allowed"), "{}", web.findings());
@@ -105,7 +105,7 @@ fn the_number_falls_as_fast_as_its_steps_let_it_or_never() {
     assert_eq!(numbers, [3, 2, 1], "{findings}");
     let (numbers, findings) = falling(Vec::new());
     assert_eq!(numbers, [4; 3]);
-    assert!(findings.ends_with("none is taken away, by down-step=0"), "{findings}");
+    assert!(findings.ends_with("scaling down is disabled by down-step=0"), "{findings}");
 }
 
 #[test]
@@ -141,7 +141,7 @@ fn an_answer_to_the_query_before_is_not_held_against_the_new_target() {
     let jobs = MetricQuery { query: "jobs".into(), target: 10.0, ..query };
     web.harness.update(web.web, |spec| spec.autoscale.as_mut().unwrap().query = Some(jobs));
     web.decide();
-    assert_eq!((web.harness.live(web.web).len(), web.findings()), (1, "query: not answered yet".into()));
+    assert_eq!((web.harness.live(web.web).len(), web.findings()), (1, "query: no result yet".into()));
 }
 
 #[test]
@@ -162,7 +162,7 @@ fn a_schedule_alone_has_more_tasks_for_a_while_whoever_leads() {
     let (live, findings) = live_after(50);
     assert_eq!(live, 5);
     assert!(findings.ends_with("schedule: at least 5 tasks now, by `0 1 * * *` in UTC"), "{findings}");
-    assert_eq!(live_after(60), (1, "no load is followed".to_owned()));
+    assert_eq!(live_after(60), (1, "no load metric is configured".to_owned()));
 }
 
 #[test]

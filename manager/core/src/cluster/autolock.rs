@@ -10,7 +10,7 @@ use proto::model::{Cluster, ClusterSpec, Lock, Timestamp};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
     /// Autolock is off.
-    #[error("managers are not locked, so there is no key: lock them with `shoal swarm update --autolock`")]
+    #[error("autolock is disabled, so there is no unlock key: enable it with `shoal swarm update --autolock`")]
     NotLocked,
 }
 

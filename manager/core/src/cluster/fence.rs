@@ -16,14 +16,15 @@ const CLOCKS_APART_MAX: Duration = Duration::from_secs(300);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum Fenced {
     /// Its certificate is another node's.
-    #[error("node {0} speaks to the managers' group under a number that is not its own")]
+    #[error("node {0} sent a Raft message with a Raft ID that is not its own")]
     Foreign(NodeId),
     /// It is no member any more.
-    #[error("node {0} is not a manager any more: the managers' group has let it go")]
+    #[error("node {0} is no longer a manager: it was removed from the Raft membership")]
     LetGo(NodeId),
     /// It was made for an earlier membership.
     #[error(
-        "node {0} shows a certificate from before it was last made a worker, or the cluster founded anew: it has to renew it"
+        "node {0} presented a certificate issued before its last demotion or before --force-new-cluster: \
+         it must renew the certificate"
     )]
     Void(NodeId),
 }

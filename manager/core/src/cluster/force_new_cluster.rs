@@ -33,7 +33,7 @@ pub fn refounded(
     let cluster = state.cluster()?;
     let (call, done) = match tokens.is_some() {
         true => ("RestoreBackup", "the cluster, from a backup"),
-        false => ("Init", "the cluster, founded anew"),
+        false => ("Init", "the cluster, with --force-new-cluster"),
     };
     let deed = AuditEvent::by_root(&founder, call, done.to_owned(), now);
     let mut changed = Cluster::clone(cluster);
@@ -95,8 +95,8 @@ fn left_over(node: &Node, now: Timestamp) -> Node {
     // Without a majority nobody could write down who is there, so each gets the time to call. Tasks wait for that.
     if node.description.is_some() {
         let message = match was_manager {
-            true => "was a manager until the cluster was founded anew",
-            false => "has not called since the cluster was founded anew",
+            true => "was a manager until the cluster was recovered",
+            false => "has not connected since the cluster was recovered",
         };
         node.status = NodeStatus {
             state: NodeState::Ready,
@@ -218,7 +218,7 @@ mod tests {
             who: "root".into(),
             from: "node node-1".into(),
             call: "Init".into(),
-            objects: vec!["the cluster, founded anew".into()],
+            objects: vec!["the cluster, with --force-new-cluster".into()],
         };
         assert_eq!(deed(&harness.state), Some((1, founded.clone())));
         let founder = Node::clone(harness.state.node(managers[0]).unwrap());

@@ -19,12 +19,12 @@ pub struct Admission {
 pub enum Refused {
     /// The cluster has no such token.
     #[error(
-        "the join token is not valid (any more); it may have been rotated, revoked or used up: run `shoal swarm join-token` on a \
-         manager"
+        "the join token is not valid; it may have been rotated, revoked or used up: run `shoal swarm \
+         join-token` on a manager"
     )]
     Unknown,
     /// Its time is over.
-    #[error("the join token has expired: ask for another one (`shoal swarm join-token` on a manager)")]
+    #[error("the join token has expired: get a new one with `shoal swarm join-token` on a manager")]
     Expired,
 }
 

@@ -23,7 +23,8 @@ pub enum MembershipError {
     LastManager(String),
     /// Fewer managers than a majority would be reachable.
     #[error(
-        "without node {node} there would be {left} managers of which only {reachable} can be reached, and {needed} are needed: bring the others back first, or demote one that can't be reached"
+        "the cluster would lose quorum without node {node}: {left} managers would remain, {reachable} \
+         reachable and {needed} needed; restore the unreachable managers first, or demote one of them"
     )]
     QuorumLost {
         /// The node, as people know it.
@@ -39,7 +40,7 @@ pub enum MembershipError {
     #[error("node {0} is a manager: demote it first (`shoal node demote {0}`)")]
     IsManager(String),
     /// It was demoted, and is still leaving the consensus group.
-    #[error("node {0} is still leaving the managers: try again in a moment")]
+    #[error("node {0} is still being demoted: try again in a moment")]
     IsLeaving(String),
     /// It may still run tasks.
     #[error(

@@ -10,8 +10,8 @@ use proto::model::{Node, NodeId, Timestamp};
 /// Says that a certificate that has ended is not the node's last one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the certificate of node {0} has ended, and the node has had later ones: its disk is an older copy. Run `shoal swarm leave \
-     --force` on it, then join it again"
+    "the certificate of node {0} has expired and newer ones were issued to it, so its disk is an older \
+     copy: run `shoal swarm leave --force` on it, then join it again"
 )]
 pub struct Outdated(NodeId);
 

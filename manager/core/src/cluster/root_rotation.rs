@@ -28,8 +28,7 @@ use std::{sync::Arc, time::Duration};
 pub const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What people see of a node that was left behind.
-const LEFT_BEHIND: &str = "it was away while the cluster's root certificate was replaced: run `shoal swarm leave --force` on it, then \
-     join it again";
+const LEFT_BEHIND: &str = "it was offline during a root CA rotation: run `shoal swarm leave --force` on it, then join it again";
 
 /// Says why the root can't be rotated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -38,7 +37,7 @@ pub enum RootRotationError {
     #[error(transparent)]
     Signers(#[from] SignersError),
     /// It is being made.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

@@ -8,8 +8,9 @@ use proto::model::{Cluster, ClusterSpec, RootCa};
 pub enum SignersError {
     /// There would be nobody.
     #[error(
-        "nobody could sign certificates any more: name an external authority for the root certificate (--external-ca \
-         protocol=cfssl,url=URL,cacert=FILE), or give the managers its key first: shoal swarm ca --rotate --ca-cert FILE --ca-key FILE"
+        "no CA would be left to sign certificates: configure an external CA for the root certificate \
+         (--external-ca protocol=cfssl,url=URL,cacert=FILE), or give the managers its key first: shoal \
+         swarm ca --rotate --ca-cert FILE --ca-key FILE"
     )]
     Nobody,
 }

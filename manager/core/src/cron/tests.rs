@@ -99,7 +99,7 @@ fn a_person_starts_a_job_unless_it_is_under_way() {
     };
     begin(&mut harness).unwrap();
     assert_eq!((iteration(&harness, id), harness.live(id).len()), (Some(1), 1));
-    assert!(begin(&mut harness).unwrap_err().contains("has not ended"));
+    assert!(begin(&mut harness).unwrap_err().contains("has not finished"));
     harness.update(id, |spec| spec.task.force_update += 1);
     harness.run_for(Duration::ZERO);
     assert_eq!(iteration(&harness, id), Some(2));
@@ -129,7 +129,7 @@ fn a_run_that_a_person_asked_for_waits_however_long_or_is_refused() {
         Ok::<_, String>(iteration(&harness, id))
     };
     assert_eq!(queued(false), Ok(Some(2)));
-    assert!(queued(true).unwrap_err().contains("has not ended"));
+    assert!(queued(true).unwrap_err().contains("has not finished"));
 }
 
 #[test]

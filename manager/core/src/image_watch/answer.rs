@@ -85,7 +85,7 @@ pub fn decide(
 pub(crate) fn begin_run(service: &Service, run: &JobRun, unknown: Option<&str>) -> Vec<Change> {
     let begun = JobRun { awaits_image: false, ..run.clone() };
     let told = unknown.map(|reason| {
-        let waits = Some(format!("{reason}: run {} has the image that was known", run.iteration));
+        let waits = Some(format!("{reason}: run {} uses the last known image", run.iteration));
         let watch = ImageWatch { waits, ..service.image_watch.as_deref().cloned().unwrap_or_default() };
         Change::SetImageWatch { service: service.id, watch: Box::new(watch) }
     });
@@ -114,7 +114,8 @@ fn follow(
         Some(RolloutState::Updating | RolloutState::RollingBack) => return None,
         Some(RolloutState::Paused | RolloutState::RollbackPaused | RolloutState::Held) => {
             let waits = format!(
-                "there is a newer image, and an update that has not reached all tasks: see `shoal service inspect --pretty {name}`"
+                "a newer image is available, but an update is still incomplete: see `shoal service \
+                 inspect --pretty {name}`"
             );
             return tell(service, Some(waits));
         }
@@ -129,15 +130,15 @@ fn follow(
     let Some((found, digest)) = offered.find(|(_, digest)| is_new(digest)) else {
         let image = by_tag(&found.reference);
         let waits = format!(
-            "{image} stands for {}, which the service went back from: a newer image is taken, or this one with `shoal service \
-             update --image {image} {name}`",
+            "{image} resolves to {}, which the service rolled back from: wait for a newer image, or \
+             deploy this one with `shoal service update --image {image} {name}`",
             shown(digest)
         );
         return tell(service, Some(waits));
     };
     match update(state, service, found, digest, now) {
         Ok(transaction) => Some(transaction),
-        Err(error) => tell(service, Some(format!("the newer image can't be taken: {error}"))),
+        Err(error) => tell(service, Some(format!("cannot update to the newer image: {error}"))),
     }
 }
 

@@ -45,7 +45,7 @@ fn a_newer_tag_is_rolled_out_and_one_that_fails_is_left_for_the_next() {
     assert_eq!(answered(&mut harness, web, &broken), ("app:1.3.0@b".into(), String::new()));
     let (image, waits) = answered(&mut harness, web, &broken);
     assert_eq!(image, "app:1.3.0@b");
-    assert!(waits.contains("app:1.4.0 stands for broken, which the service went back from"), "{waits}");
+    assert!(waits.contains("app:1.4.0 resolves to broken, which the service rolled back from"), "{waits}");
     assert_eq!(answered(&mut harness, web, "app:1.4.1@c"), ("app:1.4.1@c".into(), String::new()));
 }
 
@@ -66,7 +66,7 @@ fn a_new_image_of_the_present_tag_is_taken_while_the_newest_tag_is_one_that_fail
     for present in [None, Some("app:1.3.0@b")] {
         let (image, waits) = answered_beside(&mut harness, web, &broken, present);
         assert_eq!(image, "app:1.3.0@b");
-        assert!(waits.contains("app:1.4.0 stands for broken, which the service went back from"), "{waits}");
+        assert!(waits.contains("app:1.4.0 resolves to broken, which the service rolled back from"), "{waits}");
     }
 }
 

@@ -132,7 +132,7 @@ fn a_run_of_a_job_has_what_its_tag_stands_for_then_or_the_image_that_was_known_i
     harness.run_for(Duration::ZERO);
     for (digest, expected, told) in [
         (Some("b"), "app:1@b", ""),
-        (None, "app:1@b", "no answer: run 2 has the image that was known"),
+        (None, "app:1@b", "no answer: run 2 uses the last known image"),
         (Some("c"), "app:1@c", ""),
     ] {
         let due = crate::cron::next_run(&harness.service(report)).unwrap();
@@ -150,7 +150,7 @@ fn a_run_of_a_job_has_what_its_tag_stands_for_then_or_the_image_that_was_known_i
     // Nobody is left who would ask.
     harness.run_for(Duration::from_secs(3600) + PATIENCE);
     assert_eq!(harness.live(report)[0].spec.task.container.image, "app:1@c");
-    assert!(waits(&harness, report).contains("within 30s: run 4 has"), "{}", waits(&harness, report));
+    assert!(waits(&harness, report).contains("within 30s: run 4 uses"), "{}", waits(&harness, report));
 }
 
 #[test]
@@ -161,7 +161,7 @@ fn one_that_fails_goes_back_though_updates_pause_and_waits_for_a_newer_one() {
     assert_eq!(image(&harness, web), "app:1@a");
     assert_eq!(harness.service(web).rollout.as_ref().unwrap().state, RolloutState::RolledBack);
     registry.pass_round(&mut harness);
-    assert!(waits(&harness, web).contains("app:1 stands for broken, which the service went back from"));
+    assert!(waits(&harness, web).contains("app:1 resolves to broken, which the service rolled back from"));
     assert_eq!(harness.service(web).revision.number, 3, "there, back, and no more");
     registry.push("c");
     registry.pass_round(&mut harness);
@@ -223,7 +223,7 @@ fn a_persons_update_is_left_alone_and_paused_as_it_was_asked_for() {
     registry.pass_round(&mut harness);
     assert_eq!(harness.service(web).rollout.as_ref().unwrap().state, RolloutState::Paused);
     assert_eq!(image(&harness, web), "app:1@broken-2");
-    assert!(waits(&harness, web).contains("an update that has not reached all tasks"));
+    assert!(waits(&harness, web).contains("an update is still incomplete"));
 }
 
 #[test]

@@ -28,7 +28,7 @@ pub enum IpamError {
         name: Name,
     },
     /// A node is reached by an address of the subnet.
-    #[error("subnet {subnet} contains {addr}, by which node {node} is reached: choose another one")]
+    #[error("subnet {subnet} contains {addr}, the address of node {node}: choose another one")]
     ContainsNode {
         /// The subnet wanted.
         subnet: String,
@@ -39,8 +39,8 @@ pub enum IpamError {
     },
     /// A node's own containers have a part of the subnet.
     #[error(
-        "subnet {subnet} overlaps with {taken}, from which node {node} gives its containers their addresses outside of \
-         the cluster's networks: choose another one"
+        "subnet {subnet} overlaps with {taken}, which node {node} uses for containers outside cluster \
+         networks: choose another one"
     )]
     ContainersOfNode {
         /// The subnet wanted.
@@ -52,8 +52,8 @@ pub enum IpamError {
     },
     /// A node reaches a part of the subnet outside.
     #[error(
-        "subnet {subnet} overlaps with {taken}, to which node {node} has a route: containers would not reach that; choose \
-         another one"
+        "subnet {subnet} overlaps with {taken}, to which node {node} has a route that containers could \
+         not use: choose another one"
     )]
     AroundNode {
         /// The subnet wanted.

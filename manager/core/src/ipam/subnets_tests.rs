@@ -30,7 +30,7 @@ fn a_subnet_in_which_a_node_is_reached_is_left_out() {
     let refused = new(&harness, given("front", "10.0.0.0/15")).unwrap_err().to_string();
     assert!(refused.contains("overlaps with 10.0.0.0/24 of network `ingress`"), "{refused}");
     let refused = new(&harness, given("front", "10.0.1.0/24")).unwrap_err().to_string();
-    assert!(refused.contains("contains 10.0.1.7, by which node node-1 is reached"), "{refused}");
+    assert!(refused.contains("contains 10.0.1.7, the address of node node-1"), "{refused}");
 }
 
 #[test]
@@ -110,11 +110,11 @@ fn a_subnet_that_a_node_needs_for_itself_is_refused_with_what_it_is() {
     let refused = |spec| new(&harness, spec).unwrap_err().to_string();
     let own = refused(given("front", "172.30.8.0/24"));
     assert!(
-        own.contains("overlaps with 172.30.0.0/16, from which node node-1 gives its containers"),
+        own.contains("overlaps with 172.30.0.0/16, which node node-1 uses for containers"),
         "{own}"
     );
     let on_link = refused(macvlan_in("lan", "172.16.0.0/12"));
-    assert!(on_link.contains("overlaps with 172.30.0.0/16, from which"), "{on_link}");
+    assert!(on_link.contains("overlaps with 172.30.0.0/16, which node"), "{on_link}");
     let around = refused(given("front", "192.0.2.128/25"));
     assert!(around.contains("overlaps with 192.0.2.0/24, to which node node-1 has a route"), "{around}");
     assert!(new(&harness, macvlan_in("lan", "192.0.2.0/24")).is_ok(), "that is what it is for");

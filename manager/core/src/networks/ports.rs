@@ -36,7 +36,8 @@ pub struct Clash {
 /// No port is left to choose.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "no port is left for target {target}/{protocol}, {} to {} are all taken: give one with published=PORT, or remove a service that has one",
+    "no free port for target {target}/{protocol}, {} to {} are all in use: specify one with \
+     published=PORT, or remove a service that uses one",
     CHOSEN_PORTS.start(), CHOSEN_PORTS.end()
 )]
 pub struct NoPortLeft {
@@ -135,10 +136,10 @@ pub(crate) fn user_of(state: &State, port: PortNumber) -> Option<&'static str> {
     };
     match port.protocol {
         PortProtocol::Tcp => {
-            state.nodes().any(|node| serves_there(node)).then_some("a manager is reached there")
+            state.nodes().any(|node| serves_there(node)).then_some("a manager listens on it")
         }
         PortProtocol::Udp => {
-            (port.number.get() == VXLAN_PORT).then_some("nodes receive networks' packets there")
+            (port.number.get() == VXLAN_PORT).then_some("nodes use it for VXLAN traffic")
         }
         PortProtocol::Sctp => None,
     }

@@ -111,7 +111,7 @@ fn await_image(service: &Service, run: &JobRun, moment: Moment, decision: &mut D
     if until > moment.now {
         return decision.wake(until);
     }
-    let reason = format!("the registry did not answer within {patience:?}");
+    let reason = format!("the registry did not respond within {patience:?}");
     decision.propose(unchanged(service), image_watch::begin_run(service, run, Some(&reason)));
 }
 
@@ -319,10 +319,10 @@ impl Run<'_> {
         let failure = match deadline {
             _ if is_complete => None,
             _ if is_beyond => {
-                Some(format!("{} tasks failed, which is beyond the back-off limit", run.failures))
+                Some(format!("{} tasks failed, which exceeds the back-off limit", run.failures))
             }
             Some((span, at)) if at <= self.moment.now => Some(format!("it did not complete within {span:?}")),
-            _ if is_stuck => Some("the restart policy lets no task go on".to_owned()),
+            _ if is_stuck => Some("the restart policy allows no more restarts".to_owned()),
             Some((_, at)) => {
                 decision.wake(at);
                 return None;

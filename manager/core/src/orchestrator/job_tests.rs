@@ -73,7 +73,7 @@ fn beyond_the_back_off_limit_the_run_fails_and_the_rest_is_stopped() {
         harness.settle();
     }
     let failure = failure(&harness, job).unwrap();
-    assert_eq!(failure, "2 tasks failed, which is beyond the back-off limit");
+    assert_eq!(failure, "2 tasks failed, which exceeds the back-off limit");
     assert_eq!(numbers(&harness, job), Vec::<String>::new());
 }
 
@@ -95,7 +95,7 @@ fn a_run_that_the_policy_lets_not_go_on_fails_when_the_others_have_ended() {
     harness.settle();
     assert_eq!((numbers(&harness, job).len(), run(&harness, job).end), (1, None));
     all_end(&mut harness, job, TaskState::Complete);
-    assert_eq!(failure(&harness, job).unwrap(), "the restart policy lets no task go on");
+    assert_eq!(failure(&harness, job).unwrap(), "the restart policy allows no more restarts");
 }
 
 #[test]

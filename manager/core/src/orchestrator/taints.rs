@@ -81,7 +81,7 @@ pub(crate) fn news(old: &Node, new: &Node) -> Option<String> {
     let older =
         new.taint_ages.iter().filter(|(taint, age)| was(taint).is_some_and(|was| was < age.tolerated));
     let leave = older.map(|(taint, age)| {
-        format!("tasks leave that tolerate {taint} for no more than {} s", age.tolerated.as_secs())
+        format!("evicting tasks that tolerate {taint} for at most {} s", age.tolerated.as_secs())
     });
     leave.reduce(|all, one| format!("{all}; {one}"))
 }

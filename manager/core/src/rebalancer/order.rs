@@ -52,7 +52,8 @@ impl fmt::Display for Obstacle<'_> {
             Self::Data(volume) => write!(f, "its data is in volume `{volume}` of its node"),
             Self::Written(name) => write!(
                 f,
-                "its replacement would write to `{name}` at the same time; --update-order start-first says that it may"
+                "its replacement would write to `{name}` at the same time; allow that with --update-order \
+                 start-first"
             ),
             Self::Address => {
                 f.write_str("its replacement would have the same --mac-address at the same time")

@@ -7,7 +7,7 @@ use proto::model::{Cluster, Timestamp};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum RebalanceError {
     /// It is being made.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

@@ -163,7 +163,7 @@ fn what_can_not_be_there_twice_is_held_and_the_plan_says_why() {
         ("address", "its replacement would have the same --mac-address at the same time"),
         (
             "folder",
-            "its replacement would write to `/srv/data` at the same time; --update-order start-first says that it may",
+            "its replacement would write to `/srv/data` at the same time; allow that with --update-order start-first",
         ),
         ("other-volume", "its data is in volume `data` of its node"),
         ("volume", "its data is in volume `data` of its node"),

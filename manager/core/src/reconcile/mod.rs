@@ -96,7 +96,7 @@ impl Reconciler {
                 return all;
             }
         }
-        debug!(rounds = ROUNDS_MAX, "the loops have not come to rest yet");
+        debug!(rounds = ROUNDS_MAX, "reconciliation has not converged yet");
         self.focus.forget();
         all.wake(now);
         all

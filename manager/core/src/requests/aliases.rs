@@ -13,8 +13,8 @@ use std::{collections::BTreeSet, sync::Arc};
 pub enum AliasError {
     /// A service of that name would share its lookups.
     #[error(
-        "alias `{alias}` is the name of a service in network `{network}`, which alone is to be found by it: choose another \
-         alias, or let both services have one alias besides their names"
+        "alias `{alias}` conflicts with the name of a service in network `{network}`: choose another \
+         alias, or give both services a shared alias that differs from their names"
     )]
     NameOfService {
         /// The alias.
@@ -24,7 +24,8 @@ pub enum AliasError {
     },
     /// It would never lead anywhere as soon as there is such a task.
     #[error(
-        "alias `{alias}` has the form {form}, by which tasks are found in network `{network}` anyway: choose another alias"
+        "alias `{alias}` has the form {form}, which is reserved for task names in network `{network}`: \
+         choose another alias"
     )]
     NameOfTasks {
         /// The alias.
@@ -36,8 +37,7 @@ pub enum AliasError {
     },
     /// Whoever runs a container on some node would get what is meant for the service.
     #[error(
-        "name `{name}` leads to service `{service}` in network `{network}`, and no other container gets its connections: choose \
-         another name"
+        "name `{name}` already resolves to service `{service}` in network `{network}`: choose another name"
     )]
     OfService {
         /// The name.
@@ -49,8 +49,8 @@ pub enum AliasError {
     },
     /// A service that comes would share its lookups with who has the alias.
     #[error(
-        "name `{name}` is an alias of {holder} in network `{network}`, and a service alone is to be found by its name: \
-         choose another name, or take that alias away first"
+        "name `{name}` conflicts with an alias of {holder} in network `{network}`: choose another name, \
+         or remove that alias first"
     )]
     NameIsAlias {
         /// The service's name.
@@ -192,10 +192,10 @@ mod tests {
         harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www")]);
         harness.settle();
         let refused = said(&harness, "other", attachment(front, "web"));
-        assert!(refused.starts_with("alias `web` is the name of a service in network `front`"), "{refused}");
+        assert!(refused.starts_with("alias `web` conflicts with the name of a service in network `front`"), "{refused}");
         let refused = said(&harness, "www", attachment(front, "x"));
         assert!(
-            refused.starts_with("name `www` is an alias of service `web` in network `front`"),
+            refused.starts_with("name `www` conflicts with an alias of service `web` in network `front`"),
             "{refused}"
         );
         for (name, attachment) in [
@@ -229,13 +229,13 @@ mod tests {
             assert!(refused.starts_with(&format!("alias `{alias}` has the form {form}, ")), "{refused}");
         }
         let refused = said(&harness, "other", attachment(front, "Web.front"));
-        assert!(refused.starts_with("alias `Web.front` is the name of a service"), "{refused}");
+        assert!(refused.starts_with("alias `Web.front` conflicts with the name of a service"), "{refused}");
         for alias in ["static.example.com", "web.example", "web.back", "2.pool.ntp.org", "db.2"] {
             assert_eq!(said(&harness, "other", attachment(front, alias)), "", "{alias}");
         }
         assert_eq!(said(&harness, "other", attachment(back, "web.front")), "");
         harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www.front")]);
         let refused = said(&harness, "www", attachment(front, "x"));
-        assert!(refused.starts_with("name `www` is an alias of service `web`"), "{refused}");
+        assert!(refused.starts_with("name `www` conflicts with an alias of service `web`"), "{refused}");
     }
 }

@@ -27,8 +27,8 @@ use std::{
 pub enum AttachmentError {
     /// The network is for services only.
     #[error(
-        "network `{0}` is not attachable, so that no single container can be in it: run a service there, or create the network \
-         with --attachable"
+        "network `{0}` is not attachable, so standalone containers cannot join it: use a service, or \
+         create the network with --attachable"
     )]
     NotAttachable(Name),
     /// The container would hold up what is to go.
@@ -42,7 +42,7 @@ pub enum AttachmentError {
     NoFreeAddress(String),
     /// What it had belongs to others by now.
     #[error(
-        "address {address} in network `{network}` was given to others while node {node} was away: run a new container"
+        "address {address} in network `{network}` was reassigned while node {node} was down: run a new container"
     )]
     Lost {
         /// Its address.
@@ -54,8 +54,8 @@ pub enum AttachmentError {
     },
     /// The network hides the node.
     #[error(
-        "node {node} has the address {addr}, which lies in the subnet of network `{network}`: change it, or create the network \
-         with another --subnet"
+        "address {addr} of node {node} is in the subnet of network `{network}`: change it, or create the \
+         network with another --subnet"
     )]
     NodeHidden {
         /// The node.
@@ -67,14 +67,14 @@ pub enum AttachmentError {
     },
     /// Nodes are told of containers as of services: under such an id it would take another's place.
     #[error(
-        "{0} is the id of a service or of one of its tasks, and no container of a node's own can have it"
+        "{0} is the ID of a service or task and cannot be used for a standalone container"
     )]
     OfService(TaskId),
     /// Whoever asks may do so for its own containers only.
-    #[error("container {0} is another node's")]
+    #[error("container {0} belongs to another node")]
     OfOtherNode(TaskId),
     /// It was removed meanwhile.
-    #[error("{0} does not exist any more")]
+    #[error("{0} no longer exists")]
     Gone(&'static str),
 }
 

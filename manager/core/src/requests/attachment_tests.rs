@@ -84,8 +84,8 @@ fn what_a_container_can_not_have_is_said_with_what_to_do() {
     }
     for (network, name, says) in [
         (closed, "shell", "create the network with --attachable"),
-        (back, "web", "name `web` leads to service `web`"),
-        (back, "WWW", "name `WWW` leads to service `web`"),
+        (back, "web", "name `web` already resolves to service `web`"),
+        (back, "WWW", "name `WWW` already resolves to service `web`"),
         (tiny, "shell", "network tiny has no free address (5 of 5 used)"),
     ] {
         let refused = asked(&harness, network, node, (CONTAINER, name), None).unwrap_err().to_string();

@@ -22,7 +22,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 pub enum ConnectionError {
     /// It has no container that runs.
     #[error(
-        "task `{task}` does not run (it is {state}): only a task that runs can be connected to a network"
+        "task `{task}` is not running (it is {state}): only a running task can be connected to a network"
     )]
     NotRunning {
         /// The task.
@@ -32,19 +32,19 @@ pub enum ConnectionError {
     },
     /// The network is for services only.
     #[error(
-        "network `{0}` is not attachable, so that no single task can be connected to it: connect the task's service, or \
-         create the network with --attachable"
+        "network `{0}` is not attachable, so individual tasks cannot be connected to it: connect the \
+         task's service, or create the network with --attachable"
     )]
     NotAttachable(String),
     /// It is for the traffic of published ports only.
     #[error(
-        "network `{0}` carries the published ports, nothing can be connected to it: publish a port instead"
+        "network `{0}` is the ingress network and cannot be connected to: publish a port instead"
     )]
     Ingress(String),
     /// It is on a link of the nodes.
     #[error(
-        "network `{0}` is on a link of the nodes, and a container that runs can't be put on one: connect the task's \
-         service, all tasks of which are replaced then"
+        "network `{0}` is a macvlan network, which a running container cannot join: connect the task's \
+         service, which replaces all its tasks"
     )]
     OnLink(String),
     /// A name is another's.
@@ -55,12 +55,12 @@ pub enum ConnectionError {
     NetworkLeaving(#[from] Leaving),
     /// It has no network of its own that another could be added to.
     #[error(
-        "task `{0}` uses the network of its host, or none: only tasks with a network of their own can be connected to \
-         another one"
+        "task `{0}` uses network mode host or none: only tasks with their own network namespace can be \
+         connected to a network"
     )]
     NoOwnNetwork(String),
     /// It is in the network.
-    #[error("task `{task}` is in network `{network}` already")]
+    #[error("task `{task}` is already connected to network `{network}`")]
     Connected {
         /// The task.
         task: String,
@@ -69,8 +69,8 @@ pub enum ConnectionError {
     },
     /// It was told to leave, and its node has not done so yet.
     #[error(
-        "task `{task}` is just being disconnected from network `{network}`: try again in a moment, or if its node does \
-         not answer, disconnect it with --force"
+        "task `{task}` is being disconnected from network `{network}`: try again in a moment, or \
+         disconnect it with --force if its node does not respond"
     )]
     Leaving {
         /// The task.
@@ -79,7 +79,7 @@ pub enum ConnectionError {
         network: String,
     },
     /// It is not in the network.
-    #[error("task `{task}` is not in network `{network}`")]
+    #[error("task `{task}` is not connected to network `{network}`")]
     NotConnected {
         /// The task.
         task: String,
@@ -88,8 +88,8 @@ pub enum ConnectionError {
     },
     /// It is in the network like all tasks of its service.
     #[error(
-        "task `{task}` is in network `{network}` because its service is: disconnect the service `{service}`, all tasks of \
-         which are replaced then"
+        "task `{task}` is connected to network `{network}` through its service: disconnect the service \
+         `{service}`, which replaces all its tasks"
     )]
     ByService {
         /// The task.
@@ -104,7 +104,7 @@ pub enum ConnectionError {
     NoFreeAddress(String),
     /// The network hides the task's node.
     #[error(
-        "node {node} has the address {addr}, which lies in the subnet of network `{network}`: change it, or create the \
+        "address {addr} of node {node} is in the subnet of network `{network}`: change it, or create the \
          network with another --subnet"
     )]
     NodeHidden {

@@ -139,9 +139,9 @@ fn what_can_not_be_connected_is_refused_with_what_would_be_right() {
     let by_service = disconnecting(&harness, full, tiny, false).unwrap_err().to_string();
     assert!(by_service.contains("disconnect the service `full`"), "{by_service}");
     let not_in = disconnecting(&harness, web, back, true).unwrap_err().to_string();
-    assert!(not_in.ends_with("is not in network `back`"), "{not_in}");
+    assert!(not_in.ends_with("is not connected to network `back`"), "{not_in}");
     harness.apply(&connecting(&harness, web, back).unwrap());
-    assert!(said(&harness, back).ends_with("is in network `back` already"));
+    assert!(said(&harness, back).ends_with("is already connected to network `back`"));
     harness.report(&task(&harness, web), TaskState::Failed);
     let ended = connecting(&harness, web, closed);
     assert!(matches!(ended, Err(ConnectionError::NotAttachable(_))), "{ended:?}");

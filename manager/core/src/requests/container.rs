@@ -15,7 +15,7 @@ pub enum ContainerError {
     #[error(transparent)]
     Find(#[from] FindError),
     /// None of the service's tasks runs.
-    #[error("no task of service {service} runs: see 'shoal service ps {service}'")]
+    #[error("service {service} has no running task: see 'shoal service ps {service}'")]
     NoneRuns {
         /// Its name.
         service: String,

@@ -28,12 +28,12 @@ pub enum FindError {
     },
     /// It is no object of the cluster.
     #[error(
-        "network `{0}` stands for a network of each node's own, which is neither shown nor changed: use it with 'shoal \
-         service create --network {0}'"
+        "network `{0}` is a predefined node-local network and cannot be inspected or changed: use it with \
+         'shoal service create --network {0}'"
     )]
     OfEachNode(String),
     /// Several have it.
-    #[error("{kind} `{name}` is ambiguous: it may be {}{}; give a full id", candidates.join(", "), others(*found))]
+    #[error("{kind} `{name}` is ambiguous: it matches {}{}; use a full ID", candidates.join(", "), others(*found))]
     Ambiguous {
         /// The kind of object.
         kind: &'static str,
@@ -228,7 +228,7 @@ mod tests {
         assert_eq!(node(&harness.state, &ids[1].to_string()).unwrap().id, ids[1]);
         harness.edit_node(ids[0], |node| node.status.state = NodeState::Down);
         let refused = node(&harness.state, "twin").unwrap_err().to_string();
-        assert!(refused.contains(&format!("{} (down), {}; give", ids[0], ids[1])), "{refused}");
+        assert!(refused.contains(&format!("{} (down), {}; use", ids[0], ids[1])), "{refused}");
     }
 
     #[test]

@@ -10,13 +10,13 @@ pub const GRANTS_MAX: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum GrantError {
     /// Nobody has it.
-    #[error("there is no join token `{0}`: see `shoal swarm join-token ls`")]
+    #[error("join token `{0}` not found: see `shoal swarm join-token ls`")]
     NotFound(String),
     /// There is no room.
-    #[error("the cluster has {GRANTS_MAX} such tokens, which is the most it can have: revoke some")]
+    #[error("the cluster has reached the limit of {GRANTS_MAX} limited join tokens: revoke some")]
     TooMany,
     /// It is being made.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

@@ -11,8 +11,8 @@ use std::collections::BTreeSet;
 /// Says what is on its way out. It goes once nothing uses it, and a stack that is being removed goes after it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "{kind} `{name}` is being removed, as stack `{stack}` is or no longer has it: use another {kind}, or wait until this \
-     one is gone and make one of your own"
+    "{kind} `{name}` is being removed with or from stack `{stack}`: use another {kind}, or wait until it \
+     is gone and create it again"
 )]
 pub struct Leaving {
     /// What it is.
@@ -162,7 +162,7 @@ mod tests {
         assert!(harness.state.clone().apply(&late).is_err(), "it was asked for at the same moment");
 
         let refused = created(&harness.state, &harness, joining);
-        let says = "network `shop_front` is being removed, as stack `shop` is or no longer has it: use another network";
+        let says = "network `shop_front` is being removed with or from stack `shop`: use another network";
         assert!(refused.starts_with(&format!("--network: {says}")), "{refused}");
         let guest = harness.state.service_named(&"guest".parse().unwrap()).unwrap().clone();
         let with_front = service("guest").network(front).build();

@@ -15,14 +15,15 @@ pub enum NetworkError {
     NameTaken(String),
     /// There is one ingress network.
     #[error(
-        "network `{0}` carries the published ports already, and there is one at a time: leave --ingress out, or remove \
-         that one first"
+        "network `{0}` is already the ingress network, and only one is allowed: omit --ingress, or remove \
+         that network first"
     )]
     IngressTaken(String),
     /// Two networks on one link would be one.
     #[error(
-        "link {parent} has network `{name}` on it already, and whoever is on one link reaches each other: attach services \
-         to that one, or take another link or a VLAN of this one, such as parent={}.100",
+        "parent interface {parent} is already used by network `{name}`, and networks on one interface are \
+         not isolated: attach services to that network, or use another interface or a VLAN, such as \
+         parent={}.100",
         parent.vlan().map_or(parent.as_str(), |(base, _)| base)
     )]
     ParentTaken {
@@ -195,7 +196,7 @@ mod tests {
         harness.add_network(macvlan_in("lan", "192.0.2.0/24"));
         let mut other = macvlan_in("other", "198.51.100.0/24");
         let taken = create(&harness.state, NEW, other.clone(), harness.now).unwrap_err().to_string();
-        assert!(taken.starts_with("link eth1 has network `lan` on it already"), "{taken}");
+        assert!(taken.starts_with("parent interface eth1 is already used by network `lan`"), "{taken}");
         assert!(taken.ends_with("such as parent=eth1.100"), "{taken}");
         let NetworkKind::Macvlan(macvlan) = &mut other.kind else { panic!("it is one") };
         macvlan.parent = "eth1.7".parse().unwrap();

@@ -17,7 +17,7 @@ use std::{collections::BTreeSet, net::IpAddr};
 pub enum NodeError {
     /// The version given is not the present one.
     #[error(
-        "update out of sequence: node {node} has changed since version {given}; look at it again and repeat"
+        "update out of sequence: node {node} has changed since version {given}; inspect it and try again"
     )]
     OutOfSequence {
         /// The node.
@@ -27,8 +27,9 @@ pub enum NodeError {
     },
     /// Containers of a network could not reach it.
     #[error(
-        "this node's address {addr} lies in subnet {subnet} of network `{network}`, whose containers could not reach it: join \
-         with another one (--advertise-addr, --data-path-addr), or remove the network and create it with another --subnet"
+        "this node's address {addr} is in subnet {subnet} of network `{network}`, whose containers could \
+         not reach it: join with another address (--advertise-addr, --data-path-addr), or recreate the \
+         network with another --subnet"
     )]
     Hidden {
         /// Its address.
@@ -177,7 +178,7 @@ mod tests {
         assert_eq!(check("10.9.1.7"), Ok(()));
         let refused = check("10.9.0.7").unwrap_err().to_string();
         assert!(
-            refused.starts_with("this node's address 10.9.0.7 lies in subnet 10.9.0.0/24 of network `front`"),
+            refused.starts_with("this node's address 10.9.0.7 is in subnet 10.9.0.0/24 of network `front`"),
             "{refused}"
         );
     }

@@ -18,7 +18,8 @@ const USERS_MAX: usize = 10;
 pub enum PayloadError {
     /// Another one has the name.
     #[error(
-        "{kind} `{name}` exists already: choose another name, or give it a new content with `shoal {kind} update {name} FILE`"
+        "{kind} `{name}` already exists: choose another name, or update its content with `shoal {kind} \
+         update {name} FILE`"
     )]
     NameTaken {
         /// What it is.
@@ -44,7 +45,7 @@ pub enum PayloadError {
     },
     /// The version given is not the present one.
     #[error(
-        "update out of sequence: {kind} `{name}` has changed since version {given}; look at it again and repeat"
+        "update out of sequence: {kind} `{name}` has changed since version {given}; inspect it and try again"
     )]
     OutOfSequence {
         /// What it is.
@@ -65,7 +66,7 @@ pub enum PayloadError {
         name: String,
     },
     /// The cluster is not initialized yet.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

@@ -17,7 +17,7 @@ fn a_name_is_given_once_to_each_kind() {
     let made = |spec: PayloadSpec| create(&harness.state, NEW, spec, content("x"), harness.now);
     let refused = made(spec.clone()).unwrap_err().to_string();
     assert!(
-        refused.starts_with("secret `key` exists already") && refused.contains("secret update key"),
+        refused.starts_with("secret `key` already exists") && refused.contains("secret update key"),
         "{refused}"
     );
     assert!(made(PayloadSpec { kind: PayloadKind::Config, ..spec }).is_ok());

@@ -10,16 +10,16 @@ pub const PEOPLE_MAX: usize = 1_000;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PersonError {
     /// Someone has the name.
-    #[error("there is a user `{0}` already: choose another name, or remove them first")]
+    #[error("user `{0}` already exists: choose another name, or remove that user first")]
     NameTaken(String),
     /// Nobody has it.
-    #[error("there is no user `{0}`")]
+    #[error("user `{0}` not found")]
     NotFound(String),
     /// There is no room.
-    #[error("the cluster has {PEOPLE_MAX} users, which is the most it can have")]
+    #[error("the cluster has reached the limit of {PEOPLE_MAX} users")]
     TooMany,
     /// It is being made.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

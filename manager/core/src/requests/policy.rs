@@ -20,7 +20,7 @@ pub(super) fn check(
 
 /// Says that the cluster does not let its containers be confined less in some way.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("{options}: the cluster's settings do not allow this: leave it out, or run `{command}` first")]
+#[error("{options}: not allowed by the cluster settings: omit it, or run `{command}` first")]
 pub struct NotAllowed {
     /// What asks for it.
     options: String,
@@ -70,7 +70,7 @@ mod tests {
         let spec =
             service("open").confined(Confinement { privileged: true, host_pid: true, ..Default::default() });
         let refused = create(&harness.state, ServiceId::from_bits(9), spec.build(), harness.now).unwrap_err();
-        let expected = "--privileged, --pid host: the cluster's settings do not allow this: leave it out, or run \
+        let expected = "--privileged, --pid host: not allowed by the cluster settings: omit it, or run \
                         `shoal swarm update --allow host-namespaces,privileged,unconfined` first";
         assert_eq!(refused.to_string(), expected);
     }

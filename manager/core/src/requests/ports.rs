@@ -84,7 +84,7 @@ mod tests {
         harness.create(service("proxy").global().host_port(80));
         let refused = refusal(&harness, service("web").host_port(80).build());
         assert!(
-            refused.starts_with("port *:80->80/tcp is published on every node by global service `proxy`"),
+            refused.starts_with("port *:80->80/tcp is published by global service `proxy` on every eligible node"),
             "{refused}"
         );
         assert!(is_free(&harness, service("web").host_port(81).build()));
@@ -106,13 +106,13 @@ mod tests {
         harness.add(node(1).manager());
         let refused = refusal(&harness, service("web").ingress_port(2377).build());
         assert!(
-            refused.contains("port 2377/tcp") && refused.contains("a manager is reached there"),
+            refused.contains("port 2377/tcp") && refused.contains("a manager listens on it"),
             "{refused}"
         );
         let mut tunnel = service("web").ingress_port(4789).build();
         assert!(is_free(&harness, tunnel.clone()));
         tunnel.ports[0].protocol = PortProtocol::Udp;
-        assert!(refusal(&harness, tunnel).contains("nodes receive networks' packets there"));
+        assert!(refusal(&harness, tunnel).contains("nodes use it for VXLAN traffic"));
         assert!(is_free(&harness, service("web").host_port(2377).build()));
     }
 
@@ -124,12 +124,12 @@ mod tests {
         for other in [service("other").ingress_port(80), service("other").host_port(80)] {
             let refused = refusal(&harness, other.build());
             assert!(
-                refused.starts_with("port 80/tcp of every node is taken by service `proxy`"),
+                refused.starts_with("port 80/tcp conflicts with a port of service `proxy`"),
                 "{refused}"
             );
         }
         let over_host_port = refusal(&harness, service("other").ingress_port(81).build());
-        assert!(over_host_port.contains("by service `web`"), "{over_host_port}");
+        assert!(over_host_port.contains("of service `web`"), "{over_host_port}");
         harness.remove(web);
         assert!(is_free(&harness, service("other").ingress_port(81).build()));
     }
@@ -186,7 +186,7 @@ mod tests {
         harness.create(all);
         let refused = refusal(&harness, service("web").chosen_port(80).build());
         assert!(
-            refused.starts_with("no port is left for target 80/tcp, 30000 to 32767 are all taken: give one"),
+            refused.starts_with("no free port for target 80/tcp, 30000 to 32767 are all in use: specify one"),
             "{refused}"
         );
         let mut other = service("web").chosen_port(80).build();
@@ -242,6 +242,6 @@ mod tests {
         let refused = rollback(&harness.state, &harness.service(web), GoBack::default(), harness.now)
             .unwrap_err()
             .to_string();
-        assert!(refused.contains("is taken by service `other`"), "{refused}");
+        assert!(refused.contains("conflicts with a port of service `other`"), "{refused}");
     }
 }

@@ -18,16 +18,16 @@ pub enum SharedLoginError {
     #[error(transparent)]
     Registry(#[from] ImageReferenceError),
     /// Nobody would ask.
-    #[error("a login has a user name and a password or token")]
+    #[error("registry credentials require a username and a password or token")]
     Empty,
     /// There is none.
-    #[error("the cluster has no login for registry {0}: see `shoal registry ls`")]
+    #[error("the cluster has no credentials for registry {0}: see `shoal registry ls`")]
     NotFound(String),
     /// There is no room.
-    #[error("the cluster has logins for {SHARED_MAX} registries, which is the most it can have: remove some")]
+    #[error("the cluster has reached the limit of credentials for {SHARED_MAX} registries: remove some")]
     TooMany,
     /// It is being made.
-    #[error("the cluster is being made; try again")]
+    #[error("the cluster is initializing; try again")]
     NoCluster,
 }
 

@@ -6,7 +6,8 @@ use proto::model::{ServiceSpec, TaskSpec};
 /// Says that more is set aside for tasks than they may use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "--reserve-{resource}: {reserved} can't be set aside for tasks that may use {limit} at most: lower it, or raise --limit-{resource}"
+    "--reserve-{resource}: reservation {reserved} exceeds the limit of {limit}: lower it, or raise \
+     --limit-{resource}"
 )]
 pub struct BeyondLimit {
     resource: &'static str,
@@ -49,11 +50,11 @@ mod tests {
         assert_eq!(refused(None, &spec), "", "without limits they may use all");
         spec.task.limits.nano_cpus = Some(500_000_000);
         spec.task.limits.memory_bytes = Some(32 << 20);
-        let too_much = "--reserve-memory: 64 MiB can't be set aside for tasks that may use 32 MiB at most: lower it, or raise \
+        let too_much = "--reserve-memory: reservation 64 MiB exceeds the limit of 32 MiB: lower it, or raise \
                         --limit-memory";
         assert_eq!(refused(None, &spec), too_much);
         spec.task.limits.nano_cpus = Some(250_000_000);
-        assert!(refused(None, &spec).starts_with("--reserve-cpu: 0.5 can't"));
+        assert!(refused(None, &spec).starts_with("--reserve-cpu: reservation 0.5 exceeds"));
     }
 
     #[test]
@@ -66,6 +67,6 @@ mod tests {
         spec.task.limits.nano_cpus = Some(250_000_000);
         assert_eq!(refused(Some(&known), &spec), "");
         spec.task.limits.memory_bytes = Some(48 << 20);
-        assert!(refused(Some(&known), &spec).contains("48 MiB at most"));
+        assert!(refused(Some(&known), &spec).contains("the limit of 48 MiB"));
     }
 }

@@ -32,7 +32,7 @@ pub enum ServiceError {
     NameTaken(String),
     /// The version given is not that of the present spec.
     #[error(
-        "update out of sequence: service `{name}` has changed since version {given}; look at it again and repeat"
+        "update out of sequence: service `{name}` has changed since version {given}; inspect it and try again"
     )]
     OutOfSequence {
         /// The service's name.
@@ -41,17 +41,18 @@ pub enum ServiceError {
         given: u64,
     },
     /// Its name is in use by other things, such as the names of its tasks.
-    #[error("service `{0}` can't be renamed: create a new one and remove this one")]
+    #[error("service `{0}` cannot be renamed: create a new one and remove this one")]
     Rename(String),
     /// The slots of the two kinds have nothing in common.
     #[error("service mode change is not allowed: create a new service and remove `{0}`")]
     ModeChange(String),
     /// It is on its way out.
-    #[error("service `{0}` is being removed: create it anew")]
+    #[error("service `{0}` is being removed: create it again")]
     BeingRemoved(String),
     /// No node will ever have the port free.
     #[error(
-        "port {port} is published on every node by global service `{holder}`, or on all that fit: choose another port, or constrain one of the two to other nodes"
+        "port {port} is published by global service `{holder}` on every eligible node: choose another \
+         port, or constrain one of the two services to other nodes"
     )]
     PortTaken {
         /// The port wanted.
@@ -60,13 +61,13 @@ pub enum ServiceError {
         holder: String,
     },
     /// A port that is published on every node can't be published by anyone else.
-    #[error("port {} of every node is taken by service `{}`, or would be taken from it: choose another port", .0.port, .0.holder)]
+    #[error("port {} conflicts with a port of service `{}`, and an ingress port cannot be shared: choose another port", .0.port, .0.holder)]
     IngressPortTaken(Clash),
     /// None is left to choose for a port without a number.
     #[error(transparent)]
     NoPortLeft(#[from] NoPortLeft),
     /// What every node answers for is taken from the programs that listen there.
-    #[error("port {port} can't be published on every node, {user}: choose another port")]
+    #[error("port {port} cannot be an ingress port because {user}: choose another port")]
     PortReserved {
         /// The port wanted.
         port: PortNumber,
@@ -75,13 +76,14 @@ pub enum ServiceError {
     },
     /// It is for the traffic of published ports only.
     #[error(
-        "--network: network `{0}` carries the published ports and can't be attached to: leave it out, and publish a port"
+        "--network: network `{0}` is the ingress network and cannot be attached to: omit it and publish a \
+         port instead"
     )]
     IngressAttached(String),
     /// There is none that the traffic of published ports could take.
     #[error(
-        "--publish: no network carries published ports: make one with `shoal network create --ingress NAME`, or publish \
-         with mode=host"
+        "--publish: the cluster has no ingress network: create one with `shoal network create --ingress \
+         NAME`, or publish with mode=host"
     )]
     NoIngress,
     /// A name is another's.
@@ -89,14 +91,15 @@ pub enum ServiceError {
     Alias(#[from] AliasError),
     /// Published ports of a node come in by the node's own network.
     #[error(
-        "--publish: with mode=host a port leads to a task by its node, and none of the tasks' networks leads there: publish \
-         it without mode=host, attach the service to a network that is neither internal nor macvlan too, or leave the port \
-         out"
+        "--publish: mode=host requires a network with a route to the node: publish the port without \
+         mode=host, also attach the service to a network that is neither internal nor macvlan, or omit \
+         the port"
     )]
     NoWayForPorts,
     /// Its containers could not.
     #[error(
-        "--host: the tasks are to reach their nodes by `host-gateway`, and none of their networks leads there: attach the service to a network that is neither internal nor macvlan too, or leave the name out"
+        "--host: `host-gateway` requires a network with a route to the node: also attach the service to a \
+         network that is neither internal nor macvlan, or omit the entry"
     )]
     NoWayToHost,
     /// A network was removed meanwhile.
@@ -107,7 +110,8 @@ pub enum ServiceError {
     Leaving(#[from] Leaving),
     /// A secret or config was removed, or the content that is meant is gone.
     #[error(
-        "--{kind}: {kind} `{name}` was removed, or has no content of version {edition} any more: update the service with `--{kind}-add` or `--{kind}-rm` instead"
+        "--{kind}: {kind} `{name}` was removed, or its version {edition} no longer exists: update the \
+         service with `--{kind}-add` or `--{kind}-rm` instead"
     )]
     PayloadGone {
         /// What it is.
@@ -119,8 +123,8 @@ pub enum ServiceError {
     },
     /// No update or drain could ever take a task down.
     #[error(
-        "--min-available: {min} of {replicas} replicas leaves no task that could be taken down, so no update would ever get \
-         through: use --update-order and --rollback-order start-first, or a smaller number"
+        "--min-available: {min} of {replicas} replicas leaves no task that can be stopped, so updates \
+         would never finish: use --update-order and --rollback-order start-first, or a smaller number"
     )]
     NothingToSpare {
         /// What is to stay up.
@@ -130,9 +134,10 @@ pub enum ServiceError {
     },
     /// The same, though the service has start-first.
     #[error(
-        "--min-available: {min} of {replicas} replicas leaves no task that could be taken down, and each has to be before the next \
-         one may write to volume {volume}, also with start-first: use a smaller number; or add volume-label=shoal.shared=true to \
-         the mount, if the program bears two at once"
+        "--min-available: {min} of {replicas} replicas leaves no task that can be stopped, and each task \
+         must stop before its replacement writes to volume {volume}, even with start-first: use a smaller \
+         number, or add volume-label=shoal.shared=true to the mount if the application supports \
+         concurrent writers"
     )]
     NothingToSpareWithData {
         /// What is to stay up.
@@ -153,31 +158,34 @@ pub enum ServiceError {
     NoJob(String),
     /// Its schedule lets nothing replace it.
     #[error(
-        "the present run of {0} has not ended: wait for it, or run `shoal service update --force {0}` to begin anew"
+        "the current run of {0} has not finished: wait for it, or restart it with `shoal service update \
+         --force {0}`"
     )]
     UnderWay(String),
     /// Only the managers know what it stands for.
     #[error(
-        "--autoscale: login=*** stands for the login that a service has already for the same url, and this one has none: give \
-         login=USER:PASSWORD, or a token"
+        "--autoscale: login=*** keeps the service's existing credentials for the same url, but there are \
+         none: specify login=USER:PASSWORD or a token"
     )]
     LoginUnknown,
     /// No node would count its connections.
     #[error(
-        "--autoscale: new connections are counted at a service's virtual address in a network and at ports that every node publishes, \
-         and this one has neither: give --network or --publish too, or follow a query"
+        "--autoscale: new connections are counted at a service's VIP and ingress ports, and this service \
+         has neither: add --network or --publish, or scale on a query"
     )]
     NoConnections,
     /// Nothing would tell that a first task is needed, or that the last one is.
     #[error(
-        "--autoscale: with idle nodes have to see who connects, also while there is no task: attach the service to an overlay \
-         network or publish a port without mode=host, and leave macvlan networks out; or leave idle out"
+        "--autoscale: idle requires that nodes can detect connections while no task is running: attach \
+         the service to an overlay network or publish a port without mode=host, and use no macvlan \
+         network; or omit idle"
     )]
     ClientsUnseen,
     /// The number is not for people to set.
     #[error(
-        "--replicas: service `{name}` has between {min} and {max} tasks, by what they have to do: change that with `shoal service \
-         autoscale {name} --min N --max N`, or end it first with `shoal service autoscale {name} --off`"
+        "--replicas: service `{name}` is autoscaled between {min} and {max} tasks: change the range with \
+         `shoal service autoscale {name} --min N --max N`, or disable autoscaling first with `shoal \
+         service autoscale {name} --off`"
     )]
     ScaledByLoad {
         /// The service's name.
@@ -188,11 +196,12 @@ pub enum ServiceError {
         max: u32,
     },
     /// It has nothing that it could leave.
-    #[error("{0} has no data on any node, so nothing keeps its tasks from starting anywhere")]
+    #[error("{0} has no data on any node, so its tasks can already start anywhere")]
     NoData(String),
     /// It would lose it in passing.
     #[error(
-        "{0} runs on the node that has its data: to move it, drain that node first (shoal node drain), then leave the data"
+        "{0} is running on the node that has its data: to move it, drain that node first (shoal node \
+         drain), then run leave-data again"
     )]
     AtItsData(String),
     /// Nothing to go back to.

@@ -164,7 +164,7 @@ fn a_rollback_without_a_previous_spec_is_refused() {
             .unwrap_err();
     assert_eq!(
         refused.to_string(),
-        "service `web` has no previous spec to roll back to: `shoal service history` shows what it had"
+        "service `web` has no previous spec to roll back to: see `shoal service history`"
     );
 }
 
@@ -177,6 +177,6 @@ fn a_budget_that_would_hold_up_every_update_is_refused_with_the_reason() {
     assert!(matches!(ask(db("3", stop_first)), Err(ServiceError::NothingToSpare { .. })));
     assert_eq!(ask(db("3", start_first)), Ok(()));
     let refused = ask(db("3", start_first).volume("data")).unwrap_err().to_string();
-    assert!(refused.contains("volume data, also with start-first"), "{refused}");
+    assert!(refused.contains("volume data, even with start-first"), "{refused}");
     assert_eq!(ask(db("2", start_first).volume("data")), Ok(()));
 }

@@ -313,7 +313,8 @@ impl Work {
             return;
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, "there is a network of this name that is not the stack's: write external: true to use it, or give the stack's another name");
+            self.problems.add(field, "a network with this name already exists outside the stack: set external: true to use it, or \
+             rename the stack's network");
         } else if present.spec == *spec {
             self.note(&spec.name, Action::None, StackObject::Network);
         } else if differing(&present.spec, spec).iter().all(|part| CHANGED_IN_PLACE.contains(part)) {
@@ -325,7 +326,7 @@ impl Work {
             }
         } else {
             self.problems.add(field, format!(
-                "a network can't be changed, and this one is to differ in {}: give it another name, or remove the stack first",
+                "a network cannot be updated, and this one differs in {}: rename it, or remove the stack first",
                 differing(&present.spec, spec).join(", ")
             ));
         }
@@ -351,7 +352,8 @@ impl Work {
             });
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, "there is a service of this name that is not the stack's: rename one of them, or remove that one");
+            self.problems.add(field, "a service with this name already exists outside the stack: rename one of them, or remove the \
+             existing one");
             return None;
         }
         let mut spec = stack_kept::kept(asked, former, &present.spec);
@@ -376,8 +378,8 @@ impl Work {
         };
         if let Err(ServiceError::ScaledByLoad { min, max, .. }) = updated {
             let message = format!(
-                "deploy.replicas can't be changed while deploy.autoscale has between {min} and {max} tasks, by what they have to do: \
-                 take `replicas` out"
+                "deploy.replicas cannot be changed while deploy.autoscale keeps the service between {min} \
+                 and {max} tasks: remove `replicas`"
             );
             self.problems.add(field, message);
             return None;

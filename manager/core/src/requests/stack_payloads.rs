@@ -50,13 +50,14 @@ impl Work {
             return None;
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, format!("there is a {kind} of this name that is not the stack's: write external: true to use it, or give the stack's another name"));
+            self.problems.add(field, format!("a {kind} with this name already exists outside the stack: set external: true to use it, or \
+             rename the stack's {kind}"));
             return None;
         }
         if present.spec.templated != spec.templated {
             self.problems.add(
                 field,
-                format!("the template_driver of a {kind} can't be changed: give it another name"),
+                format!("the template_driver of a {kind} cannot be changed: give it another name"),
             );
             return None;
         }

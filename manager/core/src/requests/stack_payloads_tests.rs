@@ -169,7 +169,7 @@ fn secrets_of_others_are_left_alone_and_a_refusal_makes_nothing() {
     let wanted = shop("ours").secret("shop_more", "more").service(service("shop_db").global());
     let refused = harness.deploy(wanted, false).unwrap_err();
     assert!(
-        refused.starts_with("secret shop_key: there is a secret of this name that is not the stack's"),
+        refused.starts_with("secret shop_key: a secret with this name already exists outside the stack"),
         "{refused}"
     );
     assert_eq!(harness.state, before);
@@ -195,7 +195,7 @@ fn labels_can_be_changed_alone_and_templates_not_at_all() {
     assert_eq!((changed.spec.labels["a"].as_str(), changed.newest()), ("b", 1));
     assert_eq!(
         asked(&|spec| spec.templated = true).unwrap_err(),
-        "secret shop_key: the template_driver of a secret can't be changed: give it another name"
+        "secret shop_key: the template_driver of a secret cannot be changed: give it another name"
     );
 }
 

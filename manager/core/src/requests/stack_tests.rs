@@ -85,10 +85,10 @@ fn what_is_in_the_way_is_said_all_at_once_and_nothing_is_done() {
     let before = harness.state.clone();
     let refused = harness.deploy(wanted, true).unwrap_err();
     let expected = "\
-network shop_front: a network can't be changed, and this one is to differ in ipam: give it another name, or remove the stack first
-network shop_back: there is a network of this name that is not the stack's: write external: true to use it, or give the stack's another name
-service shop_web: there is a service of this name that is not the stack's: rename one of them, or remove that one
-service shop_api: port 80/tcp of every node is taken by service `other`, or would be taken from it: choose another port
+network shop_front: a network cannot be updated, and this one differs in ipam: rename it, or remove the stack first
+network shop_back: a network with this name already exists outside the stack: set external: true to use it, or rename the stack's network
+service shop_web: a service with this name already exists outside the stack: rename one of them, or remove the existing one
+service shop_api: port 80/tcp conflicts with a port of service `other`, and an ingress port cannot be shared: choose another port
 service shop_db: service mode change is not allowed: create a new service and remove `shop_db`";
     assert_eq!(refused, expected);
     assert_eq!(harness.state, before);
@@ -101,7 +101,7 @@ fn two_services_of_one_stack_can_not_have_one_port() {
         stack("shop").service(service("shop_a").ingress_port(80)).service(service("shop_b").ingress_port(80));
     let refused = harness.deploy(wanted, false).unwrap_err();
     assert!(
-        refused.starts_with("service shop_b: port 80/tcp of every node is taken by service `shop_a`"),
+        refused.starts_with("service shop_b: port 80/tcp conflicts with a port of service `shop_a`"),
         "{refused}"
     );
     assert_eq!(harness.state.services().count(), 0);
@@ -130,7 +130,7 @@ fn a_number_beside_the_bounds_of_a_scaled_service_can_not_be_changed() {
     };
     harness.deploy(shop(2), false).unwrap();
     let refused = harness.deploy(shop(3), false).unwrap_err();
-    assert!(refused.contains("take `replicas` out"), "{refused}");
+    assert!(refused.contains("remove `replicas`"), "{refused}");
     harness.deploy(shop(3).of_any_scale(), false).unwrap();
 }
 
@@ -200,14 +200,14 @@ fn services_are_started_after_those_that_they_depend_on() {
     let waiting = harness.live(web)[0].clone();
     assert_eq!(
         waiting.status.message,
-        "waiting for service shop_db to be healthy and for service shop_job to have done its work"
+        "waiting for service shop_db to be healthy and for service shop_job to complete"
     );
     harness.settle();
     assert_eq!(
         (harness.states(db), harness.states(web)),
         (vec![TaskState::Running], vec![TaskState::Pending])
     );
-    assert_eq!(harness.live(web)[0].status.message, "waiting for service shop_job to have done its work");
+    assert_eq!(harness.live(web)[0].status.message, "waiting for service shop_job to complete");
     let done = harness.live(job)[0].clone();
     harness.report(&done, TaskState::Complete);
     harness.settle();
@@ -230,7 +230,7 @@ fn who_depends_on_a_job_on_a_schedule_waits_for_no_run_of_it() {
         stack("shop").service(report).service(service("shop_web")).after("shop_report", condition)
     };
     let refused = harness.deploy(shop(StackCondition::Completed), false).unwrap_err();
-    assert!(refused.starts_with("service shop_web: it can't wait for service shop_report"), "{refused}");
+    assert!(refused.starts_with("service shop_web: cannot wait for service shop_report"), "{refused}");
     harness.deploy(shop(StackCondition::Started), false).unwrap();
     harness.run_for(Duration::from_secs(30));
     assert_eq!(harness.states(named(&harness, "shop_web").id), [TaskState::Running]);

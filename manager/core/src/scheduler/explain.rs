@@ -79,7 +79,7 @@ pub(super) fn reads_alike(
 
 /// Says why the node that a task is meant for does not fit.
 pub(super) fn own_node_unfit(room: &NodeCapacity<'_>, need: &Need<'_>, unfit: &Unfit<'_>) -> String {
-    format!("no room on its node {}: {}", name(room), describe(unfit, &[room], need))
+    format!("no capacity on its node {}: {}", name(room), describe(unfit, &[room], need))
 }
 
 /// Says why a task does not return to the node that has its data, and how it starts without.
@@ -87,7 +87,7 @@ pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str,
     let (service, slot) = (&task.spec.name, task.slot);
     let volume = volume_binding::shown(volume, service, slot);
     format!(
-        "can't return to its data (volume {volume} on node {}): {why}; to start it elsewhere without the data: shoal service \
+        "cannot return to its data (volume {volume} on node {}): {why}; to start it elsewhere without the data: shoal service \
          leave-data {service}.{slot}",
         name(room)
     )
@@ -95,7 +95,7 @@ pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str,
 
 /// Says what a task waits for that has a node on which others end.
 pub(super) fn room_is_made(room: &NodeCapacity<'_>) -> String {
-    format!("waits for room on node {}, where other tasks are being stopped", name(room))
+    format!("waiting for capacity on node {}, where other tasks are being stopped", name(room))
 }
 
 fn name(room: &NodeCapacity<'_>) -> String {
@@ -114,14 +114,14 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Unregistered => "not registered yet".to_owned(),
         Unfit::Drained => "drained".to_owned(),
         Unfit::Paused => "paused".to_owned(),
-        Unfit::Disconnected => "not connected just now".to_owned(),
+        Unfit::Disconnected => "disconnected".to_owned(),
         Unfit::Data(volume) => {
             format!("{} the task's data (volume {volume})", one_or_more("lacks", "lack"))
         }
         Unfit::Pressure => {
             // What several nodes say does not fit into a few words.
             let said = if let [room] = rooms { pressure(room.node) } else { None };
-            said.map_or("out of room".to_owned(), |said| format!("out of room ({said})"))
+            said.map_or("under disk pressure".to_owned(), |said| format!("under disk pressure ({said})"))
         }
         Unfit::Constraint(constraint) if constraint.comparison.excludes() => {
             format!("excluded by {constraint}")
@@ -129,7 +129,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Constraint(constraint) => format!("{} {constraint}", one_or_more("lacks", "lack")),
         Unfit::Cpus => {
             let largest = rooms.iter().map(|room| room.free.nano_cpus).max().unwrap_or(0);
-            format!("out of cpus (needs {}, most free {})", cpus(wanted.nano_cpus), cpus(largest))
+            format!("out of CPUs (needs {}, most free {})", cpus(wanted.nano_cpus), cpus(largest))
         }
         Unfit::Memory => {
             let largest = rooms.iter().map(|room| room.free.memory_bytes).max().unwrap_or(0);
@@ -138,7 +138,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Port(port) => format!("{} port {port} in use", one_or_more("has", "have")),
         Unfit::MaxReplicas(max) => {
             let has = one_or_more("has", "have");
-            format!("{has} the most replicas allowed per node, {max}{}", way_out(need))
+            format!("{has} the maximum replicas per node, {max}{}", way_out(need))
         }
         Unfit::Hidden(network) => {
             let (has, its) = (one_or_more("has an address", "have addresses"), one_or_more("its", "their"));
@@ -152,7 +152,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
             format!("{} runtime {name}, see `shoal daemon --add-runtime`", one_or_more("lacks", "lack"))
         }
         Unfit::VolumePlugin(name) => {
-            format!("{} volume plugin {name}, which would have to run there", one_or_more("lacks", "lack"))
+            format!("{} volume plugin {name}, which must be running there", one_or_more("lacks", "lack"))
         }
         Unfit::Tainted => {
             let taints =
@@ -179,8 +179,8 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
             }
         }
         Unfit::Addresses(network) => {
-            let (takes, has) = (one_or_more("takes", "take"), "which has only 1 free address left");
-            format!("{takes} no part in network {network}, {has}")
+            let (takes, has) = (one_or_more("has", "have"), "which has only 1 free address left");
+            format!("{takes} no address in network {network}, {has}")
         }
     }
 }
@@ -188,7 +188,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
 /// How a service can be updated whose own tasks keep others away: with start-first the new task would have to be beside the old one.
 fn way_out(need: &Need<'_>) -> &'static str {
     match need.spec.update.order {
-        RolloutOrder::StartFirst => " (updates need no further place with --update-order stop-first)",
+        RolloutOrder::StartFirst => " (updates need no spare capacity with --update-order stop-first)",
         RolloutOrder::StopFirst => "",
     }
 }

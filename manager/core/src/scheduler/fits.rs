@@ -53,7 +53,7 @@ pub fn fits(
     let slot = next_slot(state, service);
     let (spec, task_version) = canary::wanted(service, slot);
     if let Some(network) = lacks_vip(state, service, spec) {
-        return Err(format!("the service has no virtual address in network {} yet", network.spec.name));
+        return Err(format!("the service has no VIP in network {} yet", network.spec.name));
     }
     let networks = networks_of(state, spec).map_err(|missing| missing.to_string())?;
     let scarce = Addresses::new(state).scarce(&networks)?;

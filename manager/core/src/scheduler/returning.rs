@@ -33,7 +33,7 @@ impl<'a> Placing<'a> {
             let message = explain::away_from_data(&self.rooms[own], task, volume, &why);
             self.say(task, &message);
         } else if self.rooms[own].node.status.state == NodeState::Ready && is_in_use(self.state, task, home) {
-            let why = "the task before it has not ended there";
+            let why = "the previous task has not stopped there";
             let message = explain::away_from_data(&self.rooms[own], task, volume, why);
             self.say(task, &message);
         } else {

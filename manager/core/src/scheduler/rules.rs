@@ -163,17 +163,17 @@ impl<'a> Says<'a> {
             },
             Says::Far(affinity) => match affinity.to {
                 AffinityTo::Tasks(_) => {
-                    format!("{has} a task of {}, which is to be avoided", tasks(affinity))
+                    format!("{has} a task of {}, excluded by anti-affinity", tasks(affinity))
                 }
-                AffinityTo::Nodes(_) => format!("{has} {}, which is to be avoided", affinity.to),
+                AffinityTo::Nodes(_) => format!("{has} {}, excluded by anti-affinity", affinity.to),
             },
             Says::Shunned(name, _) => {
                 format!(
-                    "{has} a task of service {name}, which is to be apart from this one (--anti-affinity)"
+                    "{has} a task of service {name}, whose --anti-affinity excludes this service"
                 )
             }
             Says::AtMost(bound) => {
-                format!("{has} the most replicas allowed per {}, {}", bound.key, bound.most)
+                format!("{has} the maximum replicas per {}, {}", bound.key, bound.most)
             }
         }
     }

@@ -43,7 +43,7 @@ pub fn check(spec: &StackSpec, problems: &mut Problems) {
             |it: &&StackDependency| it.condition != StackCondition::Started && is_scheduled(&it.service);
         for dependency in one.depends_on.iter().filter(waits_for_run) {
             let message = format!(
-                "it can't wait for {}, which runs again and again at given times: write condition: service_started",
+                "cannot wait for {}, because it is a scheduled job: use condition: service_started",
                 in_words(dependency)
             );
             problems.add(format!("service {}", one.spec.name), message);
@@ -57,7 +57,7 @@ pub fn in_words(dependency: &StackDependency) -> String {
     match dependency.condition {
         StackCondition::Started => format!("service {name} to be started"),
         StackCondition::Healthy => format!("service {name} to be healthy"),
-        StackCondition::Completed => format!("service {name} to have done its work"),
+        StackCondition::Completed => format!("service {name} to complete"),
     }
 }
 

@@ -76,14 +76,14 @@ struct BareTask {
 pub enum StateSnapshotError {
     /// Written by a newer program.
     #[error(
-        "the snapshot has format {found}, and this program knows {FORMAT}: run the newer version of shoal"
+        "the snapshot has format {found}, but this version supports {FORMAT}: run the newer version of shoal"
     )]
     Newer {
         /// Its format.
         found: u32,
     },
     /// A task names a spec that is not there.
-    #[error("the snapshot is damaged: a task names spec {0}, which it does not hold")]
+    #[error("the snapshot is corrupt: a task refers to missing spec {0}")]
     NoSpec(u32),
 }
 

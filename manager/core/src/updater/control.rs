@@ -7,10 +7,10 @@ use proto::model::{Rollout, RolloutState, Service, SlotProgress, Timestamp};
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ControlError {
     /// There is none, or it is over.
-    #[error("service `{0}` is neither being updated nor rolled back: there is nothing to {1}")]
+    #[error("service `{0}` has no update or rollback in progress: there is nothing to {1}")]
     NoRollout(String, &'static str),
     /// It is in a stage in which that means nothing.
-    #[error("the {what} of service `{service}` can't be {verb}: {why}")]
+    #[error("the {what} of service `{service}` cannot be {verb}: {why}")]
     Stage {
         /// The service.
         service: String,
@@ -30,10 +30,10 @@ pub fn pause(service: &Service, now: Timestamp) -> Result<Service, ControlError>
     let state = match rollout.state {
         RolloutState::Updating => RolloutState::Paused,
         RolloutState::RollingBack => RolloutState::RollbackPaused,
-        RolloutState::Held => return Err(refused("it waits already, for its promotion")),
-        _ => return Err(refused("it is paused already")),
+        RolloutState::Held => return Err(refused("it is already waiting for promotion")),
+        _ => return Err(refused("it is already paused")),
     };
-    let message = format!("{} paused as asked for", what(state));
+    let message = format!("{} paused by request", what(state));
     let paused = Rollout { state, ended_at: Some(now), message, ..rollout.clone() };
     Ok(Service { rollout: Some(paused), ..service.clone() })
 }
@@ -43,7 +43,7 @@ pub fn resume(service: &Service, now: Timestamp) -> Result<Service, ControlError
     let rollout = rollout_of(service, "resume")?;
     let refused = |why: &str| refused(service, rollout.state, "resumed", why);
     match rollout.state {
-        RolloutState::Held => Err(refused("it waits for its promotion: promote it, or roll back")),
+        RolloutState::Held => Err(refused("it is waiting for promotion: promote it, or roll back")),
         RolloutState::Updating | RolloutState::RollingBack => Err(refused("it is not paused")),
         _ => {
             let (rollout, restarts) = (Some(resumed(rollout, now)), tried_again(service));
@@ -80,12 +80,12 @@ pub fn promote(service: &Service) -> Result<Service, ControlError> {
 /// Ends an update and goes back to the spec before, which leaves nothing to go back to.
 pub fn cancel(service: &Service, now: Timestamp) -> Result<Service, ControlError> {
     let rollout = rollout_of(service, "cancel")?;
-    let refused = |why: &str| refused(service, rollout.state, "cancelled", why);
+    let refused = |why: &str| refused(service, rollout.state, "canceled", why);
     if !rollout.state.is_unsettled() {
-        return Err(refused("it goes back already: `shoal service rollback` leads forward again"));
+        return Err(refused("it is already rolling back: `shoal service rollback` reverses that"));
     }
-    let cause = "update cancelled as asked for".to_owned();
-    revisions::roll_back(service, now, cause).ok_or_else(|| refused("there is no spec before it"))
+    let cause = "update canceled by request".to_owned();
+    revisions::roll_back(service, now, cause).ok_or_else(|| refused("there is no previous spec"))
 }
 
 /// A paused rollout that goes on: what was done well stays done, and the rest is seen anew.

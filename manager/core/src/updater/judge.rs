@@ -15,7 +15,7 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
     let is_stuck = view.gives_up_at(state).is_some_and(|at| at <= now);
     let cause = match (is_stuck, service.spec.min_available) {
         (true, Some(min)) => {
-            format!("too few tasks that run: none could be taken down for longer (--min-available {min})")
+            format!("too few running tasks: none became safe to stop in time (--min-available {min})")
         }
         _ if has_failed => cause(state, view),
         _ => return None,
@@ -54,7 +54,7 @@ fn cause(state: &State, view: &View<'_>) -> String {
     if !task.status.state.is_terminal() {
         let (deadline, told) = (view.config.progress_deadline, &task.status.message);
         return format!(
-            "task {} of slot {}, which does not run after {deadline:?}: {told}",
+            "task {} of slot {}, which is not running after {deadline:?}: {told}",
             task.id, task.slot
         );
     }

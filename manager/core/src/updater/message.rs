@@ -14,9 +14,9 @@ pub(super) fn in_progress(state: &State, view: &View<'_>) -> String {
     }
     let unplaced = view.known.under_way.unplaced.values().next();
     if let Some(task) = unplaced.and_then(|id| state.task(*id)) {
-        text += &format!("; slot {} waits: {}", task.slot, task.status.message);
+        text += &format!("; slot {} is waiting: {}", task.slot, task.status.message);
     } else if let (Some(_), Some(min)) = (view.stuck_since(state), service.spec.min_available) {
-        text += &format!("; the other slots wait, as no task may be taken down (--min-available {min})");
+        text += &format!("; the other slots are waiting because no task can be stopped (--min-available {min})");
     }
     with_cause(text, rollout)
 }
@@ -33,7 +33,7 @@ pub(super) fn finished(view: &View<'_>, now: Timestamp) -> Rollout {
         text += &format!(", {} of {} slots failed", view.failures(), view.total());
     }
     if view.left_out() > 0 {
-        text += &format!("; {} more follow when their nodes take tasks again", view.left_out());
+        text += &format!("; {} more will be updated when their nodes are available again", view.left_out());
     }
     let (message, counts) = (with_cause(text, rollout), view.counts());
     Rollout { state, ended_at: Some(now), message, slots: BegunSlots::default(), counts, ..rollout.clone() }
@@ -46,7 +46,7 @@ pub(super) fn held(view: &View<'_>, now: Timestamp) -> Rollout {
     if view.failures() > 0 {
         text += &format!(", {} failed", view.failures());
     }
-    text += "; promote the update to bring it to the others, or roll back";
+    text += "; promote the update to continue, or roll back";
     let (state, counts) = (RolloutState::Held, view.counts());
     Rollout { state, ended_at: Some(now), message: text, slots, counts, ..rollout.clone() }
 }

@@ -25,10 +25,10 @@ pub struct GoBack {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum RollbackError {
     /// It was never updated, or the last update was rolled back already.
-    #[error("service `{0}` has no previous spec to roll back to: `shoal service history` shows what it had")]
+    #[error("service `{0}` has no previous spec to roll back to: see `shoal service history`")]
     NoPrevious(String),
     /// It has that spec.
-    #[error("service `{service}` has revision {revision} already")]
+    #[error("service `{service}` is already at revision {revision}")]
     IsPresent {
         /// The service.
         service: String,
@@ -130,8 +130,8 @@ fn of_previous(service: &Service, previous: &PreviousSpec) -> Target {
 fn known(revisions: &[Revision]) -> String {
     let numbers: Vec<_> = revisions.iter().map(|known| known.mark.number.to_string()).collect();
     match numbers.is_empty() {
-        true => "there is none before the present one".to_owned(),
-        false => format!("those before the present one are {}", numbers.join(", ")),
+        true => "there are no earlier revisions".to_owned(),
+        false => format!("earlier revisions are {}", numbers.join(", ")),
     }
 }
 

@@ -62,26 +62,26 @@ pub(super) fn check(
     let subject = cert.subject();
     for (part, has, wants) in [
         ("common name", text(subject.iter_common_name().next()), &wanted.holder),
-        ("organisational unit", text(subject.iter_organizational_unit().next()), &wanted.unit),
-        ("organisation", text(subject.iter_organization().next()), &wanted.cluster),
+        ("organizational unit", text(subject.iter_organizational_unit().next()), &wanted.unit),
+        ("organization", text(subject.iter_organization().next()), &wanted.cluster),
     ] {
         let has = has.unwrap_or_default();
         found.add(has != wants, || format!("its {part} is `{has}` and not `{wants}`"));
     }
     let has: BTreeSet<&str> = dns_names(&cert).collect();
     let wants: BTreeSet<&str> = names.iter().map(String::as_str).collect();
-    found.add(has != wants, || format!("it names the hosts {has:?} and not {wants:?}"));
+    found.add(has != wants, || format!("its DNS names are {has:?} and not {wants:?}"));
     found.add(cert.is_ca(), || {
-        "it may sign others: the profile that signs nodes must not have `is_ca`".to_owned()
+        "it is a CA certificate: the profile that signs nodes must not have `is_ca`".to_owned()
     });
     let ends = cert.validity().not_after.timestamp();
     let earliest = UnixTime::now().as_secs() + LIFE_MIN.as_secs();
-    found.add(u64::try_from(ends).unwrap_or(0) < earliest, || "it ends in less than an hour".to_owned());
+    found.add(u64::try_from(ends).unwrap_or(0) < earliest, || "it expires in less than an hour".to_owned());
     found.add(issuer_key_id_of(&der) != key_id(root_pem), || {
         "it does not name the cluster's root as its issuer (by the authority key identifier)".to_owned()
     });
     if let Err(why) = chains(&der, &[], wanted, root_pem) {
-        found.add(true, || format!("the nodes would not take it: {why}"));
+        found.add(true, || format!("nodes would reject it: {why}"));
     }
     if found.0.is_empty() { Ok(of_certificate(&der)) } else { Err(found) }
 }
@@ -102,7 +102,7 @@ pub(super) fn check_cross(pem: &str, successor: &RootCa, root_pem: &str) -> Resu
     let signed = first(&signed.map_err(Differences::of)?)?;
     match chains(&signed, std::slice::from_ref(&der), &wanted, root_pem) {
         Ok(()) => Ok(of_certificate(&der)),
-        Err(why) => Err(Differences(vec![format!("it does not let the new root sign: {why}")])),
+        Err(why) => Err(Differences(vec![format!("certificates signed by the new root do not verify with it: {why}")])),
     }
 }
 
@@ -130,7 +130,7 @@ fn chains(
 }
 
 fn first(pem: &str) -> Result<CertificateDer<'static>, Differences> {
-    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| Differences::of("it can't be read"))
+    CertificateDer::from_pem_slice(pem.as_bytes()).map_err(|_| Differences::of("it cannot be parsed"))
 }
 
 #[cfg(test)]
@@ -180,8 +180,8 @@ mod tests {
         let said = judged(&root, &as_manager, &new_key().unwrap().csr_pem).unwrap_err();
         for part in [
             "another key",
-            "organisational unit is `manager` and not `worker`",
-            "organisation is `other`",
+            "organizational unit is `manager` and not `worker`",
+            "organization is `other`",
             r#"hosts {"manager"}"#,
             "less than an hour",
         ] {
@@ -190,7 +190,7 @@ mod tests {
         let other_root = Authority::create(SystemTime::now()).unwrap();
         let said = judged(&other_root, &wanted(), "").unwrap_err();
         assert!(
-            said.contains("does not name the cluster's root") && said.contains("would not take it"),
+            said.contains("does not name the cluster's root") && said.contains("would reject it"),
             "{said}"
         );
     }
@@ -202,11 +202,11 @@ mod tests {
         let cross =
             Authority::load(&root).unwrap().vouch_for(&successor.cert_pem, SystemTime::now()).unwrap();
         let said = check(&cross, &[], &wanted(), &[], &root.cert_pem).unwrap_err().to_string();
-        assert!(said.contains("may sign others"), "{said}");
+        assert!(said.contains("is a CA certificate"), "{said}");
         assert!(check_cross(&cross, &successor, &root.cert_pem).is_ok());
         let node = Authority::load(&root).unwrap().sign(&new_key().unwrap().csr_pem, wanted()).unwrap();
         let said = check_cross(&node, &successor, &root.cert_pem).unwrap_err().to_string();
-        assert!(said.contains("does not let the new root sign"), "{said}");
+        assert!(said.contains("signed by the new root do not verify"), "{said}");
     }
 
     /// An authority, the key that it was asked to sign, and the certificate that it has answered with.

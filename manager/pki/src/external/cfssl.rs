@@ -84,11 +84,12 @@ pub enum Refusal {
     Refused(String),
     /// What answers does not speak the protocol.
     #[error(
-        "answers {0}, and not as cfssl does: look at the path in its address, which is /api/v1/cfssl/sign for cfssl itself"
+        "returned {0}, which is not a cfssl response: check the URL path, which is /api/v1/cfssl/sign for \
+         cfssl itself"
     )]
     Foreign(StatusCode),
     /// It says too much.
-    #[error("answers with more than {} KiB: what is there is no certificate authority", ANSWER_BYTES_MAX >> 10)]
+    #[error("returned more than {} KiB, which is not a CA response", ANSWER_BYTES_MAX >> 10)]
     TooLong,
 }
 
@@ -155,7 +156,7 @@ mod tests {
             r#"{"success":false,"result":null,"errors":[{"code":9002,"message":"CSR Decode\u0007 failed"}]}"#;
         assert_eq!(said(refused), Err("refuses: CSR Decode failed".into()));
         for foreign in ["", "<html>", "[]", "{}", r#"{"success":true}"#, r#"{"success":false,"errors":[]}"#] {
-            assert!(said(foreign).unwrap_err().contains("not as cfssl does"), "{foreign}");
+            assert!(said(foreign).unwrap_err().contains("not a cfssl response"), "{foreign}");
         }
     }
 

@@ -14,28 +14,30 @@ const PORT: u16 = 443;
 #[derive(Debug, thiserror::Error)]
 pub enum ConnectionError {
     /// Its address is none.
-    #[error("has no valid address: write https://HOST[:PORT]/PATH")]
+    #[error("has an invalid URL: expected https://HOST[:PORT]/PATH")]
     Address,
     /// This manager's certificate, or the root, is not usable.
-    #[error("can't be asked with this manager's certificate: {0}")]
+    #[error("cannot be called with this manager's certificate: {0}")]
     Material(#[from] MaterialError),
     /// Nobody is there.
-    #[error("can't be reached ({0}): make sure that it runs, and that the managers get through to it")]
+    #[error("is unreachable ({0}): check that it is running and that the managers can connect to it")]
     Unreachable(String),
     /// It shows a certificate that is not trusted.
     #[error(
-        "is not trusted ({0}): its TLS certificate has to name its host, and to be signed by the root that it signs for"
+        "is not trusted ({0}): its TLS certificate must match its hostname and be signed by the root CA \
+         that it signs for"
     )]
     Untrusted(String),
     /// It does not trust this manager.
     #[error(
-        "does not take this manager's certificate ({0}): have it trust the cluster's root certificate, which `shoal swarm ca` prints, and \
-         while that is rotated the new one too"
+        "rejected this manager's certificate ({0}): configure it to trust the cluster's root certificate, \
+         which `shoal swarm ca` prints, and the new one too during a rotation"
     )]
     Unwelcome(String),
     /// It wants to know who asks.
     #[error(
-        "wants to see a certificate ({0}), and this manager has none that is valid: have it answer without one until this manager is back"
+        "requires a client certificate ({0}), and this manager has no valid one: allow requests without \
+         one until this manager has recovered"
     )]
     Nameless(String),
 }

@@ -28,9 +28,9 @@ pub enum ExternalError {
     All(Vec<(String, Failure)>),
     /// None has signed the key of another root.
     #[error(
-        "the key of the new root certificate has to be signed by the present one's. {}. Give the authority a signing profile \
-         `root-rotation` with `is_ca` and the usage `cert sign`; or give the managers the present root's key: shoal swarm ca --rotate \
-         --ca-cert FILE --ca-key FILE", lines(.0)
+        "the current root CA must cross-sign the new root certificate. {}. Give the external CA a signing \
+         profile `root-rotation` with `is_ca` and the usage `cert sign`; or give the managers the current \
+         root's key: shoal swarm ca --rotate --ca-cert FILE --ca-key FILE", lines(.0)
     )]
     Root(Vec<(String, Failure)>),
 }
@@ -45,10 +45,10 @@ pub enum Failure {
     #[error(transparent)]
     Refusal(#[from] cfssl::Refusal),
     /// It has signed something else.
-    #[error("has signed another certificate than it was asked for: {0}")]
+    #[error("returned a certificate that does not match the request: {0}")]
     Differs(Differences),
     /// It takes too long.
-    #[error("does not answer within {ANSWER_TIME_MAX:?}")]
+    #[error("did not respond within {ANSWER_TIME_MAX:?}")]
     Silent,
 }
 
@@ -108,11 +108,11 @@ async fn first(
         let asked = async { check(&cfssl::ask(ca, request, shown).await?, ca).map_err(Failure::Differs) };
         match timeout(ANSWER_TIME_MAX, asked).await.unwrap_or(Err(Failure::Silent)) {
             Ok(pem) => {
-                info!(url = ca.url, "an external authority has signed a certificate");
+                info!(url = ca.url, "external CA signed a certificate");
                 return Ok(pem);
             }
             Err(failure) => {
-                warn!(url = ca.url, error = %failure, "an external authority has signed no certificate");
+                warn!(url = ca.url, error = %failure, "external CA failed to sign a certificate");
                 failures.push((ca.url.clone(), failure));
             }
         }

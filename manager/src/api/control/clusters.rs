@@ -64,7 +64,7 @@ impl ControlService {
             wire::Role::Worker => changed.join_tokens.worker = new_secret(),
             wire::Role::Manager => changed.join_tokens.manager = new_secret(),
             wire::Role::Unspecified => {
-                return Err(Status::invalid_argument("which token to rotate: worker or manager"));
+                return Err(Status::invalid_argument("the token to rotate is required: worker or manager"));
             }
         }
         self.put_cluster(cluster.version, changed).await?;
@@ -107,5 +107,5 @@ fn described(state: &State) -> Result<wire::Cluster, Status> {
 }
 
 fn cluster_of(state: &State) -> Result<Arc<Cluster>, Status> {
-    state.cluster().cloned().ok_or_else(|| Status::unavailable("the cluster is being made; try again"))
+    state.cluster().cloned().ok_or_else(|| Status::unavailable("the cluster is initializing; try again"))
 }

@@ -34,7 +34,7 @@ impl ControlService {
         };
         // In a large cluster that takes a while.
         let found = tokio::task::spawn_blocking(find).await;
-        found.map_err(|error| Status::internal(format!("looking for moves of tasks failed: {error}")))
+        found.map_err(|error| Status::internal(format!("cannot plan task moves: {error}")))
     }
 
     pub(super) async fn rebalance(

@@ -61,13 +61,13 @@ fn compared(state: &State, found: Vec<NetworkFinding>, expected: &[NetworkId]) -
     {
         finding
             .differences
-            .push("the node takes no part in it any more, and has not taken it down yet".to_owned());
+            .push("the node has left the network but has not torn it down yet".to_owned());
     }
     for &id in expected {
         all.entry(id.to_string()).or_insert_with(|| NetworkFinding {
             network_id: id.to_string(),
             name: state.network(id).map(|network| network.spec.name.to_string()).unwrap_or_default(),
-            differences: vec!["the node does not know of it".to_owned()],
+            differences: vec!["the network is missing on the node".to_owned()],
             ..NetworkFinding::default()
         });
     }
@@ -91,7 +91,7 @@ mod tests {
             of_id.map(|finding| finding.differences.join("; ")).unwrap_or_default()
         };
         assert_eq!(said(""), "");
-        assert_eq!(said(&front.to_string()), "the node does not know of it");
-        assert!(said(&back.to_string()).starts_with("the node takes no part in it any more"));
+        assert_eq!(said(&front.to_string()), "the network is missing on the node");
+        assert!(said(&back.to_string()).starts_with("the node has left the network"));
     }
 }

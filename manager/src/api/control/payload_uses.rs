@@ -46,7 +46,7 @@ fn find_one(
 ) -> bool {
     let found = find::payload(state, kind, &used.payload).map_err(|error| match error {
         FindError::NotFound { .. } => {
-            format!("{error}: make it first with `shoal {kind} create {} FILE`", used.payload)
+            format!("{error}: create it first with `shoal {kind} create {} FILE`", used.payload)
         }
         error => error.to_string(),
     });
@@ -55,7 +55,7 @@ fn find_one(
         used.edition = payload.newest();
     } else if payload.current(used.edition).is_none() {
         let message = format!(
-            "{kind} `{}` has no content of version {} any more: leave the version out for the newest",
+            "{kind} `{}` no longer has version {}: omit the version to use the latest",
             payload.spec.name, used.edition
         );
         problems.add(option, message);
@@ -101,8 +101,8 @@ mod tests {
         let refused = found(&harness, vec![named("key", 7), named("nope", 0)]).unwrap_err();
         assert_eq!(
             refused,
-            "--secret: secret `key` has no content of version 7 any more: leave the version out for the newest\n\
-             --secret: secret `nope` was not found: make it first with `shoal secret create nope FILE`"
+            "--secret: secret `key` no longer has version 7: omit the version to use the latest\n\
+             --secret: secret `nope` was not found: create it first with `shoal secret create nope FILE`"
         );
     }
 }

@@ -114,7 +114,7 @@ impl ControlService {
             if transaction.changes.is_empty() {
                 let object = ObjectId::Payload(found.id);
                 if self.store.author().is_some_and(|author| author.lacks(&state, object)) {
-                    return Err(Status::permission_denied(format!("{kind} {name} is not one of yours")));
+                    return Err(Status::permission_denied(format!("{kind} {name} is outside your stacks")));
                 }
                 break (found.id, services);
             }
@@ -155,7 +155,7 @@ impl ControlService {
 
     fn payload_answer(&self, id: PayloadId) -> Result<wire::Payload, Status> {
         let state = self.store.latest();
-        let payload = state.payload(id).ok_or_else(|| Status::not_found("it was removed meanwhile"))?;
+        let payload = state.payload(id).ok_or_else(|| Status::not_found("it was removed during the request"))?;
         Ok(with_users(&state, payload))
     }
 }

@@ -27,7 +27,7 @@ impl ControlService {
         let login = RegistryLogin::from(request.into_inner().registry_login.unwrap_or_default());
         let now = self.clock.now();
         self.change_logins(|state| share(state, login.clone(), now)).await?;
-        info!(registry = login.registry, "services have a login for a registry");
+        info!(registry = login.registry, "registry credentials stored");
         Ok(SharedLogin { registry: login.registry, updated_at: now.0 })
     }
 
@@ -50,7 +50,7 @@ impl ControlService {
     ) -> Result<RemoveRegistryLoginResponse, Status> {
         let (registry, now) = (request.into_inner().registry, self.clock.now());
         self.change_logins(|state| unshare(state, &registry, now)).await?;
-        info!(%registry, "services have no login for a registry any more");
+        info!(%registry, "registry credentials removed");
         Ok(RemoveRegistryLoginResponse {})
     }
 

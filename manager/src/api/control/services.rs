@@ -129,7 +129,7 @@ impl ControlService {
             Action::Promote => Control::Promote,
             Action::Cancel => Control::Cancel,
             Action::Unspecified => {
-                return Err(Status::invalid_argument("the request does not say what to do to the rollout"));
+                return Err(Status::invalid_argument("the request has no rollout action"));
             }
         };
         let change = |state: &State, found: &Service| {
@@ -154,7 +154,7 @@ impl ControlService {
         let LeaveDataRequest { service: name, slot } = request.into_inner();
         let leave = |state: &State, found: &Service| data::leave(state, found, slot).map_err(of_service);
         let id = self.change_service(&name, leave).await?;
-        info!(service = %id, ?slot, "data left behind");
+        info!(service = %id, ?slot, "volume binding released");
         self.answer(id)
     }
 
@@ -217,7 +217,7 @@ impl ControlService {
     fn answer(&self, id: ServiceId) -> Result<wire::Service, Status> {
         let state = self.store.latest();
         let service =
-            state.service(id).ok_or_else(|| Status::not_found("the service was removed meanwhile"))?;
+            state.service(id).ok_or_else(|| Status::not_found("the service was removed during the request"))?;
         Ok(counted(&state, service, present_service(service)))
     }
 }

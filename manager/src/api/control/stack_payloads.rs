@@ -68,8 +68,8 @@ mod tests {
         assert_eq!(found(&["there", "shop_new", "shop_known"]).unwrap(), expected);
         assert_eq!(
             found(&["gone", "shop_new", "lost"]).unwrap_err(),
-            "--secret: secret `gone` was not found: make it first with `shoal secret create gone FILE`\n\
-             --secret: secret `lost` was not found: make it first with `shoal secret create lost FILE`"
+            "--secret: secret `gone` was not found: create it first with `shoal secret create gone FILE`\n\
+             --secret: secret `lost` was not found: create it first with `shoal secret create lost FILE`"
         );
     }
 }

@@ -52,7 +52,7 @@ impl ControlService {
             }
             // Also what comes to no change is answered with what there is.
             if self.store.author().is_some_and(|author| !author.has_stack(&spec.name)) {
-                return Err(Status::permission_denied(format!("stack {} is not one of yours", spec.name)));
+                return Err(Status::permission_denied(format!("stack {} is outside your stacks", spec.name)));
             }
             let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
             let (networks, payloads) = (networks.clone(), payloads.clone());
@@ -101,7 +101,7 @@ impl ControlService {
         let foreseen = tokio::task::spawn_blocking(move || {
             stacks::foresee(&seen, &services, now, &liveness, &mut RandomIds)
         });
-        let foreseen = foreseen.await.map_err(|_| Status::internal("the plan could not be made"))?;
+        let foreseen = foreseen.await.map_err(|_| Status::internal("cannot compute the plan"))?;
         for change in &mut changes {
             let Some(service) = change.name.parse().ok().and_then(|name| state.service_named(&name)) else {
                 continue;
@@ -260,7 +260,7 @@ fn answer(
     names: &[Name],
     changes: Vec<wire::StackChange>,
 ) -> Result<ApplyStackResponse, Status> {
-    let stack = state.stack(id).ok_or_else(|| Status::not_found("the stack was removed meanwhile"))?;
+    let stack = state.stack(id).ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
     let found = names.iter().filter_map(|name| state.service_named(name));
     Ok(ApplyStackResponse {
         stack: Some(view(state, stack)),
@@ -311,7 +311,7 @@ mod tests {
         let refused = checked(&harness.state, wanted, &new, &Default::default()).unwrap_err();
         assert_eq!(
             refused.message(),
-            "service shop_web: --network: network gone not found\nservice shop_web: --network: host is a network of each node's own, and is used alone"
+            "service shop_web: --network: network gone not found\nservice shop_web: --network: host is a node-local network and cannot be combined with other networks"
         );
     }
 }

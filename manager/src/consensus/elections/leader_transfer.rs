@@ -64,8 +64,8 @@ impl LeaderTransfer {
             handed.await.unwrap_or(false)
         };
         match handed {
-            true => info!(why, to = %member.node, took = ?begun.elapsed(), "the lead was handed over"),
-            false => warn!(why, to = %member.node, "the lead could not be handed over"),
+            true => info!(why, to = %member.node, took = ?begun.elapsed(), "leadership transferred"),
+            false => warn!(why, to = %member.node, "cannot transfer leadership"),
         }
         handed
     }
@@ -115,7 +115,7 @@ impl LeaderTransfer {
         match client.take_over(TakeOverRequest { from: self.voter.me }).await {
             Ok(answer) => answer.into_inner().leads,
             Err(error) => {
-                warn!(%error, "the next leader does not take over");
+                warn!(%error, "the transfer target did not take over leadership");
                 false
             }
         }

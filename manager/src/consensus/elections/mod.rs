@@ -91,7 +91,7 @@ pub async fn run(voter: PreVoter) {
                 backers = found.unwrap_or_default();
             }
             Step::Stand => {
-                info!(silence = ?view.silence, leader = ?view.leader, "standing for election");
+                info!(silence = ?view.silence, leader = ?view.leader, "starting an election");
                 // Its lease may still bind them to a leader whose process has just ended. Who hears one keeps to it.
                 release(&voter, &backers).await;
                 // Another one may have won by now, whom a further term would unseat.
@@ -100,7 +100,7 @@ pub async fn run(voter: PreVoter) {
                     continue;
                 }
                 if let Err(error) = voter.raft.trigger().elect().await {
-                    warn!(%error, "cannot stand for election");
+                    warn!(%error, "cannot start an election");
                     return;
                 }
                 // On a slow disk a second try would only overtake the first one.

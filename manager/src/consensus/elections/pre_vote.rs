@@ -150,7 +150,7 @@ impl PreVoter {
             if let Some(late) = since.map(|since| since.elapsed()).filter(|late| *late >= LATE) {
                 warn!(
                     ?late,
-                    "this manager's log was not written for so long: its disk or its processors are overloaded"
+                    "Raft log write stalled; this manager's disk or CPU is overloaded"
                 );
             }
         });

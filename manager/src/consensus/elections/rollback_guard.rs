@@ -59,7 +59,7 @@ impl PreVoter {
     async fn recall(&self) {
         if self.owed().is_some_and(|owed| self.last() >= owed) {
             *self.memory.owed.lock().unwrap_or_else(PoisonError::into_inner) = None;
-            info!("this manager has got again what it had forgotten, and votes as before");
+            info!("lost Raft log entries recovered; voting normally again");
         }
         let Some(promised) = self.network.promises.of(self.me) else { return };
         // Read before the vote: a later leader may replace the end of the log.
@@ -86,10 +86,11 @@ impl PreVoter {
             error!(
                 ?vote,
                 ?log,
-                "this manager has less than it had acknowledged: its disk was set back to an older copy, as by restoring a snapshot \
-                 of its machine. It gets what it lacks from the other managers; until then it does not lead, and votes for nobody \
-                 who lacks it too. If no manager that has it comes back, `shoal swarm init --force-new-cluster` on one that is left \
-                 goes on without"
+                "this manager has lost Raft log entries that it acknowledged: its disk was rolled back, \
+                 for example by restoring a VM snapshot. Until it has recovered them from the other \
+                 managers, it will not lead or vote for a candidate that lacks them. If no manager that \
+                 has them returns, run `shoal swarm init --force-new-cluster` on a remaining one to \
+                 continue without them"
             );
         }
         if vote.is_some() || voted_for == self.me {

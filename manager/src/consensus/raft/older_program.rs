@@ -11,8 +11,8 @@ use proto::model::cluster::FEATURE_LEVEL;
 /// Says why this program can't take part in the group.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the cluster uses features of level {found}, and this program knows {FEATURE_LEVEL}: start the newer version of shoal \
-     again"
+    "the cluster uses feature level {found}, but this version supports {FEATURE_LEVEL}: start the newer \
+     version of shoal again"
 )]
 pub struct OlderProgram {
     /// The cluster's level.

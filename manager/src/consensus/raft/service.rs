@@ -85,7 +85,7 @@ impl raft_server::Raft for RaftService {
         self.voter.inquire().await;
         if self.voter.owed().is_some_and(|owed| entry_id(message.last_log_id) < owed) {
             return Err(Status::unavailable(
-                "this manager had acknowledged entries that the candidate lacks, and has forgotten them",
+                "vote rejected: the candidate lacks entries that this manager acknowledged and then lost",
             ));
         }
         let answered = self.voter.raft.vote(message).await;
@@ -111,7 +111,7 @@ impl raft_server::Raft for RaftService {
         if pki::transport::check_addr(&request.addr).is_ok()
             && self.voter.network.addresses.found(request.from, Member { node, addr: request.addr.clone() })
         {
-            info!(%node, addr = request.addr, "a manager says that it has moved");
+            info!(%node, addr = request.addr, "a manager reported a new address");
         }
         Ok(Response::new(self.voter.answer(&request)))
     }
@@ -124,7 +124,7 @@ impl raft_server::Raft for RaftService {
         let from = request.into_inner().from;
         self.check(node, Some(from))?;
         if self.voter.raft.server_metrics().borrow().current_leader != Some(from) {
-            return Err(Status::failed_precondition("nobody but the leader hands the lead over"));
+            return Err(Status::failed_precondition("only the leader can transfer leadership"));
         }
         // It goes on though the old leader, whose lead ends in the middle of it, waits for it no more.
         let voter = self.voter.clone();
@@ -169,15 +169,15 @@ impl RaftService {
         if to != 0 && to != self.voter.me {
             // What the former one had acknowledged this one may not have: the leader would take that for a broken promise.
             return Err(Status::unavailable(
-                "the manager at this address has become another member of the group",
+                "the manager at this address now has a different Raft ID",
             ));
         }
         let message: T = rmp_serde::from_slice(&payload).map_err(|error| {
             self.told.call_once(|| {
-                error!("this manager can't read what the others send: is its program older? {error}")
+                error!("this manager cannot decode Raft messages and may be running an older version: {error}")
             });
             // openraft pauses then, and would send it again at once after any other answer.
-            Status::unavailable(format!("cannot read the message of another manager: {error}"))
+            Status::unavailable(format!("cannot decode a Raft message: {error}"))
         })?;
         self.check(node, message.speaker())?;
         // Before openraft goes by what this manager has.
@@ -197,7 +197,7 @@ impl RaftService {
     /// Whether a node may speak for this member.
     fn check(&self, node: NodeId, speaker: Option<RaftId>) -> Result<(), Status> {
         if speaker == Some(0) {
-            return Err(Status::invalid_argument("the message does not say which member it is from"));
+            return Err(Status::invalid_argument("the message has no sender Raft ID"));
         }
         let incarnation = speaker.and_then(|id| incarnation_of(node, id));
         fence::check(&self.store.latest(), node, incarnation).map_err(refused)
@@ -205,7 +205,7 @@ impl RaftService {
 
     /// Refuses entries, which come again and again.
     fn too_old(&self, older: OlderProgram) -> Status {
-        self.told.call_once(|| error!("this manager can't follow the others: {older}"));
+        self.told.call_once(|| error!("this manager cannot replicate the Raft log: {older}"));
         Status::unavailable(older.to_string())
     }
 
@@ -229,7 +229,7 @@ impl RaftService {
 }
 
 fn refused(fenced: Fenced) -> Status {
-    debug!(%fenced, "a message to the managers' group is refused");
+    debug!(%fenced, "Raft message rejected");
     Status::permission_denied(fenced.to_string())
 }
 
@@ -259,6 +259,6 @@ impl Spoken for InstallSnapshotRequest<TypeConfig> {
 
 fn answer<T: Serialize, E: Serialize>(result: &Result<T, E>) -> Result<RaftMessage, Status> {
     let payload = rmp_serde::to_vec_named(result)
-        .map_err(|error| Status::internal(format!("cannot write an answer to another manager: {error}")))?;
+        .map_err(|error| Status::internal(format!("cannot encode a Raft response: {error}")))?;
     Ok(RaftMessage { payload, ..RaftMessage::default() })
 }

@@ -234,7 +234,7 @@ impl<D: Disk> RaftStateMachine<TypeConfig> for StateMachine<D> {
         self.snapshots.save(meta, &bytes).await.map_err(|error| write_error(&error))?;
         self.take_up(meta, &bytes)?;
         check_state(&self.state).map_err(|error| read_error(&error))?;
-        info!(snapshot = %meta.snapshot_id, bytes = bytes.len(), "snapshot taken in");
+        info!(snapshot = %meta.snapshot_id, bytes = bytes.len(), "snapshot installed");
         Ok(())
     }
 

@@ -46,16 +46,17 @@ pub enum ProposeError {
     #[error(transparent)]
     Denied(#[from] Denied),
     /// Another manager leads.
-    #[error("this manager does not lead the cluster any more")]
+    #[error("this manager is no longer the leader")]
     NotLeader,
     /// It may or may not be made later.
     #[error(
-        "the change was not confirmed by a majority of the managers in time; it may still be made: look before trying again"
+        "the change was not confirmed by a quorum of managers in time; it may still be applied: check \
+         before trying again"
     )]
     Unconfirmed,
     /// Nobody could send it to the other managers in time.
     #[error(
-        "the change is too large: {} KiB, and at most {} KiB can be made at once; make it in several steps",
+        "the change is too large: {} KiB exceeds the limit of {} KiB; split it into several steps",
         bytes / 1024,
         TRANSACTION_BYTES_MAX / 1024
     )]
@@ -64,7 +65,7 @@ pub enum ProposeError {
         bytes: usize,
     },
     /// The log can't be written.
-    #[error("this manager's log can't be written: {0}")]
+    #[error("cannot write this manager's Raft log: {0}")]
     Storage(String),
 }
 
@@ -296,7 +297,7 @@ fn refusal(error: WriteError) -> ProposeError {
     match error {
         RaftError::APIError(_) => ProposeError::NotLeader,
         RaftError::Fatal(fatal) => {
-            warn!(error = %fatal, "the consensus group has stopped on this manager");
+            warn!(error = %fatal, "Raft has stopped on this manager");
             ProposeError::Storage(fatal.to_string())
         }
     }

@@ -67,9 +67,9 @@ async fn wake_services(store: &Store, hub: &Hub, clock: Clock, autoscaler: &Mute
 async fn propose(store: &Store, transactions: Vec<Transaction>) {
     for transaction in transactions {
         match store.propose(transaction.clone()).await {
-            Ok(_) => info!(change = ?transaction.changes, "the number of tasks follows the load"),
+            Ok(_) => info!(change = ?transaction.changes, "service autoscaled"),
             // If it is still so, it is decided again.
-            Err(error) => debug!(%error, "the number of tasks does not follow the load yet"),
+            Err(error) => debug!(%error, "cannot apply the autoscaling decision yet"),
         }
     }
 }

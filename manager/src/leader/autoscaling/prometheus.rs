@@ -16,10 +16,10 @@ const WORDS_MAX: usize = 200;
 #[derive(Debug, thiserror::Error)]
 pub enum QueryError {
     /// The URL is none.
-    #[error("the query's url is not that of a Prometheus server, such as http://prometheus.lan:9090")]
+    #[error("invalid query url: expected a Prometheus server, such as http://prometheus.lan:9090")]
     Url,
     /// It can't be asked.
-    #[error("cannot ask {url}: {why}")]
+    #[error("cannot query {url}: {why}")]
     Unreachable {
         /// The server.
         url: String,
@@ -27,7 +27,7 @@ pub enum QueryError {
         why: String,
     },
     /// It refuses.
-    #[error("{url} refuses the query: {why}")]
+    #[error("{url} rejected the query: {why}")]
     Refused {
         /// The server.
         url: String,
@@ -35,7 +35,7 @@ pub enum QueryError {
         why: String,
     },
     /// It does not know us.
-    #[error("{url} answers {status}: give the login that it asks for, login=USER:PASSWORD or a token")]
+    #[error("{url} returned {status}: provide credentials with login=USER:PASSWORD or a token")]
     Stranger {
         /// The server.
         url: String,
@@ -44,7 +44,7 @@ pub enum QueryError {
     },
     /// What answers is something else.
     #[error(
-        "{url} answers {status}, and not as Prometheus does: give the server's URL, without /api/v1/query"
+        "{url} returned {status}, which is not a Prometheus response: use the server's URL, without /api/v1/query"
     )]
     Foreign {
         /// The server.
@@ -53,7 +53,7 @@ pub enum QueryError {
         status: StatusCode,
     },
     /// There is not one value.
-    #[error("the query has {0} values instead of one: sum them up, as in sum(...)")]
+    #[error("the query returned {0} values instead of one: aggregate them, as in sum(...)")]
     NotOne(usize),
 }
 
@@ -196,12 +196,12 @@ mod tests {
             (vector(&format!("{one},{one}")), "2 values instead of one"),
             (
                 r#"{"status":"error","errorType":"bad_data","error":"parse error"}"#.into(),
-                "refuses the query: parse error",
+                "rejected the query: parse error",
             ),
-            ("<html>".into(), "answers 200 OK, and not as Prometheus does"),
+            ("<html>".into(), "returned 200 OK, which is not a Prometheus response"),
             (
                 r#"{"status":"success","data":{"resultType":"matrix","result":[]}}"#.into(),
-                "not as Prometheus does",
+                "not a Prometheus response",
             ),
         ] {
             let error = read(&body).unwrap_err();

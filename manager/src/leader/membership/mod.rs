@@ -71,8 +71,8 @@ pub enum MembershipError {
     Newcomer(#[from] NewcomerError),
     /// The leader can't call the newcomer.
     #[error(
-        "the leader can't reach this manager at {addr}: make sure that the address is right (--advertise-addr) and that \
-         no firewall closes this port"
+        "the leader cannot reach this manager at {addr}: check the address (--advertise-addr) and that no \
+         firewall blocks the port"
     )]
     Unreachable {
         /// Where the newcomer says it is.
@@ -82,31 +82,32 @@ pub enum MembershipError {
     #[error("this manager has not caught up with the state within {CATCH_UP_TIME_MAX:?}; try again")]
     Slow,
     /// Other changes take too long, or an earlier one is not confirmed yet.
-    #[error("another change of the managers' group is under way; try again")]
+    #[error("another Raft membership change is in progress; try again")]
     Busy,
     /// Its place in the cluster forbids it.
     #[error(transparent)]
     Refused(#[from] membership::MembershipError),
     /// The others would be no majority.
     #[error(
-        "the managers' group still needs one that is to go: no majority of the others answers. Start those that are missing, or mend \
-         the network between them"
+        "cannot remove the manager yet: the remaining managers have no quorum; start the missing ones, or \
+         fix the network between them"
     )]
     Needed,
     /// It may or may not be made later.
     #[error(
-        "the change of the managers' group was not confirmed by a majority of them within {CHANGE_TIME_MAX:?}; it may \
-         still be made. Make sure that more than half of the managers are running and reach each other"
+        "the Raft membership change was not confirmed by a quorum within {CHANGE_TIME_MAX:?} and may \
+         still be applied; make sure that more than half of the managers are running and can reach each \
+         other"
     )]
     Unconfirmed,
     /// openraft refused or failed.
-    #[error("failed to change the managers' group: {0}")]
+    #[error("cannot change the Raft membership: {0}")]
     Group(String),
     /// Another manager leads.
-    #[error("this manager does not lead the cluster any more")]
+    #[error("this manager is no longer the leader")]
     NotLeader,
     /// The group changed, and the state could not be told.
-    #[error("failed to record the change of the managers' group")]
+    #[error("cannot record the Raft membership change")]
     Record(#[source] ProposeError),
 }
 
@@ -157,7 +158,7 @@ impl Membership {
             .await?;
         self.record(node, |node| node.manager = Some(ManagerStatus { raft_id: id, addr: addr.clone() }))
             .await?;
-        info!(%node, raft_id = id, addr, "manager taken into the group");
+        info!(%node, raft_id = id, addr, "manager added to the Raft membership");
         Ok(())
     }
 
@@ -177,7 +178,7 @@ impl Membership {
                     replication.get(&id).is_some_and(|matched| matched.map(|matched| matched.index) >= target)
                 }
             };
-            match self.raft.wait(Some(LOOK_PERIOD)).metrics(caught_up, "a newcomer catches up").await {
+            match self.raft.wait(Some(LOOK_PERIOD)).metrics(caught_up, "new manager is catching up").await {
                 Ok(metrics) if metrics.replication.is_none() => return Err(MembershipError::NotLeader),
                 Ok(_) => return Ok(()),
                 Err(WaitError::ShuttingDown) => return Err(MembershipError::NotLeader),
@@ -211,7 +212,7 @@ impl Membership {
         let mut outcome = Ok(());
         for (id, node) in leavers(&self.store.snapshot(), &self.members(), me) {
             // The next leader lets this one go, and nobody waits for an election.
-            if id == me && self.succession.hand_over("this manager is let go").await {
+            if id == me && self.succession.hand_over("this manager is being removed").await {
                 return self.wait_until_let_go(me).await;
             }
             match self.remove_from_group(id).await {
@@ -229,7 +230,7 @@ impl Membership {
                 node.manager = node.manager.take().filter(|manager| manager.raft_id != id)
             })
             .await?;
-            info!(%node, raft_id = id, "manager let go from the group");
+            info!(%node, raft_id = id, "manager removed from the Raft membership");
         }
         outcome
     }
@@ -242,7 +243,7 @@ impl Membership {
             groups.last().is_none_or(|group| !group.contains(&me))
         };
         let gone = async {
-            self.raft.wait(Some(CHANGE_TIME_MAX)).metrics(is_told, "this manager is let go").await.ok()?;
+            self.raft.wait(Some(CHANGE_TIME_MAX)).metrics(is_told, "this manager is being removed").await.ok()?;
             while !self.succession.voter.is_let_go().await {
                 sleep(LET_GO_PERIOD).await;
             }

@@ -114,12 +114,12 @@ impl Membership {
         match (check_demotion(state, node, &self.leadership.reachable(state)), force) {
             (Ok(_), true) => Ok(()),
             (Ok(_), false) => Err(Status::failed_precondition(
-                "this node is a manager: demote it first (`shoal node demote`), or leave with --force, which takes it \
-                 out of the managers' group at once",
+                "this node is a manager: demote it first (`shoal node demote`), or leave with --force, \
+                 which removes it from the Raft membership immediately",
             )),
             (Err(error), true) => Err(of_membership(error)),
             (Err(error), false) => Err(Status::failed_precondition(format!(
-                "{error}; or leave with --force, after which nobody can change the cluster any more"
+                "{error}; or leave with --force, after which the cluster can no longer be changed"
             ))),
         }
     }

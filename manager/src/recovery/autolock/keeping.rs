@@ -19,7 +19,7 @@ pub async fn keep_always(store: Store, vault: Vault) {
         if let Some(cluster) = cluster
             && let Err(error) = keep(&cluster, &vault)
         {
-            warn!(%error, "this manager could not be locked as the cluster wants it: it is tried again");
+            warn!(%error, "cannot apply the cluster's autolock setting; retrying");
             sleep(PAUSE).await;
             continue;
         }
@@ -35,9 +35,9 @@ fn keep(cluster: &Cluster, vault: &Vault) -> Result<(), VaultError> {
     if vault.keep(lock.as_ref(), (cluster.generation.number, cluster.version))? {
         match lock {
             Some(lock) => {
-                info!(key = lock.name(), "this manager asks for the unlock key after its next restart")
+                info!(key = lock.name(), "autolock enabled; the unlock key is required after the next restart")
             }
-            None => info!("this manager asks for no unlock key after its next restart"),
+            None => info!("autolock disabled; no unlock key is required after the next restart"),
         }
     }
     Ok(())

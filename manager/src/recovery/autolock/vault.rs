@@ -23,8 +23,8 @@ pub type Since = (u64, u64);
 pub enum VaultError {
     /// It waits for the unlock key.
     #[error(
-        "this manager is locked, as after each restart: run `shoal swarm unlock` on it and give it the cluster's unlock key \
-         ({name})"
+        "this manager is locked after a restart: run `shoal swarm unlock` on it and enter the cluster's \
+         unlock key ({name})"
     )]
     Locked {
         /// Tells which key.
@@ -32,8 +32,9 @@ pub enum VaultError {
     },
     /// Another key was given.
     #[error(
-        "this is key {given}, and this manager is locked with key {name}: if the key was changed while it was off, it takes the \
-         one of that time. Without that, run `shoal swarm leave --force` on it and join it again"
+        "this is key {given}, but this manager is locked with key {name}: if the key was rotated while it \
+         was down, use the earlier key; without that key, run `shoal swarm leave --force` on it and join \
+         it again"
     )]
     WrongKey {
         /// Tells which key was given.
@@ -49,7 +50,7 @@ pub enum VaultError {
     Seal(#[from] SealError),
     /// The file is not what was written.
     #[error(
-        "the data key `{path}` is damaged: run `shoal swarm leave --force` on this node and join it again"
+        "the data key `{path}` is corrupt: run `shoal swarm leave --force` on this node and join it again"
     )]
     Damaged {
         /// The file.
@@ -305,7 +306,7 @@ pub(super) fn replace(path: &Path, bytes: &[u8]) -> io::Result<()> {
     if let Ok(old) = old
         && let Err(error) = wipe(old)
     {
-        warn!(path = %path.display(), %error, "the data key was replaced, and the file before could not be overwritten");
+        warn!(path = %path.display(), %error, "data key replaced, but cannot overwrite the previous file");
     }
     Ok(())
 }

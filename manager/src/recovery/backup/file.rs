@@ -56,23 +56,24 @@ pub struct Header {
 #[derive(Debug, thiserror::Error)]
 pub enum BackupError {
     /// Something else.
-    #[error("this file is not a backup of shoal")]
+    #[error("this file is not a shoal backup")]
     Foreign,
     /// Of a newer program.
     #[error(
-        "the backup was written by a newer version of shoal (format {0}, this one knows {FORMAT}): use that version"
+        "the backup was written by a newer version of shoal (format {0}, this version supports {FORMAT}): \
+         use that version"
     )]
     NewerFormat(u32),
     /// Of a cluster that had more features.
     #[error(
-        "the backup is of a cluster with features of level {0}, and this program knows {FEATURE_LEVEL}: use the newer version \
-         of shoal"
+        "the backup needs feature level {0}, but this version supports {FEATURE_LEVEL}: use the newer \
+         version of shoal"
     )]
     NewerLevel(u32),
     /// Another key.
     #[error(
-        "the backup is encrypted with key {needed}, and the one given is {given}: use what `shoal swarm backup key` printed \
-         on its cluster"
+        "the backup is encrypted with key {needed}, not {given}: use the key that `shoal swarm backup \
+         key` printed on its cluster"
     )]
     WrongKey {
         /// The name of the right one.
@@ -82,7 +83,7 @@ pub enum BackupError {
     },
     /// Its end is missing.
     #[error(
-        "the backup is cut short: it has {found} of {needed} bytes; use another copy of it, or another one"
+        "the backup is truncated: it has {found} of {needed} bytes; use another copy or another backup"
     )]
     CutShort {
         /// Bytes there are.
@@ -91,22 +92,22 @@ pub enum BackupError {
         needed: u64,
     },
     /// Something in it was changed.
-    #[error("the backup is damaged behind byte {0}: use another copy of it, or another one")]
+    #[error("the backup is corrupt after byte {0}: use another copy or another backup")]
     Damaged(u64),
     /// There is nothing to back up, or nothing in it.
-    #[error("there is no cluster in this state")]
+    #[error("the state contains no cluster")]
     NoCluster,
     /// The state can't be written.
-    #[error("the state can't be written down")]
+    #[error("cannot encode the state")]
     Encode(#[from] rmp_serde::encode::Error),
     /// The state can't be read.
-    #[error("the state in the backup can't be read")]
+    #[error("cannot decode the state in the backup")]
     Decode(#[from] rmp_serde::decode::Error),
     /// The state is not whole.
     #[error(transparent)]
     Image(#[from] StateSnapshotError),
     /// No random bytes.
-    #[error("the system gives no random bytes")]
+    #[error("cannot get random bytes from the system")]
     Random(#[from] getrandom::Error),
 }
 

@@ -18,7 +18,7 @@ const PAUSE: Duration = Duration::from_secs(60);
 enum WriteError {
     #[error(transparent)]
     Backup(#[from] BackupError),
-    #[error("cannot write into the folder of backups: {0}")]
+    #[error("cannot write to the backup directory: {0}")]
     Folder(#[from] io::Error),
     #[error("this manager is stopping")]
     Stopping,
@@ -36,7 +36,7 @@ pub async fn begin_always(store: &Store, clock: Clock) {
         {
             if let Err(error) = store.propose(begun).await {
                 // The cluster's settings may have changed at this moment.
-                warn!(%error, "a backup could not be begun: it is tried again");
+                warn!(%error, "cannot start a backup; retrying");
                 sleep(Duration::from_secs(1)).await;
                 continue;
             }
@@ -60,7 +60,7 @@ pub async fn write_always(store: Store, folder: Folder) {
             && let Some(at) = cluster.backups.last_at
         {
             if let Err(error) = write_once(state, &cluster, at, folder.clone()).await {
-                warn!(%error, folder = %folder.path().display(), "no backup was written: it is tried again in a minute");
+                warn!(%error, folder = %folder.path().display(), "cannot write a backup; retrying in a minute");
                 sleep(PAUSE).await;
                 continue;
             }
@@ -78,7 +78,7 @@ pub async fn write_last(state: State, now: Timestamp, folder: Folder) {
         return;
     };
     if let Err(error) = write_once(state, &cluster, backups::time_of_next(&cluster, now), folder).await {
-        warn!(%error, "no backup was written of what this manager knows");
+        warn!(%error, "cannot write a backup of this manager's state");
     }
 }
 

@@ -79,7 +79,7 @@ fn cluster_of(state: &State) -> Result<Arc<Cluster>, Status> {
     state
         .cluster()
         .cloned()
-        .ok_or_else(|| Status::unavailable("this manager does not know its cluster yet; try again"))
+        .ok_or_else(|| Status::unavailable("this manager has not loaded the cluster state yet; try again"))
 }
 
 #[tonic::async_trait]
@@ -96,7 +96,7 @@ impl backups_server::Backups for BackupsService {
         let file = tokio::task::spawn_blocking(move || seal(&state, &key, now)).await;
         let file = file.map_err(|_| Status::unavailable("this manager is stopping"))?;
         let file = file.map_err(|error: BackupError| Status::internal(error.to_string()))?;
-        info!(bytes = file.len(), "backup handed out");
+        info!(bytes = file.len(), "backup sent");
         let pieces: Vec<_> =
             file.chunks(PIECE_BYTES).map(|data| Ok(BackupPiece { data: data.to_vec() })).collect();
         Ok(Response::new(Box::pin(stream::iter(pieces))))

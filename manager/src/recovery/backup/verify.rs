@@ -46,7 +46,7 @@ pub enum VerifyError {
     #[error(transparent)]
     Backup(#[from] BackupError),
     /// There is no place to try it in.
-    #[error("cannot make the folder `{path}` to try the backup in")]
+    #[error("cannot create directory `{path}` to verify the backup in")]
     Folder {
         /// The folder.
         path: PathBuf,
@@ -55,19 +55,19 @@ pub enum VerifyError {
         source: io::Error,
     },
     /// The database can't be opened.
-    #[error("the backup can't be tried")]
+    #[error("cannot verify the backup")]
     Start(#[from] StartError),
     /// The database can't be written.
     #[error(transparent)]
     Refound(#[from] ForceNewClusterError),
     /// No certificates can be made with what is in it.
-    #[error("the certificate authority in the backup can't be used: {0}")]
+    #[error("the CA in the backup cannot be used: {0}")]
     Authority(String),
     /// No leader, or one that writes nothing.
-    #[error("a manager that has this backup does not work: {0}")]
+    #[error("a manager restored from this backup does not work: {0}")]
     Group(String),
     /// Something got lost on the way.
-    #[error("a manager that has this backup has another state than the backup")]
+    #[error("the state of a manager restored from this backup differs from the backup")]
     Differs,
 }
 
@@ -88,7 +88,7 @@ impl Scratch {
 impl Drop for Scratch {
     fn drop(&mut self) {
         if let Err(error) = std::fs::remove_dir_all(&self.0) {
-            tracing::warn!(path = %self.0.display(), %error, "a backup was tried here, and its folder can't be removed");
+            tracing::warn!(path = %self.0.display(), %error, "cannot remove the directory of a backup verification");
         }
     }
 }

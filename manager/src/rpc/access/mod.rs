@@ -58,7 +58,7 @@ pub fn may(who: Who, caller: CallerKind) -> bool {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NotForPerson {
     /// Others may.
-    #[error("{name} is {}, and this takes {}", level.with_article(), needed.with_article())]
+    #[error("{name} is {}, and this requires {}", level.with_article(), needed.with_article())]
     Level {
         /// The person.
         name: Name,
@@ -68,7 +68,7 @@ pub enum NotForPerson {
         needed: UserRole,
     },
     /// It concerns more than their stacks.
-    #[error("this concerns the whole cluster, and {name} has only some stacks of it")]
+    #[error("this affects the whole cluster, and {name} is limited to specific stacks")]
     Whole {
         /// The person.
         name: Name,

@@ -58,7 +58,7 @@ impl<D: Disk> Clearing<D> {
                     Ok(Ok(true)) => step = next_step(step, begun.elapsed()),
                     Ok(Ok(false)) | Err(_) => return,
                     // Whoever writes next has to deal with it.
-                    Ok(Err(error)) => return warn!(%error, "can't remove entries that the log has given up"),
+                    Ok(Err(error)) => return warn!(%error, "cannot remove purged Raft log entries"),
                 }
             }
         }));

@@ -141,7 +141,7 @@ impl<D> Drop for Worker<D> {
             if let Some(thread) = thread.take()
                 && thread.join().is_err()
             {
-                tracing::error!("the disk's thread has panicked");
+                tracing::error!("the disk thread panicked");
             }
         }
     }

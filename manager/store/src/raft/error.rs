@@ -19,8 +19,8 @@ pub enum RaftStoreError {
     },
     /// A record on disk cannot be decoded.
     #[error(
-        "cannot decode {what} from the database: it is damaged or from a newer version; move the data \
-         directory away and let this node join again"
+        "cannot decode {what} from the database: it is corrupt or from a newer version; move the data \
+         directory away and join this node again"
     )]
     Decode {
         /// The kind of record.
@@ -30,8 +30,8 @@ pub enum RaftStoreError {
     },
     /// An entry of the log cannot be decoded.
     #[error(
-        "cannot decode log entry {index} from the database: it is damaged or from a newer version; move \
-         the data directory away and let this node join again"
+        "cannot decode log entry {index} from the database: it is corrupt or from a newer version; move \
+         the data directory away and join this node again"
     )]
     DecodeEntry {
         /// The entry's index.
@@ -40,7 +40,7 @@ pub enum RaftStoreError {
         source: rmp_serde::decode::Error,
     },
     /// An entry does not follow the one before it, so the log would have a hole.
-    #[error("log entry {index} does not follow the last one, {last}: raft must send what is between first")]
+    #[error("log entry {index} does not follow the last one, {last}: Raft must send the missing entries first")]
     Gap {
         /// The last index in the log.
         last: u64,
@@ -48,7 +48,7 @@ pub enum RaftStoreError {
         index: u64,
     },
     /// A record on disk is not where, or not as long, as it should be.
-    #[error("{what} on disk is damaged; move the data directory away and let this node join again")]
+    #[error("{what} on disk is corrupt; move the data directory away and join this node again")]
     Damaged {
         /// The kind of record.
         what: &'static str,

@@ -99,7 +99,7 @@ impl<C: RaftTypeConfig, D: Disk> SnapshotStore<C, D> {
         if let Some(number) = saved?
             && let Err(error) = self.remove(KeyRange::until(part_key(number, 0))).await
         {
-            tracing::warn!(%error, "the snapshot before this one is removed along with the next");
+            tracing::warn!(%error, "cannot remove the previous snapshot; retrying with the next one");
         }
         Ok(())
     }

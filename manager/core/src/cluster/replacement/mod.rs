@@ -116,7 +116,7 @@ impl<'a> View<'a> {
         let successor = self.successor(lost)?;
         let replaces = Replacement { manager: lost.id, since: self.now, in_vain: false };
         let message = format!(
-            "became a manager in the place of {}, which was down for {:?}",
+            "promoted to replace manager {}, which was down for {:?}",
             name_of(lost),
             self.after
         );
@@ -136,7 +136,7 @@ impl<'a> View<'a> {
         // People may have let the lost one go themselves.
         let Some(lost) = lost else { return self.change(successor, Role::Manager, None, message) };
         if !self.is_missed(lost) {
-            let message = format!("is not needed in the place of {} any more", name_of(lost));
+            let message = format!("no longer needed to replace manager {}", name_of(lost));
             return self.change(successor, Role::Worker, None, message);
         }
         if successor.manager.is_some() {
@@ -148,7 +148,8 @@ impl<'a> View<'a> {
             return None;
         }
         let message = format!(
-            "could not take the place of {}: it was not in the managers' group after {ENTRY_TIME_MAX:?}. Its log says why",
+            "failed to replace manager {}: did not join the Raft membership within {ENTRY_TIME_MAX:?}; \
+             see its log",
             name_of(lost)
         );
         self.change(successor, Role::Worker, in_vain(self.now), message)
@@ -157,7 +158,7 @@ impl<'a> View<'a> {
     /// Makes the lost manager a worker in whose place its successor comes.
     fn let_go(&self, lost: &Node, successor: &Node) -> Option<Transaction> {
         let message =
-            format!("was down for {:?}, so {} became a manager in its place", self.after, name_of(successor));
+            format!("was down for {:?}, so {} was promoted to replace it", self.after, name_of(successor));
         let mut transaction = self.change(lost, Role::Worker, lost.replaces, message)?;
         let arrived = self.change(successor, Role::Manager, None, successor.status.message.clone())?;
         transaction.expect.extend(arrived.expect);

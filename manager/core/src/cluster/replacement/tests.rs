@@ -55,8 +55,8 @@ fn an_eligible_worker_takes_the_place_of_a_manager_that_is_down_for_long() {
     assert_eq!(managers(&harness), [1, 2, 3, 5], "the lost one stays until the group has its successor");
     group_follows(&mut harness);
     assert_eq!(managers(&harness), [1, 2, 5]);
-    assert_eq!(message(&harness, ids[2]), "was down for 600s, so node-5 became a manager in its place");
-    assert_eq!(message(&harness, ids[4]), "became a manager in the place of node-3, which was down for 600s");
+    assert_eq!(message(&harness, ids[2]), "was down for 600s, so node-5 was promoted to replace it");
+    assert_eq!(message(&harness, ids[4]), "promoted to replace manager node-3, which was down for 600s");
 }
 
 #[test]
@@ -68,7 +68,7 @@ fn the_lost_manager_has_no_vote_beside_its_successor() {
     let room = make_room(&harness).expect("the successor has the whole log");
     harness.apply(&room);
     assert_eq!(managers(&harness), [1, 2, 4]);
-    assert_eq!(message(&harness, ids[2]), "was down for 600s, so node-4 became a manager in its place");
+    assert_eq!(message(&harness, ids[2]), "was down for 600s, so node-4 was promoted to replace it");
     assert_eq!(make_room(&harness), None, "it is a manager like any other");
 }
 
@@ -80,7 +80,7 @@ fn a_successor_that_does_not_get_into_the_group_gives_way_to_the_next_one() {
     assert_eq!(managers(&harness), [1, 2, 3, 4]);
     harness.run_for(ENTRY_TIME_MAX + LOOK_AGAIN);
     assert_eq!(managers(&harness), [1, 2, 3, 5]);
-    assert!(message(&harness, ids[3]).starts_with("could not take the place of node-3"));
+    assert!(message(&harness, ids[3]).starts_with("failed to replace manager node-3"));
     // Neither is tried again and again.
     harness.run_for(ENTRY_TIME_MAX + LOOK_AGAIN);
     assert_eq!(managers(&harness), [1, 2, 3]);
@@ -99,7 +99,7 @@ fn a_successor_is_not_needed_if_the_lost_manager_is_back_before_it_is_in_the_gro
     harness.offline.clear();
     harness.run_for(LOOK_AGAIN);
     assert_eq!(managers(&harness), [1, 2, 3]);
-    assert_eq!(message(&harness, ids[3]), "is not needed in the place of node-3 any more");
+    assert_eq!(message(&harness, ids[3]), "no longer needed to replace manager node-3");
 }
 
 #[test]

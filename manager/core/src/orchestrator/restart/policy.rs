@@ -60,7 +60,7 @@ pub(in crate::orchestrator) fn judge(
             false => format!(" within {:?}", policy.window),
         };
         return give_up(&format!(
-            "it was restarted {} times{window}, which is the most allowed",
+            "it was restarted {} times{window}, which is the limit",
             attempts.len()
         ));
     }
@@ -200,7 +200,7 @@ mod tests {
         let (_, kept) = restarted(judge(&policy, &history(&[at(61), at(30)]), &failed, NOW));
         assert_eq!(kept.attempts, [at(30), NOW]);
         let said = reason(judge(&policy, &history(&[at(59), at(30)]), &failed, NOW));
-        assert_eq!(said, "it was restarted 2 times within 60s, which is the most allowed");
+        assert_eq!(said, "it was restarted 2 times within 60s, which is the limit");
     }
 
     #[test]

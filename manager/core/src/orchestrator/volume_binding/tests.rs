@@ -115,7 +115,7 @@ fn a_task_waits_for_a_node_that_is_drained_and_says_so() {
         assert_eq!(
             waiting(&harness, db).unwrap(),
             format!(
-                "can't return to its data (volume data-1 on node {name}): drained; to start it elsewhere without the data: shoal \
+                "cannot return to its data (volume data-1 on node {name}): drained; to start it elsewhere without the data: shoal \
                  service leave-data db.1"
             )
         );
@@ -146,7 +146,7 @@ fn a_new_service_waits_until_a_removed_one_of_its_name_has_let_its_data_go() {
     let new = harness.create(service("db").volume("data"));
     (0..3).for_each(|_| drop(harness.pass()));
     let said = waiting(&harness, new).unwrap();
-    assert!(said.contains("the task before it has not ended there"), "{said}");
+    assert!(said.contains("the previous task has not stopped there"), "{said}");
     harness.report(&before, TaskState::Shutdown);
     harness.settle();
     assert_eq!((place(&harness, new), waiting(&harness, new)), (home, None));
@@ -184,7 +184,7 @@ fn a_node_that_comes_back_with_the_old_task_gets_the_new_one_when_that_has_ended
     harness.offline.remove(&home);
     harness.pass();
     let said = waiting(&harness, db).unwrap();
-    assert!(said.contains("the task before it has not ended there"), "{said}");
+    assert!(said.contains("the previous task has not stopped there"), "{said}");
     harness.report(&old, TaskState::Shutdown);
     harness.pass();
     assert_eq!(place(&harness, db), home);
@@ -256,7 +256,7 @@ fn data_from_before_all_managers_knew_of_homes_is_found() {
     harness.edit_cluster(|cluster| cluster.feature_level = HOMES_LEVEL);
     harness.settle();
     assert_eq!(slots(&harness), 1);
-    assert!(waiting(&harness, db).unwrap().starts_with("can't return to its data"));
+    assert!(waiting(&harness, db).unwrap().starts_with("cannot return to its data"));
 }
 
 #[test]

@@ -111,7 +111,7 @@ fn what_comes_free_is_kept_for_who_waits_for_it() {
     let db = harness.create(service("db").memory(3 * GIB).priority(5));
     harness.pass();
     let waits = &harness.live(db)[0].status;
-    assert_eq!(waits.message, "waits for room on node node-1, where other tasks are being stopped");
+    assert_eq!(waits.message, "waiting for capacity on node node-1, where other tasks are being stopped");
     // There is a GiB free, which two others would like to have.
     let small = harness.create(service("small").replicas(2).memory(GIB));
     harness.pass();

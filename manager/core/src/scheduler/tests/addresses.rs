@@ -59,7 +59,7 @@ fn a_node_that_would_have_to_be_taken_in_does_not_fit_if_one_address_is_left() {
     harness.settle();
     assert_eq!(
         said(&harness, "other"),
-        "no suitable node (0 of 2 nodes: 1 lacks node.hostname==node-2; 1 takes no part in network tiny, which has only 1 free address left)"
+        "no suitable node (0 of 2 nodes: 1 lacks node.hostname==node-2; 1 has no address in network tiny, which has only 1 free address left)"
     );
 }
 

@@ -159,10 +159,10 @@ fn each_reason_has_its_words() {
         "no suitable node (0 of 7 nodes: 2 have port 80/tcp in use; 1 down; 1 not registered yet; 1 drained; 1 paused; 1 excluded by node.hostname!=node-6)"
     );
     placed(&mut harness, service("one").constraint(&at(5)).max_per_node(1).replicas(2));
-    assert!(said(&harness, "one").ends_with("1 has the most replicas allowed per node, 1)"));
+    assert!(said(&harness, "one").ends_with("1 has the maximum replicas per node, 1)"));
     let cpus = |spec: ServiceBuilder| spec.constraint(&at(5)).cpus(4500);
     placed(&mut harness, cpus(service("busy")));
-    assert!(said(&harness, "busy").ends_with("1 out of cpus (needs 4.5, most free 4))"));
+    assert!(said(&harness, "busy").ends_with("1 out of CPUs (needs 4.5, most free 4))"));
 }
 
 #[test]
@@ -189,7 +189,7 @@ fn a_global_task_waits_for_room_on_its_own_node() {
     placed(&mut harness, service("agent").global().memory(2 * GIB));
     assert_eq!(
         said(&harness, "agent"),
-        "no room on its node node-2: out of memory (needs 2 GiB, largest free 1 GiB)"
+        "no capacity on its node node-2: out of memory (needs 2 GiB, largest free 1 GiB)"
     );
 }
 
@@ -284,7 +284,7 @@ fn a_node_without_a_session_gets_no_new_tasks() {
     harness.contact(node).connected = false;
     harness.offline.insert(node);
     placed(&mut harness, service("web"));
-    assert_eq!(said(&harness, "web"), "no suitable node (0 of 1 node: 1 not connected just now)");
+    assert_eq!(said(&harness, "web"), "no suitable node (0 of 1 node: 1 disconnected)");
 }
 
 #[test]
@@ -299,7 +299,7 @@ fn a_node_short_of_disk_space_keeps_its_tasks_and_gets_others_once_there_is_room
     full(&mut harness, "/data is 96 % full");
     placed(&mut harness, service("db"));
     harness.settle();
-    assert_eq!(said(&harness, "db"), "no suitable node (0 of 1 node: 1 out of room (/data is 96 % full))");
+    assert_eq!(said(&harness, "db"), "no suitable node (0 of 1 node: 1 under disk pressure (/data is 96 % full))");
     assert_eq!(harness.states(web), [TaskState::Running]);
     full(&mut harness, "");
     harness.settle();
@@ -357,7 +357,7 @@ fn a_task_goes_where_the_plugin_of_its_volume_is() {
     assert_eq!(placed(&mut harness, web), BTreeMap::from([(2, 2)]));
     assert_eq!(placed(&mut harness, service("db").mount(of("rexray"))), BTreeMap::new());
     let expected =
-        "no suitable node (0 of 3 nodes: 3 lack volume plugin rexray, which would have to run there)";
+        "no suitable node (0 of 3 nodes: 3 lack volume plugin rexray, which must be running there)";
     assert_eq!(said(&harness, "db"), expected);
 }
 

@@ -71,8 +71,8 @@ fn anti_affinity_holds_both_ways() {
     placed(&mut harness, late);
     assert_eq!(
         said(&harness, "late"),
-        "no suitable node (0 of 6 nodes: 5 lack node.hostname==node-6; 1 has a task of service quiet, which is \
-         to be apart from this one (--anti-affinity))"
+        "no suitable node (0 of 6 nodes: 5 lack node.hostname==node-6; 1 has a task of service quiet, whose \
+         --anti-affinity excludes this service)"
     );
 }
 
@@ -83,7 +83,7 @@ fn no_label_value_has_more_tasks_than_are_allowed() {
     assert_eq!(counts, (1..=6).map(|n| (n, 1)).collect::<BTreeMap<_, _>>());
     assert_eq!(
         said(&harness, "web"),
-        "no suitable node (0 of 6 nodes: 6 have the most replicas allowed per node.labels.rack, 2)"
+        "no suitable node (0 of 6 nodes: 6 have the maximum replicas per node.labels.rack, 2)"
     );
 }
 
@@ -97,8 +97,8 @@ fn an_update_that_finds_no_place_beside_the_old_tasks_names_the_way_out() {
     harness.run_for(Duration::from_secs(1));
     assert_eq!(
         said(&harness, "web"),
-        "no suitable node (0 of 2 nodes: 2 have a task of service==web, which is to be avoided (updates need no \
-         further place with --update-order stop-first))"
+        "no suitable node (0 of 2 nodes: 2 have a task of service==web, excluded by anti-affinity (updates need no \
+         spare capacity with --update-order stop-first))"
     );
 }
 

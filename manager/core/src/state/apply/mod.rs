@@ -28,7 +28,7 @@ pub struct Applied {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
 pub enum Refusal {
     /// An object changed after the transaction was decided.
-    #[error("{object:?} has changed meanwhile: version {found} instead of {expected}")]
+    #[error("{object:?} was modified concurrently: version {found} instead of {expected}")]
     Stale {
         /// The object.
         object: ObjectId,
@@ -41,7 +41,7 @@ pub enum Refusal {
     #[error("name `{0}` is already in use")]
     NameTaken(String),
     /// Another service publishes a port that one of the two would have on every node.
-    #[error("port {port} is taken by service `{holder}`")]
+    #[error("port {port} is in use by service `{holder}`")]
     PortTaken {
         /// The port.
         port: PortNumber,
@@ -55,13 +55,13 @@ pub enum Refusal {
     #[error("{0:?} does not exist")]
     NotFound(ObjectId),
     /// An id that was just drawn is taken already.
-    #[error("{0:?} exists already")]
+    #[error("{0:?} already exists")]
     Exists(ObjectId),
     /// A network that was made at the same time has the same name, number or addresses.
-    #[error("network {0} has the same name, number or addresses")]
+    #[error("network {0} has the same name, VNI or subnet")]
     NetworkClash(NetworkId),
     /// Somebody else holds a number of a network.
-    #[error("number {number} of network {network} is held by {holder}")]
+    #[error("host index {number} of network {network} is held by {holder}")]
     NumberTaken {
         /// The network.
         network: NetworkId,
@@ -71,7 +71,7 @@ pub enum Refusal {
         holder: IpamOwner,
     },
     /// A number that no one can hold.
-    #[error("network {network} has no number {number} to give out")]
+    #[error("host index {number} of network {network} cannot be allocated")]
     NoSuchNumber {
         /// The network.
         network: NetworkId,
@@ -79,7 +79,7 @@ pub enum Refusal {
         number: u32,
     },
     /// A block of a network is another node's, or lies outside of it.
-    #[error("block {block} of network {network} can't be leased")]
+    #[error("block {block} of network {network} cannot be leased")]
     BlockTaken {
         /// The network.
         network: NetworkId,

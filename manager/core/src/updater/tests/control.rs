@@ -18,7 +18,7 @@ fn a_paused_update_begins_no_slot_and_goes_on_when_resumed() {
     harness.run_for(Duration::from_secs(3600));
     assert_eq!(images(&harness, id), "app:1 x3, app:2 x1");
     let paused = rollout(&harness, id);
-    assert_eq!((paused.state, paused.message.as_str()), (RolloutState::Paused, "update paused as asked for"));
+    assert_eq!((paused.state, paused.message.as_str()), (RolloutState::Paused, "update paused by request"));
     harness.control(id, Control::Resume).unwrap();
     harness.settle();
     assert_eq!((images(&harness, id).as_str(), rollout(&harness, id).counts.done), ("app:2 x4", 4));
@@ -33,7 +33,7 @@ fn a_cancelled_update_goes_back_and_leaves_nothing_to_go_back_to() {
     harness.settle();
     assert_eq!(images(&harness, id), "app:1 x4");
     let told = rollout(&harness, id).message;
-    assert_eq!(told, "rollback completed; update cancelled as asked for");
+    assert_eq!(told, "rollback completed; update canceled by request");
     assert!(harness.service(id).previous.is_none());
 }
 
@@ -44,7 +44,7 @@ fn what_makes_no_sense_is_refused_with_what_to_do() {
         |harness: &mut crate::testing::TestHarness, control| harness.control(id, control).unwrap_err();
     for control in [Control::Pause, Control::Resume, Control::Promote, Control::Cancel] {
         let says = refusal(&mut harness, control);
-        assert!(says.contains("neither being updated nor rolled back"), "{says}");
+        assert!(says.contains("has no update or rollback in progress"), "{says}");
     }
     harness.update_image(id, "app:2");
     harness.pass();
@@ -52,9 +52,9 @@ fn what_makes_no_sense_is_refused_with_what_to_do() {
         assert!(refusal(&mut harness, control).contains(says));
     }
     harness.control(id, Control::Pause).unwrap();
-    assert!(refusal(&mut harness, Control::Pause).contains("paused already"));
+    assert!(refusal(&mut harness, Control::Pause).contains("already paused"));
     harness.rollback(id);
-    assert!(refusal(&mut harness, Control::Cancel).contains("goes back already"));
+    assert!(refusal(&mut harness, Control::Cancel).contains("already rolling back"));
 }
 
 #[test]
@@ -85,10 +85,10 @@ fn a_service_goes_back_to_any_revision_that_is_kept_and_keeps_its_size() {
     let refused = harness.go_back(id, GoBack { to: Some(99), with_replicas: false }).unwrap_err();
     assert_eq!(
         refused,
-        "service `web` has no revision 99: those before the present one are 1, 2, 3, 4, 5, 6"
+        "service `web` has no revision 99: earlier revisions are 1, 2, 3, 4, 5, 6"
     );
     let refused = harness.go_back(id, GoBack { to: Some(7), with_replicas: false }).unwrap_err();
-    assert_eq!(refused, "service `web` has revision 7 already");
+    assert_eq!(refused, "service `web` is already at revision 7");
 }
 
 #[test]

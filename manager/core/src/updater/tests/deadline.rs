@@ -42,7 +42,7 @@ fn the_message_says_which_task_waited_for_what() {
     harness.update(id, needs_too_much);
     harness.settle();
     let message = rollout(&harness, id).message;
-    assert!(message.contains("of slot 1, which does not run after 300s: no suitable node"), "{message}");
+    assert!(message.contains("of slot 1, which is not running after 300s: no suitable node"), "{message}");
 }
 
 #[test]

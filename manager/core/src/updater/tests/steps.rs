@@ -72,7 +72,7 @@ fn what_a_rollout_waits_for_is_told() {
     let message = rollout(&harness, id).message;
     assert_eq!(
         message,
-        "update in progress: 0 of 4 slots done; slot 1 waits: no suitable node (0 of 3 nodes: 3 out of memory (needs 16 GiB, largest free 8 GiB))"
+        "update in progress: 0 of 4 slots done; slot 1 is waiting: no suitable node (0 of 3 nodes: 3 out of memory (needs 16 GiB, largest free 8 GiB))"
     );
     assert_eq!(images(&harness, id), "app:1 x4");
 }
@@ -86,7 +86,7 @@ fn a_global_service_is_updated_node_by_node_and_paused_ones_follow() {
     harness.settle();
     assert_eq!(images(&harness, id), "app:1 x1, app:2 x2");
     let (state, message) = (rollout(&harness, id).state, rollout(&harness, id).message);
-    let expected = "update completed; 1 more follow when their nodes take tasks again";
+    let expected = "update completed; 1 more will be updated when their nodes are available again";
     assert_eq!((state, message.as_str()), (RolloutState::Completed, expected));
     harness.edit_node(paused, |node| node.spec.availability = Availability::Active);
     harness.settle();

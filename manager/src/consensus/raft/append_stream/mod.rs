@@ -50,7 +50,7 @@ impl AppendStream {
         longest: Duration,
     ) -> Result<RaftMessage, Status> {
         let kept = mem::take(&mut *self.kept());
-        let late = |_| Status::deadline_exceeded(format!("no answer within {longest:?}"));
+        let late = |_| Status::deadline_exceeded(format!("no response within {longest:?}"));
         let is_small = message.payload.len() <= SHARED_BYTES_MAX;
         let kept = match kept {
             Kept::Answered if is_small => timeout(longest, open(&mut client)).await.map_err(late)??,
@@ -88,7 +88,7 @@ impl Call {
     async fn ask(&mut self, message: RaftMessage) -> Result<RaftMessage, Status> {
         // If the call has ended, its answers say why.
         let _ = self.messages.send(message).await;
-        self.answers.message().await?.ok_or_else(|| Status::aborted("the manager has ended the call"))
+        self.answers.message().await?.ok_or_else(|| Status::aborted("the manager closed the stream"))
     }
 }
 
