@@ -50,9 +50,7 @@ pub enum LinkError {
         source: io::Error,
     },
     /// A link that has to be there is not.
-    #[error(
-        "link `{link}` not found in namespace `{namespace}`: run `shoal up` again to recreate it"
-    )]
+    #[error("link `{link}` not found in namespace `{namespace}`: run `shoal up` again to recreate it")]
     Missing {
         /// The link.
         link: String,

@@ -77,7 +77,9 @@ pub enum OptionsError {
         want: u8,
     },
     /// Another network than the one the nodes know each other in.
-    #[error("the cluster's subnet is {have} and cannot be changed to {want}: run `shoal down` and start over")]
+    #[error(
+        "the cluster's subnet is {have} and cannot be changed to {want}: run `shoal down` and start over"
+    )]
     Subnet {
         /// The network.
         have: Subnet,

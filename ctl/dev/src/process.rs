@@ -45,7 +45,9 @@ pub enum ProcessError {
         source: io::Error,
     },
     /// Processes were killed and do not end, as when a disk hangs.
-    #[error("processes {0:?} were killed but have not exited: see /proc/PID/stack for where they are blocked")]
+    #[error(
+        "processes {0:?} were killed but have not exited: see /proc/PID/stack for where they are blocked"
+    )]
     StillAlive(Vec<i32>),
 }
 

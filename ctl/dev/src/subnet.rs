@@ -19,9 +19,7 @@ pub struct Subnet([u8; 3]);
 
 /// Says why a text is not a subnet.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error(
-    "invalid development cluster subnet `{0}`: expected an IPv4 /24, such as 10.88.0.0/24"
-)]
+#[error("invalid development cluster subnet `{0}`: expected an IPv4 /24, such as 10.88.0.0/24")]
 pub struct SubnetError(String);
 
 impl Default for Subnet {

@@ -200,9 +200,8 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
             let is_cut = contact.via.is_some_and(|via| via != node.id && liveness.late.contains(&via));
             if heard + silence <= now && is_cut {
                 let grace = grace(period);
-                let why = format!(
-                    "no heartbeat for {grace:?} from it or from the manager it was connected to"
-                );
+                let why =
+                    format!("no heartbeat for {grace:?} from it or from the manager it was connected to");
                 // The manager may answer again before that, and the node not.
                 ((now + period).min(heard + grace), why)
             } else {
@@ -313,9 +312,7 @@ mod tests {
         let (mut harness, node) = harness();
         assert_eq!(after(&mut harness, node, 3 * PERIOD_MS - 1), NodeState::Ready);
         assert_eq!(after(&mut harness, node, 1), NodeState::Down);
-        assert!(
-            harness.state.node(node).unwrap().status.message.contains("no heartbeat for 3s")
-        );
+        assert!(harness.state.node(node).unwrap().status.message.contains("no heartbeat for 3s"));
     }
 
     #[test]

@@ -75,10 +75,7 @@ fn check(cert: &X509Certificate<'_>, now: SystemTime, problems: &mut Problems) {
         }
     };
     let constraints = cert.basic_constraints().ok().flatten();
-    refuse(
-        !constraints.is_some_and(|found| found.value.ca),
-        "is not a CA certificate: it must have CA:TRUE",
-    );
+    refuse(!constraints.is_some_and(|found| found.value.ca), "is not a CA certificate: it must have CA:TRUE");
     let usage = cert.key_usage().ok().flatten();
     refuse(
         usage.is_some_and(|usage| !usage.value.key_cert_sign()),
@@ -244,7 +241,9 @@ mod tests {
         let mut cas = [ca(""), ca(&format!("subject=x\n{}", root.cert_pem))];
         settle_roots(&mut cas, Some(&root)).unwrap();
         assert!(cas.iter().all(|ca| ca.root_pem == root.cert_pem));
-        assert!(settle_roots(&mut [ca("")], None).unwrap_err().to_string().contains("cacert=FILE is required"));
+        assert!(
+            settle_roots(&mut [ca("")], None).unwrap_err().to_string().contains("cacert=FILE is required")
+        );
         assert!(settle_roots(&mut [ca("nothing")], Some(&root)).is_err());
     }
 }

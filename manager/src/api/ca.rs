@@ -48,10 +48,9 @@ impl CaService {
 
     fn cluster(&self) -> Result<Arc<Cluster>, Status> {
         let state = self.store.snapshot();
-        state
-            .cluster()
-            .cloned()
-            .ok_or_else(|| Status::unavailable("this manager has not loaded the cluster state yet; try again"))
+        state.cluster().cloned().ok_or_else(|| {
+            Status::unavailable("this manager has not loaded the cluster state yet; try again")
+        })
     }
 
     async fn sign(

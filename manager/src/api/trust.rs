@@ -160,11 +160,7 @@ impl trust_server::Trust for TrustService {
                     return Ok(answer);
                 }
                 Ok(_) => {
-                    info!(
-                        is_brought = brought.is_some(),
-                        deadline = deadline.0,
-                        "root CA rotation started"
-                    );
+                    info!(is_brought = brought.is_some(), deadline = deadline.0, "root CA rotation started");
                     return Ok(answer);
                 }
                 Err(ProposeError::Refused(Refusal::Stale { .. })) => {}

@@ -61,7 +61,11 @@ impl access_server::Access for UsersService {
 
     async fn certify(&self, request: Request<CertifyRequest>) -> Result<Response<CertifyResponse>, Status> {
         let author = author_of(&request)?;
-        let nobody = || Status::failed_precondition("only users can request a certificate: authenticate with a user token");
+        let nobody = || {
+            Status::failed_precondition(
+                "only users can request a certificate: authenticate with a user token",
+            )
+        };
         let person = author.person.as_ref().ok_or_else(nobody)?;
         let (_, cluster) = self.state().await?;
         let life = cluster.spec.cert_expiry;

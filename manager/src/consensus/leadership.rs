@@ -193,10 +193,9 @@ impl Leadership {
         {
             return Ok(channel.clone());
         }
-        let channel = self
-            .dial
-            .channel(member)
-            .map_err(|error| Status::unavailable(format!("cannot connect to the cluster's leader: {error}")))?;
+        let channel = self.dial.channel(member).map_err(|error| {
+            Status::unavailable(format!("cannot connect to the cluster's leader: {error}"))
+        })?;
         *kept = Some((member.clone(), channel.clone()));
         Ok(channel)
     }

@@ -24,11 +24,7 @@ impl Room {
 
     /// Takes more of it; nobody waits, as those who have some of it may be waiting too.
     fn take(&self, bytes: usize, held: &mut Held) -> Result<(), Status> {
-        let full = || {
-            Status::resource_exhausted(
-                "too many large requests are in progress: try again later",
-            )
-        };
+        let full = || Status::resource_exhausted("too many large requests are in progress: try again later");
         let more =
             u32::try_from(bytes).ok().and_then(|bytes| self.0.clone().try_acquire_many_owned(bytes).ok());
         let more = more.ok_or_else(full)?;
@@ -48,11 +44,14 @@ pub(crate) async fn read_whole(
 ) -> Result<(Bytes, Held), Status> {
     let (mut all, mut held) = (BytesMut::new(), None);
     while let Some(frame) = body.frame().await {
-        let frame = frame
-            .map_err(|error| Status::cancelled(format!("cannot read the request body: {error}")))?;
+        let frame =
+            frame.map_err(|error| Status::cancelled(format!("cannot read the request body: {error}")))?;
         let Ok(data) = frame.into_data() else { continue };
         if all.len() + data.len() > bytes_max {
-            return Err(Status::out_of_range(format!("the request exceeds the limit of {} KiB", bytes_max >> 10)));
+            return Err(Status::out_of_range(format!(
+                "the request exceeds the limit of {} KiB",
+                bytes_max >> 10
+            )));
         }
         if let Some(room) = room {
             room.take(data.len(), &mut held)?;
@@ -87,6 +86,9 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_is_too_long_is_not_read_to_its_end() {
         let refused = read_whole(body((2 << 10) + 1), 2 << 10, None).await.unwrap_err();
-        assert_eq!((refused.code(), refused.message()), (Code::OutOfRange, "the request exceeds the limit of 2 KiB"));
+        assert_eq!(
+            (refused.code(), refused.message()),
+            (Code::OutOfRange, "the request exceeds the limit of 2 KiB")
+        );
     }
 }

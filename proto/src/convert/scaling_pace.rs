@@ -66,7 +66,9 @@ fn step(wire: wire::ScalingStep) -> Result<ScalingStep, String> {
         (tasks @ 1.., 0) => StepSize::Tasks(tasks),
         (0, percent @ 1..) => StepSize::Percent(percent),
         _ => {
-            return Err("a step must be a number of tasks, such as 4, or a percentage, such as 50%".to_owned());
+            return Err(
+                "a step must be a number of tasks, such as 4, or a percentage, such as 50%".to_owned()
+            );
         }
     };
     let period = match wire.period_ms {

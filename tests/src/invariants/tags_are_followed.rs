@@ -25,7 +25,7 @@ pub(super) fn check(world: &World) -> Kept {
             Some(RolloutState::Paused | RolloutState::RollbackPaused | RolloutState::Held) => true,
             Some(RolloutState::Completed | RolloutState::RolledBack) | None => {
                 let is_rejected = watch.is_some_and(|it| it.rejected.iter().any(|known| known == newest));
-                is_rejected || waits.contains("can't be taken")
+                is_rejected || waits.contains("cannot update to the newer image")
             }
         };
         let is_told = !waits.is_empty() || rollout.is_some_and(RolloutState::in_progress);

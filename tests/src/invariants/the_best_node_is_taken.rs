@@ -17,7 +17,7 @@ use proto::model::{Node, SlotKey, Task, TaskState};
 
 /// Whether a leader that decides this keeps room for somebody.
 pub(super) fn keeps_room(state: &State, decision: &Decision) -> bool {
-    let is_kept = |message: &str| message.starts_with("waits for room");
+    let is_kept = |message: &str| message.starts_with("waiting for capacity");
     let mut changes = decision.transactions.iter().flat_map(|transaction| &transaction.changes);
     state.tasks_unplaced().any(|task| is_kept(&task.status.message))
         || changes.any(|it| matches!(it, Change::SetPending { message, .. } if is_kept(message)))

@@ -44,8 +44,8 @@ fn tasks_keep_together_and_apart_and_leave_tainted_nodes() -> Result<()> {
     ensure!(nodes_of(&cluster, "lone", 3)? == ["m1", "w1", "w2"]);
     ensure!(nodes_of(&cluster, "few", 2)?[1] == "w2");
     ensure!(nodes_of(&cluster, "soft", 1)? == ["w2"]);
-    waits(&cluster, "lone", "3 have a task of service==lone, which is to be avoided")?;
-    waits(&cluster, "few", "3 have the most replicas allowed per node.labels.rack, 1")?;
+    waits(&cluster, "lone", "3 have a task of service==lone, excluded by anti-affinity")?;
+    waits(&cluster, "few", "3 have the maximum replicas per node.labels.rack, 1")?;
     let explained = cluster.shoal(&["service", "explain", "soft"])?;
     ensure!(explained.contains("not preferred: lacks node.labels.rack==b (weight 50)"), "{explained}");
     let shown = cluster.shoal(&["service", "inspect", "--pretty", "few"])?;

@@ -99,8 +99,8 @@ fn what_a_container_can_not_be_in_is_said_and_a_node_that_is_cut_off_starts_none
     let refused: [(&[&str], &str); 5] = [
         (&["--network", "closed"], "create the network with --attachable"),
         (&["--network", "nowhere"], "network `nowhere` was not found"),
-        (&["--network", "back", "--network-alias", "web"], "leads to service `web`"),
-        (&["--network", "back", "--name", "web"], "leads to service `web`"),
+        (&["--network", "back", "--network-alias", "web"], "resolves to service `web`"),
+        (&["--network", "back", "--name", "web"], "resolves to service `web`"),
         (&["--network-alias", "db"], "--network-alias"),
     ];
     for (options, says) in refused {

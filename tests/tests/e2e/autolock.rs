@@ -78,7 +78,7 @@ fn a_restarted_manager_waits_for_its_key_and_says_so() -> Result<()> {
     cluster.on(cluster.node("m3").start())?;
     wait_for_state(&cluster, "m3", "locked")?;
     let refused = unlock(&cluster, "m3", &second)?.context("the new key was taken")?;
-    ensure!(refused.contains("changed while it was off") && refused.contains(&name(&first)?), "{refused}");
+    ensure!(refused.contains("rotated while it was down") && refused.contains(&name(&first)?), "{refused}");
     ensure!(unlock(&cluster, "m3", &first)?.is_none());
     wait_for_lock(&cluster, "m3", &asks(&second)?, 1)?;
 
@@ -95,7 +95,7 @@ fn a_restarted_manager_waits_for_its_key_and_says_so() -> Result<()> {
     ensure!(cluster.ask_docker("m1", "GET /swarm/unlockkey", "")?.contains(&second));
 
     cluster.shoal(&["swarm", "update", "--autolock=false"])?;
-    wait_for_lock(&cluster, "m3", "asks for no unlock key", 1)?;
+    wait_for_lock(&cluster, "m3", "no unlock key is required", 1)?;
     restart(&cluster, "m3")?;
     wait_for_state(&cluster, "m3", "active")?;
     cluster.finish()
@@ -107,7 +107,7 @@ fn a_locked_manager_that_is_left_founds_the_cluster_anew_once_it_has_its_key() -
     cluster.shoal(&["network", "create", "kept"])?;
     cluster.shoal(&["swarm", "update", "--autolock"])?;
     let key = key(&cluster)?;
-    wait_for_lock(&cluster, "m1", "asks for the unlock key", 1)?;
+    wait_for_lock(&cluster, "m1", "the unlock key is required", 1)?;
     cluster.on(cluster.node("m2").kill())?;
     restart(&cluster, "m1")?;
     wait_for_state(&cluster, "m1", "locked")?;
@@ -136,7 +136,7 @@ fn a_cluster_that_is_founded_anew_is_locked_if_that_is_asked_for() -> Result<()>
     cluster.wait_until("docker's client founds it anew", SOON, || Ok(anew()?.starts_with("HTTP/1.1 200")))?;
     let first = key(&cluster)?;
     ensure!(cluster.ask_docker("m1", "GET /swarm/unlockkey", "")?.contains(&first));
-    wait_for_lock(&cluster, "m1", "asks for the unlock key", 1)?;
+    wait_for_lock(&cluster, "m1", "the unlock key is required", 1)?;
     restart(&cluster, "m1")?;
     wait_for_state(&cluster, "m1", "locked")?;
     ensure!(unlock(&cluster, "m1", &first)?.is_none());
@@ -191,7 +191,7 @@ fn no_secret_is_on_a_disk_in_a_log_or_in_a_backup() -> Result<()> {
     ] {
         planted.push(secret_part(&cluster.shoal(command)?)?);
     }
-    wait_for_lock(&cluster, "m1", "asks for the unlock key", 1)?;
+    wait_for_lock(&cluster, "m1", "the unlock key is required", 1)?;
     cluster.shoal(&["swarm", "backup", "create"])?;
     let membership = fs::read_to_string(cluster.node("m1").data_dir().join("identity/membership.json"))?;
     let id = membership.lines().find(|line| line.contains("cluster")).context("no cluster")?.to_owned();

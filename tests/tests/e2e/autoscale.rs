@@ -51,7 +51,7 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
     for (service, ..) in services {
         await_tasks(&cluster, service, 3)?;
         let said = explained(&cluster, service)?;
-        ensure!(said.contains(": tasks use "), "{said}");
+        ensure!(said.contains(": average usage "), "{said}");
         for (name, ..) in cluster.running(service)? {
             cluster.shoal(&["exec", &name, "touch", "/tmp/rest"])?;
         }
@@ -63,11 +63,11 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
     let refused = cluster.refused(&["service", "scale", "busy=2"])?;
     ensure!(refused.contains("shoal service autoscale busy --off"), "{refused}");
     let shown = cluster.shoal(&["service", "inspect", "--pretty", "full"])?;
-    ensure!(shown.contains("1 of 1 to 3") && shown.contains("(memory: tasks use "), "{shown}");
+    ensure!(shown.contains("1 of 1 to 3") && shown.contains("(memory: average usage "), "{shown}");
     let told = ["events", "--since", "1h", "--until", "0s", "--filter", "service=busy", "--format", "json"];
     let told = cluster.shoal(&told)?;
     ensure!(
-        told.contains(r#""replicas.new":"3""#) && told.contains(r#""reason":"cpu: tasks use "#),
+        told.contains(r#""replicas.new":"3""#) && told.contains(r#""reason":"cpu: average usage "#),
         "{told}"
     );
     cluster.shoal(&["service", "autoscale", "--off", "busy"])?;
@@ -76,7 +76,7 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
     for (options, says) in [
         ("--autoscale max=3,cpu=50", "give --reserve-cpu or --limit-cpu"),
         ("--autoscale max=3", "give cpu, memory, connections, query or a schedule"),
-        ("--name free --autoscale max=3,connections=50", "give --network or --publish"),
+        ("--name free --autoscale max=3,connections=50", "add --network or --publish"),
         ("--mode global --limit-cpu 1 --autoscale max=3,cpu=50", "only replicated services"),
     ] {
         let words = ["service", "create"].into_iter().chain(options.split(' ')).chain(["test:1"]);
@@ -128,7 +128,7 @@ fn a_service_grows_with_requests_over_one_connection_of_which_prometheus_tells()
     let by_query = ["--max", "3", "--query", PACKETS, "--url", &url, "--target", "2", "--down-window", "0s"];
     cluster.shoal(&[&["service", "autoscale", "-d"], &by_query[..], &["web"]].concat())?;
     cluster.wait_until("the managers are asked to log in", SOON, || {
-        Ok(explained(&cluster, "web")?.contains("answers 401 Unauthorized: give the login"))
+        Ok(explained(&cluster, "web")?.contains("returned 401 Unauthorized: provide credentials"))
     })?;
     cluster.shoal(&["service", "autoscale", "-d", "--login", LOGIN, "web"])?;
     // What is read of the service, and given back with a change, has no login in it.
@@ -150,7 +150,7 @@ fn a_service_grows_with_requests_over_one_connection_of_which_prometheus_tells()
         })
         .with_context(|| prometheus.log().unwrap_or_default())?;
     let said = explained(&cluster, "web")?;
-    ensure!(said.contains("query: ") && said.contains("2 for each task is aimed at"), "{said}");
+    ensure!(said.contains("query: ") && said.contains("target 2 per task"), "{said}");
     await_tasks(&cluster, "web", 1)?;
     drop(prometheus);
     cluster.finish()
@@ -178,7 +178,7 @@ fn a_service_grows_with_its_new_connections_at_whichever_node_they_begin() -> Re
             Ok(cluster.running("web")?.len() == 3)
         })?;
         let said = explained(&cluster, "web")?;
-        ensure!(said.contains("new ones a second, 1 for each task are aimed at"), "{said}");
+        ensure!(said.contains("new per second, target 1 per task"), "{said}");
         await_tasks(&cluster, "web", 1)?;
     }
     cluster.finish()

@@ -54,7 +54,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
         Ok(nodes(&cluster)?.contains(&"w1 Ready".to_owned()))
     })?;
     ensure!(cluster.processes("m1", "app")? == before, "the container was touched");
-    ensure_written_down(&cluster, "root Init the cluster, founded anew")?;
+    ensure_written_down(&cluster, "root Init the cluster, with --force-new-cluster")?;
     cluster.shoal(&["network", "create", "after"])?;
 
     // The others come back while it is away: they are a majority of the group that they know.
@@ -68,7 +68,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
     cluster.wait_until("they notice", SOON, || {
         let logs = log(&cluster, "m2")? + &log(&cluster, "m3")?;
         // Their managers find that out, or their agents are told first that they are workers.
-        Ok(logs.contains("the cluster was founded anew without this manager, which stops")
+        Ok(logs.contains("the cluster was recovered without this manager; stopping")
             || logs.contains("demoted to worker"))
     })?;
     cluster.wait_until("both are workers", SOON, || {
@@ -144,9 +144,7 @@ fn a_follower_that_went_on_alone_gives_way_to_a_later_founding() -> Result<()> {
         })?;
     }
     // Its agent knew of no other manager that could have told it.
-    ensure!(
-        log(&cluster, follower)?.contains("the cluster was founded anew without this manager, which stops")
-    );
+    ensure!(log(&cluster, follower)?.contains("the cluster was recovered without this manager; stopping"));
     let kept = cluster.shoal_on(follower, &["swarm", "backup", "ls", "-q"])?;
     ensure!(!kept.is_empty(), "what only the follower knew is not kept");
     ensure!(cluster.processes(leader, "app")? == before, "the container was touched");
@@ -209,7 +207,7 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
     let whole = fs::read(&backup)?;
     fs::write(path("cut"), &whole[..whole.len() - 1])?;
     let said = refused(&key, &path("cut"))?;
-    ensure!(said.contains("the backup is cut short"), "{said}");
+    ensure!(said.contains("the backup is truncated"), "{said}");
 
     // The machine has another network card now, which a real one announces.
     let flush = || Command::new("ip").args(["neigh", "flush", "all"]).status();

@@ -10,7 +10,7 @@ const DAY: Duration = Duration::from_secs(24 * 3600);
 const YEAR: Duration = Duration::from_secs(365 * 24 * 3600);
 
 /// What a manager's log says when it stands for election.
-const STANDING: &str = "standing for election";
+const STANDING: &str = "starting an election";
 
 /// What wrong clocks must not change: who leads, how often anybody stood for election, and the tasks that run.
 #[derive(Debug, PartialEq)]
@@ -93,13 +93,14 @@ fn a_node_whose_clock_is_wrong_is_told_so_when_it_joins() -> Result<()> {
     let token = cluster.shoal(&["swarm", "join-token", "-q", "worker"])?;
     let addr = format!("{}:2377", cluster.node("m1").addr());
     let join = ["swarm", "join", "--token", token.trim(), &addr];
-    for (wrong, said) in
-        [(Wrong::Behind(2 * DAY), "begins only in 47 hours"), (Wrong::Ahead(100 * DAY), "has been over for")]
-    {
+    for (wrong, said) in [
+        (Wrong::Behind(2 * DAY), "only becomes valid in 47 hours"),
+        (Wrong::Ahead(100 * DAY), "has been expired for"),
+    ] {
         cluster.set_clock("w1", Some(wrong))?;
         let refused = cluster.refused_on("w1", &join)?;
         ensure!(
-            refused.contains(said) && refused.contains("set the clock that is wrong"),
+            refused.contains(said) && refused.contains("correct the wrong clock"),
             "{wrong:?}: {refused}"
         );
     }

@@ -168,7 +168,7 @@ fn a_node_without_the_device_rejects_the_task_with_the_reason() -> Result<()> {
     cluster.shoal(&["service", "scale", "-q", "web=2"])?;
     ensure!(cluster.running("web")?.len() == 2);
     let refused = cluster.refused(&["service", "update", "--force", "web"])?;
-    ensure!(refused.contains("--device, --pid host: the cluster's settings do not allow this"), "{refused}");
+    ensure!(refused.contains("--device, --pid host: not allowed by the cluster settings"), "{refused}");
     cluster.finish()
 }
 

@@ -116,6 +116,6 @@ fn what_can_not_be_connected_is_refused_with_the_reason() -> Result<()> {
         ensure!(refused.contains(says), "{args:?}: {refused}");
     }
     let refused = cluster.refused(&["network", "disconnect", "back", "shell.1"])?;
-    ensure!(refused.contains("is not in network `back`"), "{refused}");
+    ensure!(refused.contains("is not connected to network `back`"), "{refused}");
     cluster.finish()
 }

@@ -74,7 +74,7 @@ fn a_job_runs_at_its_times_until_it_is_suspended_and_whenever_a_person_says() ->
     })?;
     ensure!(runs(&cluster, "long")? == 1);
     let refused = cluster.refused(&["job", "start", "long"])?;
-    ensure!(refused.contains("the present run of long has not ended"), "{refused}");
+    ensure!(refused.contains("the current run of long has not finished"), "{refused}");
     job(&cluster, "service update -q --overlap replace long")?;
     await_runs(&cluster, "long", 3)?;
     let events = job(&cluster, "events --since 10m --until 0s --filter event=job_run --filter service=long")?;

@@ -64,7 +64,7 @@ impl Scene {
 
     /// Waits until a task says why it does not return.
     fn waits(&self, why: &str) -> Result<()> {
-        let expected = format!("can't return to its data (volume db on node {}): {why}; ", self.home);
+        let expected = format!("cannot return to its data (volume db on node {}): {why}; ", self.home);
         self.cluster.wait_until(&format!("it says: {expected}"), SOON, || {
             let listed = ["service", "ps", "--no-trunc", "--filter", "desired-state=running", "db"];
             Ok(self.cluster.shoal(&listed)?.contains(&expected))
@@ -107,7 +107,7 @@ fn postgres_keeps_its_data_and_starts_elsewhere_only_if_a_person_says_so() -> Re
     let scene = Scene::start(POSTGRES)?;
     scene.live_on()?;
     let refused = scene.cluster.refused(&["service", "leave-data", "db"])?;
-    ensure!(refused.contains("db runs on the node that has its data"), "{refused}");
+    ensure!(refused.contains("db is running on the node that has its data"), "{refused}");
     scene.cluster.shoal(&["node", "drain", &scene.home])?;
     scene.waits("drained")?;
     scene.cluster.shoal(&["service", "leave-data", "db.1"])?;

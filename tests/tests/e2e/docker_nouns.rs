@@ -97,7 +97,7 @@ fn payloads(cluster: &TestCluster, ask: &Ask<'_>) -> Result<()> {
         let id = ask(&[kind, "create", "--label", "a=b", "key", &one])?;
         is(&ask(&[kind, "ls", "-q", "--filter", "name=key"])?, &id)?;
         is(&ask(&[kind, "inspect", "-f", "{{.Spec.Name}} {{.Spec.Labels.a}}", "key"])?, "key b\n")?;
-        refuses(ask(&[kind, "create", "key", &one]), "exists already")?;
+        refuses(ask(&[kind, "create", "key", &one]), "already exists")?;
     }
     ensure!(ask(&["config", "inspect", "--pretty", "key"])?.contains("hunter2"));
 

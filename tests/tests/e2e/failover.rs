@@ -42,7 +42,7 @@ const GOALS: [Duration; 3] =
 /// The same on any machine, however busy it is.
 const ANYWHERE: [Duration; 3] = [Duration::from_secs(1), SOON, Duration::from_secs(4)];
 /// What the daemons log when one stands for election.
-const STANDING: &str = "standing for election";
+const STANDING: &str = "starting an election";
 
 /// A client of one manager.
 #[derive(Clone)]

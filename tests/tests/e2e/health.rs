@@ -123,7 +123,7 @@ fn an_update_that_never_gets_ready_is_rolled_back_and_loses_nobody() -> Result<(
     let update = ["service", "update", "--readiness-probe", "http=8080/nothing,interval=200ms", "web"];
     let refused = cluster.refused(&update)?;
     let says = "readiness probe (http 8080/nothing) is failing: HTTP status 404 Not Found";
-    ensure!(refused.contains("does not run after 4s") && refused.contains(says), "{refused}");
+    ensure!(refused.contains("is not running after 4s") && refused.contains(says), "{refused}");
     ensure!(cluster.running("web")? == before, "those that ran did all the while");
     cluster.finish()
 }

@@ -49,7 +49,7 @@ fn a_service_stops_while_nobody_is_connected_and_the_first_client_gets_its_answe
 
     let told = ["events", "--since", "1h", "--until", "0s", "--filter", "service=web", "--format", "json"];
     let told = cluster.shoal(&told)?;
-    for reason in ["nobody has been connected for ", "somebody connects"] {
+    for reason in ["no connections for ", "incoming connection"] {
         ensure!(told.contains(&format!(r#""reason":"{reason}"#)), "{reason}: {told}");
     }
     drop(connected);
@@ -90,7 +90,7 @@ fn services_whose_clients_could_not_wait_are_refused() -> Result<()> {
     for (options, says) in [
         ("--network front --endpoint-mode dnsrr", "use vip"),
         ("--mode replicated-job", "only replicated services"),
-        ("--publish published=8080,target=8080,mode=host", "nodes have to see who connects"),
+        ("--publish published=8080,target=8080,mode=host", "nodes can detect connections"),
     ] {
         let words = ["service", "create", "--autoscale", "idle=10s"].into_iter().chain(options.split(' '));
         let refused = cluster.refused(&words.chain(["test:1"]).collect::<Vec<_>>())?;

@@ -91,7 +91,7 @@ fn a_job_that_fails_too_often_or_takes_too_long_is_stopped_and_says_why() -> Res
     create(&cluster, "often", &format!("--mode replicated-job --job-backoff-limit 1 {quick}"), "exit 3")?;
     await_end(&cluster, "often")?;
     let failure = field(&cluster, "often", "{{.JobStatus.Failures}}: {{.JobStatus.Failure}}")?;
-    ensure!(failure == "2: 2 tasks failed, which is beyond the back-off limit", "{failure}");
+    ensure!(failure == "2: 2 tasks failed, which exceeds the back-off limit", "{failure}");
 
     create(&cluster, "long", "--mode replicated-job --job-deadline 2s", "sleep 1000")?;
     await_end(&cluster, "long")?;
@@ -105,7 +105,7 @@ fn a_job_that_fails_too_often_or_takes_too_long_is_stopped_and_says_why() -> Res
     let waited = ["service", "create", "-q", "--mode", "replicated-job", "--restart-condition", "none"];
     let refused = cluster.refused(&[&waited[..], &["test:1", "sh", "-c", "echo boom; exit 1"]].concat())?;
     ensure!(
-        refused.contains("the restart policy lets no task go on") && refused.contains("boom"),
+        refused.contains("the restart policy allows no more restarts") && refused.contains("boom"),
         "{refused}"
     );
     create(&cluster, "short", "--mode replicated-job --job-ttl 1s", "true")?;
@@ -128,7 +128,7 @@ fn a_command_is_run_to_its_end_with_its_output_and_its_code() -> Result<()> {
     ensure!(text(&good.stderr).contains("err\n"), "{good:?}");
     let bad = run("--detach=false", "echo before; exit 7")?;
     ensure!(bad.status.code() == Some(7) && text(&bad.stdout) == "before\n", "{bad:?}");
-    ensure!(text(&bad.stderr).contains("the restart policy lets no task go on"), "{bad:?}");
+    ensure!(text(&bad.stderr).contains("the restart policy allows no more restarts"), "{bad:?}");
     cluster
         .wait_until("both are removed", SOON, || Ok(cluster.shoal(&["service", "ls", "-q"])?.is_empty()))?;
 

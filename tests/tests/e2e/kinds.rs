@@ -122,7 +122,7 @@ fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
         ensure!(refused.contains("is reserved for a predefined network"), "{refused}");
         for verb in ["inspect", "rm"] {
             let refused = cluster.refused(&["network", verb, network])?;
-            ensure!(refused.contains("of each node's own, which is neither shown nor changed"), "{refused}");
+            ensure!(refused.contains("node-local network and cannot be inspected or changed"), "{refused}");
         }
     }
     for (args, says) in [
@@ -137,7 +137,7 @@ fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
         (&["-d", "overlay", "-o", "parent=eth1"], "unknown option `parent`"),
         (&["-d", "bridge", "--ingress"], "does not span nodes"),
         (&["-d", "macvlan", "-o", "parent=eth1", "--attachable"], "--attachable: a running container"),
-        (&["--subnet", "172.30.0.0/16"], "gives its containers their addresses"),
+        (&["--subnet", "172.30.0.0/16"], "uses for containers outside cluster networks"),
     ] {
         let refused = cluster.refused(&[&["network", "create"], args, &["front"]].concat())?;
         ensure!(refused.contains(says), "{args:?}: {refused}");

@@ -81,9 +81,9 @@ fn a_manager_whose_disk_is_an_older_copy_of_itself_catches_up_and_harms_nobody()
     let log = fs::read_to_string(cluster.node(&leader).log())?;
     ensure!(!log.contains("panicked"), "the leader has suffered from it");
     let log = fs::read_to_string(back.log())?;
-    ensure!(log.contains("its disk was set back to an older copy"), "people are not told");
+    ensure!(log.contains("its disk was rolled back"), "people are not told");
     cluster.wait_until("it says that this is over", SOON, || {
-        Ok(fs::read_to_string(back.log())?.contains("has got again what it had forgotten"))
+        Ok(fs::read_to_string(back.log())?.contains("lost Raft log entries recovered"))
     })?;
     cluster.on(other.kill())?;
     cluster.wait_until("it is needed for every answer, and has them right", SOON, || {
@@ -238,7 +238,7 @@ fn a_manager_that_was_removed_is_not_heard_with_the_certificate_it_kept() -> Res
     ensure!(stand(&cluster, &kept)? == "heard", "a member is heard");
     let mut other = kept.clone();
     other.0["incarnation"] = json!(u64::from(u32::MAX) * 2);
-    ensure!(stand(&cluster, &other)?.contains("a number that is not its own"));
+    ensure!(stand(&cluster, &other)?.contains("a Raft ID that is not its own"));
 
     let (_runtime, call) = keep_silent(&cluster, &kept.1)?;
     cluster.on(cluster.node("m3").kill())?;
@@ -247,7 +247,7 @@ fn a_manager_that_was_removed_is_not_heard_with_the_certificate_it_kept() -> Res
     cluster
         .wait_until("it is removed", SOON, || Ok(cluster.shoal(&["node", "rm", "--force", "m3"]).is_ok()))?;
     let told = stand(&cluster, &kept)?;
-    ensure!(told.contains("the managers' group has let it go"), "{told}");
+    ensure!(told.contains("it was removed from the Raft membership"), "{told}");
     cluster.wait_until("the call that it had open is ended", SOON, || Ok(call.is_finished()))?;
     cluster.finish()
 }

@@ -41,7 +41,7 @@ fn a_manager_that_missed_more_than_the_log_holds_catches_up_by_snapshot() -> Res
     })?;
     cluster.wait_until("it has taken the snapshot in", SOON, || {
         let log = std::fs::read_to_string(cluster.node("m3").log())?;
-        let taken = log.lines().rev().find(|line| line.contains("snapshot taken in"));
+        let taken = log.lines().rev().find(|line| line.contains("snapshot installed"));
         let bytes =
             taken.and_then(|line| line.split_once("bytes=")?.1.split_whitespace().next()?.parse().ok());
         Ok(bytes.is_some_and(|bytes: usize| bytes > MEBIBYTES << 20))
@@ -129,7 +129,7 @@ fn a_manager_that_stops_does_not_wait_for_the_leader_to_hang_up() -> Result<()> 
     relabel(&cluster, 0..3)?;
     cluster.on(cluster.node("m3").stop())?;
     let log = std::fs::read_to_string(cluster.node("m3").log())?;
-    ensure!(log.contains("manager stopped") && !log.contains("are cut off"), "{log}");
+    ensure!(log.contains("manager stopped") && !log.contains("aborting in-flight RPCs"), "{log}");
     cluster.on(cluster.node("m3").start())?;
     cluster.finish()
 }

@@ -50,12 +50,12 @@ fn a_node_whose_address_a_network_has_is_not_let_in() -> Result<()> {
     let join =
         |data_path: &'static str| ["swarm", "join", "--data-path-addr", data_path, "--token", token.trim()];
     let refused = cluster.refused_on("w1", &[&join("10.66.0.7")[..], &[&addr]].concat())?;
-    let says = "this node's address 10.66.0.7 lies in subnet 10.66.0.0/24 of network `front`";
+    let says = "this node's address 10.66.0.7 is in subnet 10.66.0.0/24 of network `front`";
     ensure!(refused.contains(says) && refused.contains("--data-path-addr"), "{refused}");
     cluster.shoal_on("w1", &[&join("10.67.0.7")[..], &[&addr]].concat())?;
 
     let refused = cluster.refused(&["network", "create", "--subnet", "10.67.0.0/24", "back"])?;
-    ensure!(refused.contains("contains 10.67.0.7, by which node w1 is reached"), "{refused}");
+    ensure!(refused.contains("contains 10.67.0.7, the address of node w1"), "{refused}");
     cluster.finish()
 }
 
@@ -79,14 +79,14 @@ fn the_network_of_published_ports_can_be_replaced_while_nothing_is_published() -
     let refused = cluster.refused(&["network", "rm", "ingress"])?;
     ensure!(refused.contains("network `ingress` is in use by service `web`"), "{refused}");
     let second = cluster.refused(&["network", "create", "--ingress", "mesh"])?;
-    ensure!(second.contains("network `ingress` carries the published ports already"), "{second}");
+    ensure!(second.contains("network `ingress` is already the ingress network"), "{second}");
 
     cluster.shoal(&["service", "rm", "web"])?;
     cluster.wait_until("the network can be removed", SOON, || {
         Ok(cluster.shoal(&["network", "rm", "ingress"]).is_ok())
     })?;
     let said = String::from_utf8(web(&cluster)?.stderr)?;
-    ensure!(said.contains("no network carries published ports") && said.contains("--ingress"), "{said}");
+    ensure!(said.contains("the cluster has no ingress network") && said.contains("--ingress"), "{said}");
 
     let create = ["network", "create", "--ingress", "--subnet", "10.99.0.0/24", "-o", "mtu=1300", "mesh"];
     cluster.shoal(&create)?;
@@ -98,7 +98,7 @@ fn the_network_of_published_ports_can_be_replaced_while_nothing_is_published() -
     })?;
     let attach = ["service", "create", "-q", "--network", "mesh", "example:1"];
     let refused = cluster.refused(&attach)?;
-    ensure!(refused.contains("carries the published ports and can't be attached to"), "{refused}");
+    ensure!(refused.contains("is the ingress network and cannot be attached to"), "{refused}");
     cluster.finish()
 }
 

@@ -112,7 +112,10 @@ fn what_the_kernel_would_not_take_is_refused_before_anything_is_made() -> Result
         ("--oom-score-adj 1001", "expected an integer from -1000 to 1000"),
         ("--memory-swap 1g", "requires a memory limit"),
         ("--limit-memory 1g --memory-swap 1m", "the value limits memory plus swap"),
-        ("--limit-memory 64m --reserve-memory 128m", "--reserve-memory: 128 MiB can't be set aside"),
+        (
+            "--limit-memory 64m --reserve-memory 128m",
+            "--reserve-memory: reservation 128 MiB exceeds the limit",
+        ),
         ("--memory-swappiness 101", "expected a number from 0 to 100"),
         ("--blkio-weight 5", "must be from 10 to 1000"),
         ("--device-read-bps sda:1mb", "such as /dev/sda:10mb"),

@@ -54,7 +54,7 @@ fn tasks_go_where_there_is_what_they_need_and_are_told_what_is_their_own() -> Re
     for (options, says) in [
         ("--generic-resource gpu=A", "invalid generic resource `gpu=A`"),
         ("--platform linux/arm/v7", "cannot select the variant of `linux/arm/v7`"),
-        ("--min-available 2 --replicas 2", "leaves no task that could be taken down"),
+        ("--min-available 2 --replicas 2", "leaves no task that can be stopped"),
         ("--min-available half", "invalid number of tasks `half`"),
     ] {
         let words: Vec<_> = options.split_whitespace().collect();

@@ -78,7 +78,7 @@ fn an_update_is_paused_resumed_cancelled_and_any_revision_comes_back() -> Result
     cluster.shoal(&["service", "rollback", "-q", "--to", "1", "--with-replicas", "web"])?;
     expect(&cluster, &[("example:1", 3)])?;
     for (to, says) in
-        [("9", "has no revision 9"), ("x", "is not a revision"), ("5", "has revision 5 already")]
+        [("9", "has no revision 9"), ("x", "is not a revision"), ("5", "is already at revision 5")]
     {
         let refused = cluster.refused(&["service", "rollback", "--to", to, "web"])?;
         ensure!(refused.contains(says), "{refused}");
@@ -91,7 +91,7 @@ fn an_update_that_finds_no_node_ends_at_its_deadline() -> Result<()> {
     let options = ["--update-progress-deadline", "2s", "--update-failure-action", "rollback"];
     let cluster = start(&[&["--replicas", "2"][..], &options].concat())?;
     let refused = cluster.refused(&["service", "update", "--reserve-memory", "1000g", "web"])?;
-    ensure!(refused.contains("does not run after 2s: no suitable node"), "{refused}");
+    ensure!(refused.contains("is not running after 2s: no suitable node"), "{refused}");
     expect(&cluster, &[("example:1", 2)])?;
     cluster.finish()
 }

@@ -269,10 +269,7 @@ fn what_can_not_be_is_refused_with_what_would_be_right() -> Result<()> {
     fs::write(&large, vec![b'x'; 512_000])?;
     let before = cluster.shoal(&["secret", "ls", "--format", "{{.ID}} {{.Name}} {{.ContentVersion}}"])?;
     let lines: [(&str, &str); 17] = [
-        (
-            "secret create key GOOD",
-            "secret `key` exists already: choose another name, or give it a new content",
-        ),
+        ("secret create key GOOD", "secret `key` already exists: choose another name, or update its content"),
         ("secret create a/b GOOD", "NAME: `a/b` is not a valid name"),
         ("secret create new LARGE", "is too large: a secret must be smaller than 512000 bytes"),
         ("secret create new /dev/null", "content is empty"),

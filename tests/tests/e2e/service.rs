@@ -218,7 +218,7 @@ fn why_a_task_waits_and_where_another_one_would_go_is_told_node_by_node() -> Res
     create(&cluster, &[&["--name", "db"][..], &options].concat())?;
     let format = "{{.Node}}: {{.Fits}} {{.ServiceTasks}} {{.Reason}}";
     let told = cluster.shoal(&["service", "explain", "--format", format, "db"])?;
-    let expected = "m1: no 0 paused; lacks node.labels.disk==ssd\nw1: no 1 has the most replicas allowed per node, 1\n\
+    let expected = "m1: no 0 paused; lacks node.labels.disk==ssd\nw1: no 1 has the maximum replicas per node, 1\n\
         w2: no 0 lacks node.labels.disk==ssd\n";
     ensure!(told == expected, "{told}");
     cluster.shoal(&["node", "update", "--label-add", "disk=ssd", "w2"])?;

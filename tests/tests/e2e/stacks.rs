@@ -172,8 +172,8 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
     cluster.shoal(&["network", "create", "gone"])?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
     for part in [
-        "service shop_web: there is a service of this name that is not the stack's",
-        "service shop_api: port 80/tcp of every node is taken by service `shop_web`",
+        "service shop_web: a service with this name already exists outside the stack",
+        "service shop_api: port 80/tcp conflicts with a port of service `shop_web`",
     ] {
         ensure!(said.contains(part), "no {part} in {said}");
     }

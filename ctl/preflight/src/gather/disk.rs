@@ -56,8 +56,8 @@ fn existing(path: &Path) -> PathBuf {
 }
 
 fn space(folder: &Path) -> Result<Space, String> {
-    let told =
-        statvfs(folder).map_err(|errno| format!("cannot read the free space of {}: {}", folder.display(), errno.desc()))?;
+    let told = statvfs(folder)
+        .map_err(|errno| format!("cannot read the free space of {}: {}", folder.display(), errno.desc()))?;
     Ok(Space {
         free_bytes: told.blocks_available().saturating_mul(told.fragment_size()),
         free_inodes: (told.files() > 0).then(|| told.files_available()),

@@ -32,16 +32,15 @@ fn file_system(disk: &Disk) -> Check {
         return Check::warning(NAME, format!("{at} is on an unknown file system"), "use ext4 or xfs");
     };
     let found = format!("{at} is on {kind}");
-    let remedy = "keep the state on ext4 or xfs: choose another directory with --data-dir, or mount a disk there";
+    let remedy =
+        "keep the state on ext4 or xfs: choose another directory with --data-dir, or mount a disk there";
     match kind.as_str() {
         "tmpfs" | "ramfs" => {
             Check::warning(NAME, format!("{found}, which does not survive a reboot"), remedy)
         }
-        "overlay" => Check::warning(
-            NAME,
-            format!("{found}, which cannot hold overlayfs image layers"),
-            remedy,
-        ),
+        "overlay" => {
+            Check::warning(NAME, format!("{found}, which cannot hold overlayfs image layers"), remedy)
+        }
         kind if OVER_THE_NETWORK.contains(&kind) || kind.starts_with("fuse") => {
             Check::warning(NAME, format!("{found}, where file locks and image layers are unreliable"), remedy)
         }
@@ -56,7 +55,8 @@ fn space(disk: &Disk) -> Check {
         Err(why) => return Check::warning(NAME, why, "check the file system with 'df'"),
     };
     let found = format!("{} free for {}", bytes(free), disk.data_dir.display());
-    let remedy = format!("free up disk space: a node needs at least {}, plus space for images", bytes(SPACE_MIN));
+    let remedy =
+        format!("free up disk space: a node needs at least {}, plus space for images", bytes(SPACE_MIN));
     by_room(NAME, free, [SPACE_MIN, SPACE_COMFORTABLE], found, &remedy)
 }
 

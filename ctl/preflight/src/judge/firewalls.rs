@@ -54,14 +54,19 @@ fn closed(chain: &ClosedChain) -> Check {
                 "allow it: {iptables} -I DOCKER-USER -i sh+ -j ACCEPT; {iptables} -I DOCKER-USER -o sh+ -j ACCEPT"
             )
         }
-        Owner::Ufw => "allow it: 'ufw route allow in on LINK' and 'ufw route allow out on LINK', where LINK is the \
+        Owner::Ufw => {
+            "allow it: 'ufw route allow in on LINK' and 'ufw route allow out on LINK', where LINK is the \
          node's interface sh...u, which 'ip link' shows once the node is running"
-            .to_owned(),
+                .to_owned()
+        }
         Owner::Firewalld => {
-            "allow it: firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload".to_owned()
+            "allow it: firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload"
+                .to_owned()
         }
         Owner::Unknown => {
-            format!("in chain {name} in table {family} {table}, accept traffic from and to interfaces named sh*")
+            format!(
+                "in chain {name} in table {family} {table}, accept traffic from and to interfaces named sh*"
+            )
         }
     };
     Check::warning(NAME, found, remedy)

@@ -8,7 +8,8 @@ pub fn root(is_root: bool) -> Check {
     if is_root {
         return Check::ok("root", "yes");
     }
-    let found = "no; skipped the checks that need root: cgroups, namespaces, mounts, interfaces and firewall rules";
+    let found =
+        "no; skipped the checks that need root: cgroups, namespaces, mounts, interfaces and firewall rules";
     Check::missing("root", found, "run this again with sudo; the daemon needs root too")
 }
 

@@ -55,9 +55,9 @@ impl Uses {
             MountKind::Volume { name: Some(name), .. } => Some(filled(name, spec)),
             _ => None,
         });
-        let volumes = volumes.filter(|name| !is_own_volume(person, state, name)).map(|name| {
-            format!("volume {name} (its name must start with the stack name and `_`)")
-        });
+        let volumes = volumes
+            .filter(|name| !is_own_volume(person, state, name))
+            .map(|name| format!("volume {name} (its name must start with the stack name and `_`)"));
         let of_others = others.filter_map(|object| state.words(object)).chain(volumes).collect();
         Self { of_nodes, of_others }
     }
@@ -106,9 +106,11 @@ fn reaching_mount(mount: &Mount) -> Option<String> {
                 ))
             }
             // What it is on the nodes only they know.
-            (None, None) => volumes::named(mount)
-                .filter(|(_, options)| !options.folder_only)
-                .map(|(name, _)| format!("--mount type=volume,source={name}, which may be backed by a host path")),
+            (None, None) => {
+                volumes::named(mount).filter(|(_, options)| !options.folder_only).map(|(name, _)| {
+                    format!("--mount type=volume,source={name}, which may be backed by a host path")
+                })
+            }
         },
         MountKind::Tmpfs { .. } => None,
     }

@@ -51,9 +51,7 @@ impl History {
             (true, true) => None,
             (false, _) if wanted > current => {
                 let window = bounds.up.window;
-                Some(format!(
-                    "scaling up waits until the load has stayed high for {window:?}"
-                ))
+                Some(format!("scaling up waits until the load has stayed high for {window:?}"))
             }
             (false, _) => {
                 let window = bounds.down.window;

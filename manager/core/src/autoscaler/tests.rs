@@ -79,13 +79,14 @@ fn a_service_grows_with_its_load_and_falls_once_that_is_over_for_long_enough() {
     assert_eq!(web.work(2_000, 30), 4);
     let known = web.harness.service(web.web);
     let reason = &known.autoscaling.as_ref().unwrap().reason;
-    assert!(
-        reason.starts_with("cpu: average usage 200%, target 50%: 4 instead of 1"),
-        "{reason}"
-    );
+    assert!(reason.starts_with("cpu: average usage 200%, target 50%: 4 instead of 1"), "{reason}");
     assert_eq!(known.spec.mode, ServiceMode::Replicated { replicas: 1 }, "people's wish is left alone");
     assert_eq!(web.work(100, 45), 4);
-    assert!(web.findings().contains("scaling down waits until the load has stayed low for 60s"), "{}", web.findings());
+    assert!(
+        web.findings().contains("scaling down waits until the load has stayed low for 60s"),
+        "{}",
+        web.findings()
+    );
     assert_eq!(web.work(100, 30), 1);
     assert_eq!(web.work(90_000, 60), 8);
     assert!(web.findings().contains("no more than 8 tasks are allowed"), "{}", web.findings());

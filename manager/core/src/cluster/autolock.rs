@@ -10,7 +10,9 @@ use proto::model::{Cluster, ClusterSpec, Lock, Timestamp};
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 pub enum LockError {
     /// Autolock is off.
-    #[error("autolock is disabled, so there is no unlock key: enable it with `shoal swarm update --autolock`")]
+    #[error(
+        "autolock is disabled, so there is no unlock key: enable it with `shoal swarm update --autolock`"
+    )]
     NotLocked,
 }
 

@@ -28,7 +28,8 @@ use std::{sync::Arc, time::Duration};
 pub const PATIENCE: Duration = Duration::from_secs(24 * 3600);
 
 /// What people see of a node that was left behind.
-const LEFT_BEHIND: &str = "it was offline during a root CA rotation: run `shoal swarm leave --force` on it, then join it again";
+const LEFT_BEHIND: &str =
+    "it was offline during a root CA rotation: run `shoal swarm leave --force` on it, then join it again";
 
 /// Says why the root can't be rotated.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

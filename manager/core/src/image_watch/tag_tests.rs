@@ -66,7 +66,10 @@ fn a_new_image_of_the_present_tag_is_taken_while_the_newest_tag_is_one_that_fail
     for present in [None, Some("app:1.3.0@b")] {
         let (image, waits) = answered_beside(&mut harness, web, &broken, present);
         assert_eq!(image, "app:1.3.0@b");
-        assert!(waits.contains("app:1.4.0 resolves to broken, which the service rolled back from"), "{waits}");
+        assert!(
+            waits.contains("app:1.4.0 resolves to broken, which the service rolled back from"),
+            "{waits}"
+        );
     }
 }
 

@@ -109,10 +109,7 @@ fn a_subnet_that_a_node_needs_for_itself_is_refused_with_what_it_is() {
     });
     let refused = |spec| new(&harness, spec).unwrap_err().to_string();
     let own = refused(given("front", "172.30.8.0/24"));
-    assert!(
-        own.contains("overlaps with 172.30.0.0/16, which node node-1 uses for containers"),
-        "{own}"
-    );
+    assert!(own.contains("overlaps with 172.30.0.0/16, which node node-1 uses for containers"), "{own}");
     let on_link = refused(macvlan_in("lan", "172.16.0.0/12"));
     assert!(on_link.contains("overlaps with 172.30.0.0/16, which node"), "{on_link}");
     let around = refused(given("front", "192.0.2.128/25"));

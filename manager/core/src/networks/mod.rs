@@ -21,7 +21,9 @@ pub enum MissingNetwork {
     #[error("its network {0} was removed")]
     Removed(NetworkId),
     /// There is none that carries published ports.
-    #[error("no ingress network for its published ports: create one with `shoal network create --ingress NAME`")]
+    #[error(
+        "no ingress network for its published ports: create one with `shoal network create --ingress NAME`"
+    )]
     Ingress,
 }
 

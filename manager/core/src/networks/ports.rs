@@ -138,9 +138,7 @@ pub(crate) fn user_of(state: &State, port: PortNumber) -> Option<&'static str> {
         PortProtocol::Tcp => {
             state.nodes().any(|node| serves_there(node)).then_some("a manager listens on it")
         }
-        PortProtocol::Udp => {
-            (port.number.get() == VXLAN_PORT).then_some("nodes use it for VXLAN traffic")
-        }
+        PortProtocol::Udp => (port.number.get() == VXLAN_PORT).then_some("nodes use it for VXLAN traffic"),
         PortProtocol::Sctp => None,
     }
 }

@@ -192,7 +192,10 @@ mod tests {
         harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www")]);
         harness.settle();
         let refused = said(&harness, "other", attachment(front, "web"));
-        assert!(refused.starts_with("alias `web` conflicts with the name of a service in network `front`"), "{refused}");
+        assert!(
+            refused.starts_with("alias `web` conflicts with the name of a service in network `front`"),
+            "{refused}"
+        );
         let refused = said(&harness, "www", attachment(front, "x"));
         assert!(
             refused.starts_with("name `www` conflicts with an alias of service `web` in network `front`"),

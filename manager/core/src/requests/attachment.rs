@@ -66,9 +66,7 @@ pub enum AttachmentError {
         network: Name,
     },
     /// Nodes are told of containers as of services: under such an id it would take another's place.
-    #[error(
-        "{0} is the ID of a service or task and cannot be used for a standalone container"
-    )]
+    #[error("{0} is the ID of a service or task and cannot be used for a standalone container")]
     OfService(TaskId),
     /// Whoever asks may do so for its own containers only.
     #[error("container {0} belongs to another node")]

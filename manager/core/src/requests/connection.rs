@@ -37,9 +37,7 @@ pub enum ConnectionError {
     )]
     NotAttachable(String),
     /// It is for the traffic of published ports only.
-    #[error(
-        "network `{0}` is the ingress network and cannot be connected to: publish a port instead"
-    )]
+    #[error("network `{0}` is the ingress network and cannot be connected to: publish a port instead")]
     Ingress(String),
     /// It is on a link of the nodes.
     #[error(

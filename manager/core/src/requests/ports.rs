@@ -84,7 +84,9 @@ mod tests {
         harness.create(service("proxy").global().host_port(80));
         let refused = refusal(&harness, service("web").host_port(80).build());
         assert!(
-            refused.starts_with("port *:80->80/tcp is published by global service `proxy` on every eligible node"),
+            refused.starts_with(
+                "port *:80->80/tcp is published by global service `proxy` on every eligible node"
+            ),
             "{refused}"
         );
         assert!(is_free(&harness, service("web").host_port(81).build()));
@@ -123,10 +125,7 @@ mod tests {
         let web = harness.create(service("web").host_port(81));
         for other in [service("other").ingress_port(80), service("other").host_port(80)] {
             let refused = refusal(&harness, other.build());
-            assert!(
-                refused.starts_with("port 80/tcp conflicts with a port of service `proxy`"),
-                "{refused}"
-            );
+            assert!(refused.starts_with("port 80/tcp conflicts with a port of service `proxy`"), "{refused}");
         }
         let over_host_port = refusal(&harness, service("other").ingress_port(81).build());
         assert!(over_host_port.contains("of service `web`"), "{over_host_port}");

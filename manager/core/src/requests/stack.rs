@@ -313,8 +313,11 @@ impl Work {
             return;
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, "a network with this name already exists outside the stack: set external: true to use it, or \
-             rename the stack's network");
+            self.problems.add(
+                field,
+                "a network with this name already exists outside the stack: set external: true to use it, or \
+             rename the stack's network",
+            );
         } else if present.spec == *spec {
             self.note(&spec.name, Action::None, StackObject::Network);
         } else if differing(&present.spec, spec).iter().all(|part| CHANGED_IN_PLACE.contains(part)) {

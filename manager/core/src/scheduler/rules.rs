@@ -168,9 +168,7 @@ impl<'a> Says<'a> {
                 AffinityTo::Nodes(_) => format!("{has} {}, excluded by anti-affinity", affinity.to),
             },
             Says::Shunned(name, _) => {
-                format!(
-                    "{has} a task of service {name}, whose --anti-affinity excludes this service"
-                )
+                format!("{has} a task of service {name}, whose --anti-affinity excludes this service")
             }
             Says::AtMost(bound) => {
                 format!("{has} the maximum replicas per {}, {}", bound.key, bound.most)

@@ -16,7 +16,8 @@ pub(super) fn in_progress(state: &State, view: &View<'_>) -> String {
     if let Some(task) = unplaced.and_then(|id| state.task(*id)) {
         text += &format!("; slot {} is waiting: {}", task.slot, task.status.message);
     } else if let (Some(_), Some(min)) = (view.stuck_since(state), service.spec.min_available) {
-        text += &format!("; the other slots are waiting because no task can be stopped (--min-available {min})");
+        text +=
+            &format!("; the other slots are waiting because no task can be stopped (--min-available {min})");
     }
     with_cause(text, rollout)
 }

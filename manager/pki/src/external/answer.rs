@@ -102,7 +102,9 @@ pub(super) fn check_cross(pem: &str, successor: &RootCa, root_pem: &str) -> Resu
     let signed = first(&signed.map_err(Differences::of)?)?;
     match chains(&signed, std::slice::from_ref(&der), &wanted, root_pem) {
         Ok(()) => Ok(of_certificate(&der)),
-        Err(why) => Err(Differences(vec![format!("certificates signed by the new root do not verify with it: {why}")])),
+        Err(why) => Err(Differences(vec![format!(
+            "certificates signed by the new root do not verify with it: {why}"
+        )])),
     }
 }
 

@@ -39,7 +39,10 @@ pub(super) fn find_networks_or(
             false
         }
         Err(FindError::OfEachNode(name)) => {
-            problems.add("--network", format!("{name} is a node-local network and cannot be combined with other networks"));
+            problems.add(
+                "--network",
+                format!("{name} is a node-local network and cannot be combined with other networks"),
+            );
             false
         }
         Err(error @ FindError::Ambiguous { .. }) => {

@@ -74,7 +74,8 @@ impl ControlService {
             }
         };
         let state = self.store.snapshot();
-        let task = state.task(id).ok_or_else(|| Status::not_found("the task was removed during the request"))?;
+        let task =
+            state.task(id).ok_or_else(|| Status::not_found("the task was removed during the request"))?;
         Ok(addresses::task_view(&state, task))
     }
 }

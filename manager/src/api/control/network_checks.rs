@@ -59,9 +59,7 @@ fn compared(state: &State, found: Vec<NetworkFinding>, expected: &[NetworkId]) -
     for (_, finding) in
         all.iter_mut().filter(|(id, finding)| !is_expected(id) && finding.differences.is_empty())
     {
-        finding
-            .differences
-            .push("the node has left the network but has not torn it down yet".to_owned());
+        finding.differences.push("the node has left the network but has not torn it down yet".to_owned());
     }
     for &id in expected {
         all.entry(id.to_string()).or_insert_with(|| NetworkFinding {

@@ -47,8 +47,9 @@ impl ControlService {
         }
         info!(network = %id, "network created");
         let state = self.store.snapshot();
-        let network =
-            state.network(id).ok_or_else(|| Status::not_found("the network was removed during the request"))?;
+        let network = state
+            .network(id)
+            .ok_or_else(|| Status::not_found("the network was removed during the request"))?;
         Ok(view(&state, network))
     }
 

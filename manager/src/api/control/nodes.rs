@@ -58,7 +58,8 @@ impl ControlService {
         };
         info!(node = %id, "node updated");
         let state = self.store.snapshot();
-        let changed = state.node(id).ok_or_else(|| Status::not_found("the node was removed during the request"))?;
+        let changed =
+            state.node(id).ok_or_else(|| Status::not_found("the node was removed during the request"))?;
         Ok(self.node_view(changed))
     }
 

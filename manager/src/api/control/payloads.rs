@@ -155,7 +155,8 @@ impl ControlService {
 
     fn payload_answer(&self, id: PayloadId) -> Result<wire::Payload, Status> {
         let state = self.store.latest();
-        let payload = state.payload(id).ok_or_else(|| Status::not_found("it was removed during the request"))?;
+        let payload =
+            state.payload(id).ok_or_else(|| Status::not_found("it was removed during the request"))?;
         Ok(with_users(&state, payload))
     }
 }

@@ -216,8 +216,9 @@ impl ControlService {
 
     fn answer(&self, id: ServiceId) -> Result<wire::Service, Status> {
         let state = self.store.latest();
-        let service =
-            state.service(id).ok_or_else(|| Status::not_found("the service was removed during the request"))?;
+        let service = state
+            .service(id)
+            .ok_or_else(|| Status::not_found("the service was removed during the request"))?;
         Ok(counted(&state, service, present_service(service)))
     }
 }

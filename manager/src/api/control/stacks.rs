@@ -260,7 +260,8 @@ fn answer(
     names: &[Name],
     changes: Vec<wire::StackChange>,
 ) -> Result<ApplyStackResponse, Status> {
-    let stack = state.stack(id).ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
+    let stack =
+        state.stack(id).ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
     let found = names.iter().filter_map(|name| state.service_named(name));
     Ok(ApplyStackResponse {
         stack: Some(view(state, stack)),

@@ -148,10 +148,7 @@ impl PreVoter {
             let _ = raft.with_raft_state(|_| ()).await;
             let since = asked.lock().unwrap_or_else(PoisonError::into_inner).take();
             if let Some(late) = since.map(|since| since.elapsed()).filter(|late| *late >= LATE) {
-                warn!(
-                    ?late,
-                    "Raft log write stalled; this manager's disk or CPU is overloaded"
-                );
+                warn!(?late, "Raft log write stalled; this manager's disk or CPU is overloaded");
             }
         });
         false

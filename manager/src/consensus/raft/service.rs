@@ -168,13 +168,13 @@ impl RaftService {
         let RaftMessage { payload, to, promises } = message;
         if to != 0 && to != self.voter.me {
             // What the former one had acknowledged this one may not have: the leader would take that for a broken promise.
-            return Err(Status::unavailable(
-                "the manager at this address now has a different Raft ID",
-            ));
+            return Err(Status::unavailable("the manager at this address now has a different Raft ID"));
         }
         let message: T = rmp_serde::from_slice(&payload).map_err(|error| {
             self.told.call_once(|| {
-                error!("this manager cannot decode Raft messages and may be running an older version: {error}")
+                error!(
+                    "this manager cannot decode Raft messages and may be running an older version: {error}"
+                )
             });
             // openraft pauses then, and would send it again at once after any other answer.
             Status::unavailable(format!("cannot decode a Raft message: {error}"))

@@ -243,7 +243,11 @@ impl Membership {
             groups.last().is_none_or(|group| !group.contains(&me))
         };
         let gone = async {
-            self.raft.wait(Some(CHANGE_TIME_MAX)).metrics(is_told, "this manager is being removed").await.ok()?;
+            self.raft
+                .wait(Some(CHANGE_TIME_MAX))
+                .metrics(is_told, "this manager is being removed")
+                .await
+                .ok()?;
             while !self.succession.voter.is_let_go().await {
                 sleep(LET_GO_PERIOD).await;
             }

@@ -35,7 +35,10 @@ fn keep(cluster: &Cluster, vault: &Vault) -> Result<(), VaultError> {
     if vault.keep(lock.as_ref(), (cluster.generation.number, cluster.version))? {
         match lock {
             Some(lock) => {
-                info!(key = lock.name(), "autolock enabled; the unlock key is required after the next restart")
+                info!(
+                    key = lock.name(),
+                    "autolock enabled; the unlock key is required after the next restart"
+                )
             }
             None => info!("autolock disabled; no unlock key is required after the next restart"),
         }

@@ -82,9 +82,7 @@ pub enum BackupError {
         given: String,
     },
     /// Its end is missing.
-    #[error(
-        "the backup is truncated: it has {found} of {needed} bytes; use another copy or another backup"
-    )]
+    #[error("the backup is truncated: it has {found} of {needed} bytes; use another copy or another backup")]
     CutShort {
         /// Bytes there are.
         found: u64,

@@ -40,7 +40,9 @@ pub enum RaftStoreError {
         source: rmp_serde::decode::Error,
     },
     /// An entry does not follow the one before it, so the log would have a hole.
-    #[error("log entry {index} does not follow the last one, {last}: Raft must send the missing entries first")]
+    #[error(
+        "log entry {index} does not follow the last one, {last}: Raft must send the missing entries first"
+    )]
     Gap {
         /// The last index in the log.
         last: u64,

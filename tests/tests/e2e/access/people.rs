@@ -82,17 +82,17 @@ fn people_do_from_elsewhere_what_they_may_and_it_is_written_down() -> Result<()>
     // One has the whole cluster, without its nodes' files; the other one a stack.
     done(&cluster, "--context otto service scale other=2")?;
     let mount = "--mount type=bind,source=/etc,target=/data";
-    refused(&cluster, &format!("-c otto service create {mount} test:1"), "reaches into nodes")?;
-    refused(&cluster, "-c otto user ls", "otto is an operator, and this takes an admin")?;
+    refused(&cluster, &format!("-c otto service create {mount} test:1"), "grants host access")?;
+    refused(&cluster, "-c otto user ls", "otto is an operator, and this requires an admin")?;
     let eligible = "node update --label-add shoal.manager=eligible w1";
     refused(&cluster, &format!("-c otto {eligible}"), "only an admin may change node w1")?;
-    refused(&cluster, "service rm other", "out of reach")?;
+    refused(&cluster, "service rm other", "out of scope")?;
     let own = "--label com.docker.stack.namespace=shop";
     done(&cluster, &format!("service create -q {own} --name shop_web test:1"))?;
     let listed = done(&cluster, "service ls --format {{.Name}}")?;
     ensure!(listed == "shop_web\n", "{listed}");
     ensure!(done(&cluster, "exec shop_web id -u")? == "0\n");
-    refused(&cluster, "exec other id", "is not one of yours")?;
+    refused(&cluster, "exec other id", "is outside your stacks")?;
     ensure!(done(&cluster, "cp shop_web:/etc/passwd -")?.contains("root:x:0:0"));
     refused(&cluster, "cp other:/etc/passwd -", "`other`")?;
 
@@ -141,7 +141,7 @@ fn people_do_from_elsewhere_what_they_may_and_it_is_written_down() -> Result<()>
     }
 
     cluster.shoal(&["user", "rm", "stan"])?;
-    refused(&cluster, "service ls", "knows no user")?;
+    refused(&cluster, "service ls", "unknown or revoked user")?;
     done(&cluster, "context rm --force stan")?;
     cluster.finish()
 }

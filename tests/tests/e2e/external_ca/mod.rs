@@ -64,7 +64,7 @@ fn an_authority_outside_of_the_cluster_signs_for_nodes_that_have_no_key_to_do_it
     let rotate = ["swarm", "ca", "--rotate", "--ca-cert", &cert, "--external-ca", &external];
 
     let refused = cluster.refused(&rotate)?;
-    ensure!(refused.contains("https://") && refused.contains("can't be reached"), "{refused}");
+    ensure!(refused.contains("https://") && refused.contains("is unreachable"), "{refused}");
     ensure!(cluster.shoal(&["swarm", "ca"])? == own_root, "a root is taken up for which nobody signs");
     let client = cluster.on(cluster.node("m1").client())?;
     let told =
@@ -76,7 +76,7 @@ fn an_authority_outside_of_the_cluster_signs_for_nodes_that_have_no_key_to_do_it
     ensure!(cluster.shoal(&rotate)?.trim() == fs::read_to_string(&cert)?.trim());
     ensure!(cluster.processes("m1", "app")? == processes, "tasks were replaced");
     let refused = cluster.refused(&["swarm", "update", "--external-ca", "none"])?;
-    ensure!(refused.contains("nobody could sign"), "{refused}");
+    ensure!(refused.contains("no CA would be left to sign"), "{refused}");
 
     // Nobody else has the key.
     leave(&cluster, "w2")?;
@@ -85,7 +85,7 @@ fn an_authority_outside_of_the_cluster_signs_for_nodes_that_have_no_key_to_do_it
     leave(&cluster, "w3")?;
     drop(authority);
     let refused = cluster.refused_on("w3", &join_args(&cluster, "worker")?.each_ref().map(String::as_str))?;
-    ensure!(refused.contains(":8888/api/v1/cfssl/sign can't be reached"), "{refused}");
+    ensure!(refused.contains(":8888/api/v1/cfssl/sign is unreachable"), "{refused}");
     cluster.shoal(&["node", "promote", "w1"])?;
 
     // It needs another certificate for that, and goes on asking.
@@ -94,7 +94,7 @@ fn an_authority_outside_of_the_cluster_signs_for_nodes_that_have_no_key_to_do_it
     let wrong = Authority::start(&cluster, &root, &own_root, &all_may_sign)?;
     let refused = cluster.refused_on("w3", &join_args(&cluster, "worker")?.each_ref().map(String::as_str))?;
     ensure!(
-        refused.contains("has signed another certificate") && refused.contains("may sign others"),
+        refused.contains("does not match the request") && refused.contains("is a CA certificate"),
         "{refused}"
     );
     ensure!(managers(&cluster)? == 2);
@@ -126,9 +126,9 @@ fn a_root_certificate_that_people_bring_takes_the_place_of_the_clusters() -> Res
         ["swarm", "ca", "--rotate", "--ca-cert", cert, "--ca-key", key].map(str::to_owned)
     };
     let refused = cluster.refused(&rotate(&root.cert(), &other.key()).each_ref().map(String::as_str))?;
-    ensure!(refused.contains("--ca-key: is not the key of the certificate"), "{refused}");
+    ensure!(refused.contains("--ca-key: does not match the certificate"), "{refused}");
     let refused = cluster.refused(&["swarm", "ca", "--rotate", "--ca-cert", &root.cert()])?;
-    ensure!(refused.contains("--ca-key: is missing"), "{refused}");
+    ensure!(refused.contains("--ca-key: is required"), "{refused}");
 
     for root in [root, other] {
         let taken = cluster.shoal(&rotate(&root.cert(), &root.key()).each_ref().map(String::as_str))?;

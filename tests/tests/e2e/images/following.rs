@@ -47,7 +47,7 @@ fn a_pushed_image_is_rolled_out_and_one_that_fails_is_taken_back() -> Result<()>
     // The service has no failure action of its own: a person's update would pause.
     push(&cluster, &registry, "app:1", &["busybox", "false"])?;
     cluster.wait_until("the service has gone back and says so", SOON, || {
-        Ok(news(&cluster)?.contains("which the service went back from"))
+        Ok(news(&cluster)?.contains("which the service rolled back from"))
     })?;
     ensure!(image(&cluster)? == second);
     cluster.wait_until("the image before runs again", SOON, || Ok(cluster.running("app")?.len() == 2))?;
@@ -81,7 +81,8 @@ fn clients_lose_no_request_by_a_pushed_image_whether_it_runs_or_not() -> Result<
     })?;
     publish("broken")?;
     cluster.wait_until("the service has gone back", SOON, || {
-        Ok(news(&cluster)?.contains("which the service went back from") && cluster.running("app")?.len() == 2)
+        Ok(news(&cluster)?.contains("which the service rolled back from")
+            && cluster.running("app")?.len() == 2)
     })?;
     let tally = load.end()?;
     ensure!(tally.failed.is_empty() && tally.answered > 20, "{tally:#?}");
@@ -124,7 +125,7 @@ fn a_service_goes_on_to_the_newest_tag_of_its_range() -> Result<()> {
     push(&cluster, &registry, "app:1.11.0", &["busybox", "false"])?;
     cluster.wait_until("the service has gone back and says so", SOON, || {
         let news = news(&cluster)?;
-        Ok(news.contains("app:1.11.0 stands for ") && news.contains("which the service went back from"))
+        Ok(news.contains("app:1.11.0 resolves to ") && news.contains("which the service rolled back from"))
     })?;
     let before = image(&cluster)?;
     ensure!(before.contains("/app:1.10.0@sha256:"), "{before}");

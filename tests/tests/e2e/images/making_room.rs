@@ -76,10 +76,10 @@ fn unused_images_make_room_and_a_full_disk_gets_no_new_tasks() -> Result<()> {
     cluster.shoal(&["service", "create", "-d", "-q", "--name", "more", &app])?;
     cluster.wait_until("a new task says why it waits", SOON, || {
         let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "more"])?;
-        Ok(tasks.contains("out of room") && tasks.contains("is over 95 % full"))
+        Ok(tasks.contains("under disk pressure") && tasks.contains("is over 95 % full"))
     })?;
     let explained = cluster.shoal(&["service", "explain", "more"])?;
-    ensure!(explained.contains("out of room"), "{explained}");
+    ensure!(explained.contains("under disk pressure"), "{explained}");
     ensure!(cluster.running("app")? == task, "what runs is left alone");
 
     fs::remove_file(&ballast)?;

@@ -151,7 +151,7 @@ fn a_node_that_is_ready_is_removed_only_by_force() -> Result<()> {
     become_so(&cluster, "m1", &[("m1", "Ready Reachable")])?;
     // The node finds out by itself that it is not wanted, and can be brought back.
     cluster.wait_until("it says so", SOON, || {
-        Ok(cluster.shoal_on("w1", &["info"])?.contains("is not part of this cluster (any more)"))
+        Ok(cluster.shoal_on("w1", &["info"])?.contains("is not part of this cluster: run"))
     })?;
     cluster.shoal_on("w1", &["swarm", "leave", "--force"])?;
     let left = traces(&cluster, "w1", &id)?;
@@ -174,7 +174,7 @@ fn a_manager_leaves_by_force_and_says_first_if_too_few_are_left() -> Result<()> 
     })?;
     for args in [["swarm", "leave"].as_slice(), &["node", "demote", "m2"]] {
         let said = cluster.refused_on("m2", args)?;
-        ensure!(said.contains("2 managers of which only 1 can be reached, and 2 are needed"), "{said}");
+        ensure!(said.contains("2 managers would remain, 1 reachable and 2 needed"), "{said}");
     }
     // The one that is gone may be demoted, and leaves two that can be reached.
     cluster.shoal(&["node", "demote", "m3"])?;

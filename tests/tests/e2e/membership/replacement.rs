@@ -20,7 +20,7 @@ fn a_manager_that_is_down_is_replaced_by_an_eligible_worker() -> Result<()> {
     become_so(&cluster, "m1", &replaced)?;
     is_now(&cluster, "w2", Role::Manager)?;
     let message = cluster.shoal(&["node", "inspect", "--format", "{{.Status.Message}}", "m3"])?;
-    ensure!(message.trim() == "was down for 10s, so w2 became a manager in its place", "{message}");
+    ensure!(message.trim() == "was down for 10s, so w2 was promoted to replace it", "{message}");
 
     // It is one of three indeed: one more may go.
     cluster.on(cluster.node("m2").kill())?;
@@ -34,7 +34,7 @@ fn a_manager_that_is_down_is_replaced_by_an_eligible_worker() -> Result<()> {
     become_so(&cluster, "m1", &back)?;
     is_now(&cluster, "m3", Role::Worker)?;
     let said = ended(events)?;
-    ensure!(said.contains("role.new=manager") && said.contains("in the place of m3"), "{said}");
+    ensure!(said.contains("role.new=manager") && said.contains("to replace manager m3"), "{said}");
     cluster.finish()
 }
 

@@ -188,7 +188,7 @@ fn a_worker_that_the_managers_do_not_reach_is_seen_to_be_no_manager_and_says_why
     cluster.shoal(&["node", "promote", "w1"])?;
     become_so(&cluster, "m1", &[("m1", "Ready Reachable"), ("w1", "Ready Joining")])?;
     cluster.wait_until("it says why", SOON, || {
-        Ok(cluster.shoal_on("w1", &["info"])?.contains("can't reach this manager at 192.0.2.1:2377"))
+        Ok(cluster.shoal_on("w1", &["info"])?.contains("cannot reach this manager at 192.0.2.1:2377"))
     })?;
     cluster.shoal(&["node", "demote", "w1"])?;
     become_so(&cluster, "m1", &[("m1", "Ready Reachable"), ("w1", "Ready")])?;

@@ -90,7 +90,7 @@ fn change_managers(cluster: &TestCluster) -> Result<&'static str> {
         Ok([leads.as_str(), gone].iter().all(|name| all[*name] == "Down Unreachable"))
     })?;
     let said = cluster.refused_on(via, &["node", "demote", left[1]])?;
-    ensure!(said.contains("4 managers of which only 2 can be reached, and 3 are needed"), "{said}");
+    ensure!(said.contains("4 managers would remain, 2 reachable and 3 needed"), "{said}");
 
     // One of the two is given up, the other comes back.
     cluster.shoal_on(via, &["node", "demote", gone])?;

@@ -51,7 +51,7 @@ fn of_two_services_that_are_made_at_once_one_gets_the_port() -> Result<()> {
     }
     ensure!(refusals.len() == 2, "{refusals:?}");
     for refusal in refusals {
-        ensure!(refusal.contains("port 8080/tcp of every node is taken by service `"), "{refusal}");
+        ensure!(refusal.contains("port 8080/tcp conflicts with a port of service `"), "{refusal}");
     }
     cluster.finish()
 }

@@ -47,7 +47,7 @@ fn every_node_answers_for_a_published_port_and_follows_the_tasks() -> Result<()>
 
     let second = ["service", "create", "--name", "other", "--publish", "8080:80", "example:1"];
     let refused = cluster.refused(&second)?;
-    ensure!(refused.contains("port 8080/tcp of every node is taken by service `web`"), "{refused}");
+    ensure!(refused.contains("port 8080/tcp conflicts with a port of service `web`"), "{refused}");
 
     cluster.shoal(&["service", "rm", "web"])?;
     cluster.wait_until("nobody answers any more", SOON, || {

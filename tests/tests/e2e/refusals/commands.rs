@@ -111,12 +111,12 @@ fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> 
     refused(
         &cluster,
         &create(&["--publish", "9000:80"]),
-        &["port 9000/tcp of every node is taken by service `proxy`", "choose another port"],
+        &["port 9000/tcp conflicts with a port of service `proxy`", "choose another port"],
     )?;
     refused(
         &cluster,
         &create(&["--publish", "2377:80"]),
-        &["port 2377/tcp can't be published on every node", "a manager is reached there"],
+        &["port 2377/tcp cannot be an ingress port", "a manager listens on it"],
     )?;
     let twice =
         ["--publish", "published=80,target=80,mode=host", "--publish", "published=80,target=81,mode=host"];
@@ -124,7 +124,7 @@ fn ports_that_can_not_be_published_are_refused_with_the_way_out() -> Result<()> 
     refused(
         &cluster,
         &create(&["--publish", "published=9000,target=80,mode=host"]),
-        &["9000", "published on every node by global service `proxy`", "choose another port"],
+        &["9000", "published by global service `proxy` on every eligible node", "choose another port"],
     )?;
     refused(
         &cluster,

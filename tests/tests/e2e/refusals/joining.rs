@@ -48,13 +48,13 @@ fn a_node_whose_token_is_not_right_stays_outside() -> Result<()> {
         refused_on(&cluster, "w1", &["swarm", "join", "--token", token, &addr], words)
     };
     join(&guessed, &["the join token is not valid", "shoal swarm join-token"])?;
-    join(cut, &["this is not a join token", "shoal swarm join-token"])?;
-    join("letmein", &["this is not a join token", "SHLTKN-1-"])?;
+    join(cut, &["invalid join token", "shoal swarm join-token"])?;
+    join("letmein", &["invalid join token", "SHLTKN-1-"])?;
     join(&of_other, &["the join token does not match the manager", &addr])?;
     is_outside(&cluster, &before)?;
 
     let rotated = cluster.shoal(&["swarm", "join-token", "--rotate", "-q", "worker"])?;
-    join(&worker, &["the join token is not valid (any more)", "rotated"])?;
+    join(&worker, &["the join token is not valid; it may have been", "rotated"])?;
     is_outside(&cluster, &before)?;
     // The port is the usual one if none is named, as in docker.
     let host = cluster.node("m1").addr().to_string();
@@ -84,7 +84,7 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
         is_outside(&cluster, &before)
     };
     join((manager, 2378).into(), &["refused", "check the address", "firewall"])?;
-    join((manager, 4000).into(), &["nobody answers", "check the address"])?;
+    join((manager, 4000).into(), &["connection timed out after", "check the address"])?;
     let nobody = manager.octets();
     join(([nobody[0], nobody[1], nobody[2], 200], 2377).into(), &["check the address"])?;
     drop(silent);
@@ -100,12 +100,8 @@ fn a_node_that_reaches_no_manager_gives_up_and_stays_outside() -> Result<()> {
         "1.2.3.4:0",
         "no port",
     ];
-    let all = [
-        "--token: this is not a join token",
-        "invalid address `no port`",
-        "--advertise-addr",
-        "--listen-addr",
-    ];
+    let all =
+        ["--token: invalid join token", "invalid address `no port`", "--advertise-addr", "--listen-addr"];
     refused_on(&cluster, "w1", &wrong, &all)?;
     let init = ["swarm", "init", "--cert-expiry", "5m", "--advertise-addr", "nosuchlink0"];
     refused_on(&cluster, "w1", &init, &["must be at least 3600s", "--advertise-addr: `nosuchlink0`"])?;

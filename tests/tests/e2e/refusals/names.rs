@@ -62,7 +62,7 @@ fn the_beginning_of_several_ids_is_refused_with_the_candidates() -> Result<()> {
         refused(
             &cluster,
             &["service", command, prefix],
-            &["is ambiguous", &ids[0], &ids[1], "give a full id"],
+            &["is ambiguous", &ids[0], &ids[1], "use a full ID"],
         )?;
     }
     ensure!(made(&cluster)? == before, "one of them was changed");
@@ -92,7 +92,10 @@ fn a_name_is_given_once_and_an_update_of_an_old_version_is_refused() -> Result<(
         UpdateServiceRequest { service, version: seen.version, spec: Some(spec), registry_login: None };
     let stale = cluster.call(async { Ok(client.control().update_service(update).await) })?;
     let said = stale.err().context("an update of an old version was taken")?;
-    super::says(said.message(), &["update out of sequence", "`app` has changed", "look at it again"])?;
+    super::says(
+        said.message(),
+        &["update out of sequence", "`app` has changed", "inspect it and try again"],
+    )?;
     let labels = cluster.shoal(&["service", "inspect", "--format", "{{json .Spec.Labels}}", "app"])?;
     ensure!(labels.trim() == r#"{"first":"yes"}"#, "the first update was undone: {labels}");
 

@@ -98,7 +98,7 @@ fn a_service_that_fits_nowhere_says_why_while_it_waits() -> Result<()> {
         &["--reserve-memory", "900g"],
         "0 of 2 nodes: 2 out of memory (needs 900 GiB, largest free",
     )?;
-    waits(&cluster, "busy", &["--reserve-cpu", "500"], "0 of 2 nodes: 2 out of cpus (needs 500, most free")?;
+    waits(&cluster, "busy", &["--reserve-cpu", "500"], "0 of 2 nodes: 2 out of CPUs (needs 500, most free")?;
     // What it lacks is given to it, and it runs.
     cluster.shoal(&["node", "update", "--label-add", "disk=ssd", "w1"])?;
     cluster.wait_until("the task runs where it fits", SOON, || {

@@ -115,11 +115,8 @@ impl<'a> View<'a> {
         membership::check_demotion(self.state, lost, &self.liveness.managers).ok()?;
         let successor = self.successor(lost)?;
         let replaces = Replacement { manager: lost.id, since: self.now, in_vain: false };
-        let message = format!(
-            "promoted to replace manager {}, which was down for {:?}",
-            name_of(lost),
-            self.after
-        );
+        let message =
+            format!("promoted to replace manager {}, which was down for {:?}", name_of(lost), self.after);
         self.change(successor, Role::Manager, Some(replaces), message)
     }
 

@@ -59,10 +59,7 @@ pub(in crate::orchestrator) fn judge(
             true => String::new(),
             false => format!(" within {:?}", policy.window),
         };
-        return give_up(&format!(
-            "it was restarted {} times{window}, which is the limit",
-            attempts.len()
-        ));
+        return give_up(&format!("it was restarted {} times{window}, which is the limit", attempts.len()));
     }
     if max > 0 {
         attempts.push(now);

@@ -128,9 +128,14 @@ pub(super) fn check_converged(state: &State) -> Result<(), TestCaseError> {
                     waiting.insert(task.slot);
                     let said = &task.status.message;
                     prop_assert!(
-                        ["no suitable node", "no capacity", "has no free address", "cannot return to its data"]
-                            .iter()
-                            .any(|it| said.contains(it))
+                        [
+                            "no suitable node",
+                            "no capacity",
+                            "has no free address",
+                            "cannot return to its data"
+                        ]
+                        .iter()
+                        .any(|it| said.contains(it))
                             || said.starts_with("waiting for service") && waits_for_others(state, service),
                         "{name}: {said}"
                     );

@@ -299,7 +299,10 @@ fn a_node_short_of_disk_space_keeps_its_tasks_and_gets_others_once_there_is_room
     full(&mut harness, "/data is 96 % full");
     placed(&mut harness, service("db"));
     harness.settle();
-    assert_eq!(said(&harness, "db"), "no suitable node (0 of 1 node: 1 under disk pressure (/data is 96 % full))");
+    assert_eq!(
+        said(&harness, "db"),
+        "no suitable node (0 of 1 node: 1 under disk pressure (/data is 96 % full))"
+    );
     assert_eq!(harness.states(web), [TaskState::Running]);
     full(&mut harness, "");
     harness.settle();

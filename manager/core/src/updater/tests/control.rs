@@ -83,10 +83,7 @@ fn a_service_goes_back_to_any_revision_that_is_kept_and_keeps_its_size() {
     assert_eq!(images(&harness, id), "app:2 x4", "the spec before is the one that was rolled back from");
 
     let refused = harness.go_back(id, GoBack { to: Some(99), with_replicas: false }).unwrap_err();
-    assert_eq!(
-        refused,
-        "service `web` has no revision 99: earlier revisions are 1, 2, 3, 4, 5, 6"
-    );
+    assert_eq!(refused, "service `web` has no revision 99: earlier revisions are 1, 2, 3, 4, 5, 6");
     let refused = harness.go_back(id, GoBack { to: Some(7), with_replicas: false }).unwrap_err();
     assert_eq!(refused, "service `web` is already at revision 7");
 }
