@@ -190,7 +190,7 @@ impl Driver {
             Action::Report(report) => self.line.iter().for_each(|line| line.report(&report)),
             Action::Held(tasks) => {
                 let tasks: Vec<String> = tasks.iter().map(ToString::to_string).collect();
-                warn!(?tasks, "tasks unknown to the restored cluster; stopping them in a few minutes");
+                warn!(?tasks, "tasks unknown to the re-created cluster; stopping them in a few minutes");
             }
             Action::Resync => {
                 info!("starting a new session for a full resync");

@@ -41,7 +41,7 @@ fn row(revision: &ServiceRevision, now_ms: i64) -> Row {
     let image = task.container.unwrap_or_default().image;
     let origin = match revision.restores {
         0 => None,
-        restored => Some(format!("rollback to revision {restored}")),
+        restored => Some(format!("revision {restored} again")),
     };
     let told = Some(rollout.message.clone()).filter(|message| !message.is_empty());
     let message: Vec<_> = [origin, told].into_iter().flatten().collect();

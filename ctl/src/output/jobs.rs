@@ -104,7 +104,7 @@ fn run_row(entry: &CronRun, present: Option<&JobStatus>) -> Row {
     let due = match (entry.due_at, entry.last_due_at) {
         (Some(first), Some(last)) => format!("{} to {}", rfc3339(first), rfc3339(last)),
         (Some(at), None) => rfc3339(at),
-        (None, _) => "manual".to_owned(),
+        (None, _) => "by hand".to_owned(),
     };
     Row::from([
         ("Run", Value::from(run.map(|run| run.iteration.to_string()).unwrap_or_default())),

@@ -102,7 +102,7 @@ fn row(node: &Node, me: &str, cluster: &Cluster) -> Row {
     let version = node.description.as_ref().map_or("", |description| &description.version);
     let generic = node.description.as_ref().map(|said| texts(&offered(&said.generic))).unwrap_or_default();
     // Docker has no word for it, so it stands beside one that it has.
-    let pressure = if pressure(node).is_some() { " (under pressure)" } else { "" };
+    let pressure = if pressure(node).is_some() { " (no room)" } else { "" };
     // Docker shows nothing of one that the others have not taken in yet, or never will.
     let is_joining = spec.role() == Role::Manager && node.manager.is_none();
     let manager = if is_joining { "Joining" } else { manager_word(node.manager.as_ref()) };
@@ -190,7 +190,7 @@ node200000000000000000000     host-2     Ready     Active                       
             Some(DiskCondition { pressure: "full".into(), reclaimed: None });
         let rows = rows(vec![node], "", &Cluster::default(), &Filters::new([]));
         let format = Format::choose(&LISTING, Some("{{.Status}}"), false);
-        assert_eq!(render(&LISTING, &format, rows).unwrap(), "Ready (under pressure)\n");
+        assert_eq!(render(&LISTING, &format, rows).unwrap(), "Ready (no room)\n");
     }
 
     #[test]

@@ -45,8 +45,8 @@ fn row(stack: &Stack) -> Row {
     let status = match (stack.removing, stack.waiting.len()) {
         (true, _) => "removing".to_owned(),
         (false, 0) => String::new(),
-        (false, 1) => "1 service is waiting for dependencies".to_owned(),
-        (false, waiting) => format!("{waiting} services are waiting for dependencies"),
+        (false, 1) => "1 service waits for others".to_owned(),
+        (false, waiting) => format!("{waiting} services wait for others"),
     };
     Row::from([
         ("ID", Value::from(quote::id(&stack.id, true))),
@@ -84,7 +84,7 @@ mod tests {
 NAME      SERVICES   NETWORKS   SECRETS   CONFIGS   STATUS
 mail      2          0          1         0         \n\
 old       2          0          1         0         removing
-shop      2          0          1         0         1 service is waiting for dependencies
+shop      2          0          1         0         1 service waits for others
 ";
         assert_eq!(text, expected);
     }

@@ -217,7 +217,7 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
             let grace = grace(period);
             match cluster.generation.since.map(|since| moment.due(since + CALL_TIME_MAX, CALL_TIME_MAX)) {
                 Some(until) if until > liveness.leader_since + grace => {
-                    (until, "has not connected since the cluster was recovered".to_owned())
+                    (until, "has not connected since the cluster was re-created".to_owned())
                 }
                 _ => (
                     liveness.leader_since + grace,

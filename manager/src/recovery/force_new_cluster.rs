@@ -114,7 +114,7 @@ async fn found(
     let member = Member { node: config.node, addr: config.advertise_addr.clone() };
     write(disk, config.raft_id, member, known.last, &state).await?;
     log_audit(&state);
-    info!(generation = cluster.generation.number, node = %config.node, "cluster recovered with a single manager");
+    info!(generation = cluster.generation.number, node = %config.node, "cluster re-created with a single manager");
     Ok(cluster)
 }
 

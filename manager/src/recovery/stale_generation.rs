@@ -80,7 +80,7 @@ impl StaleGenerationCheck {
                     own,
                     other = generation,
                     at = addr,
-                    "the cluster was recovered without this manager; stopping"
+                    "the cluster was re-created without this manager; stopping"
                 );
                 self.found.send_replace(Some(Successor { generation, addr }));
                 // By itself, since this task is ended with the manager as soon as the group has stopped.

@@ -75,7 +75,7 @@ pub fn check_description(said: &NodeDescription) -> Result<(), DescriptionError>
 fn check_disk(disk: &DiskCondition) -> Result<(), DescriptionError> {
     let images = disk.reclaimed.as_ref().map_or("", |reclaimed| &reclaimed.images);
     for (what, text) in
-        [("disk pressure message", disk.pressure.as_str()), ("list of removed images", images)]
+        [("resource pressure message", disk.pressure.as_str()), ("list of removed images", images)]
     {
         bytes(what, text.len(), DISK_BYTES_MAX)?;
         if text.contains(char::is_control) {

@@ -68,7 +68,7 @@ fn a_manager_that_is_left_goes_on_alone_and_the_others_become_workers_when_they_
     cluster.wait_until("they notice", SOON, || {
         let logs = log(&cluster, "m2")? + &log(&cluster, "m3")?;
         // Their managers find that out, or their agents are told first that they are workers.
-        Ok(logs.contains("the cluster was recovered without this manager; stopping")
+        Ok(logs.contains("the cluster was re-created without this manager; stopping")
             || logs.contains("demoted to worker"))
     })?;
     cluster.wait_until("both are workers", SOON, || {
@@ -144,7 +144,7 @@ fn a_follower_that_went_on_alone_gives_way_to_a_later_founding() -> Result<()> {
         })?;
     }
     // Its agent knew of no other manager that could have told it.
-    ensure!(log(&cluster, follower)?.contains("the cluster was recovered without this manager; stopping"));
+    ensure!(log(&cluster, follower)?.contains("the cluster was re-created without this manager; stopping"));
     let kept = cluster.shoal_on(follower, &["swarm", "backup", "ls", "-q"])?;
     ensure!(!kept.is_empty(), "what only the follower knew is not kept");
     ensure!(cluster.processes(leader, "app")? == before, "the container was touched");
@@ -222,7 +222,7 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
         .wait_until("the worker finds it", SOON, || Ok(nodes(&cluster)?.contains(&"w1 Ready".to_owned())))?;
     cluster.wait_until("the worker names what the backup does not know", SOON, || {
         let log = log(&cluster, "w1")?;
-        let named = log.lines().find(|line| line.contains("tasks unknown to the restored cluster"));
+        let named = log.lines().find(|line| line.contains("tasks unknown to the re-created cluster"));
         Ok(named.context("nothing is named")?.contains(new.keys().next().context("a task")?))
     })?;
     ensure!(cluster.processes("m1", "old")? == old, "the container that the backup knows was touched");

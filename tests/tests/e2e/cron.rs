@@ -60,7 +60,7 @@ fn a_job_runs_at_its_times_until_it_is_suspended_and_whenever_a_person_says() ->
     ensure!(runs(&cluster, "tick")? == before + 1, "it runs once, and not by its schedule");
     cluster.wait_until("it ends", SOON, ended)?;
     let history = job(&cluster, "job history --format {{.Due}}|{{.Outcome}} tick")?;
-    ensure!(history.starts_with("manual|complete\n"), "{history}");
+    ensure!(history.starts_with("by hand|complete\n"), "{history}");
     job(&cluster, "job resume tick")?;
     await_runs(&cluster, "tick", before + 2)?;
 

@@ -91,7 +91,7 @@ fn a_job_that_fails_too_often_or_takes_too_long_is_stopped_and_says_why() -> Res
     create(&cluster, "often", &format!("--mode replicated-job --job-backoff-limit 1 {quick}"), "exit 3")?;
     await_end(&cluster, "often")?;
     let failure = field(&cluster, "often", "{{.JobStatus.Failures}}: {{.JobStatus.Failure}}")?;
-    ensure!(failure == "2: 2 tasks failed, which exceeds the back-off limit", "{failure}");
+    ensure!(failure == "2: 2 tasks failed, which exceeds the backoff limit", "{failure}");
 
     create(&cluster, "long", "--mode replicated-job --job-deadline 2s", "sleep 1000")?;
     await_end(&cluster, "long")?;

@@ -45,7 +45,7 @@ fn damage(cluster: &TestCluster, name: &str) -> Result<()> {
     fs::remove_file(node.data_dir().join("ledger.sealed/journal"))?;
     cluster.on(node.start())?;
     cluster.wait_until("it says what is wrong", SOON, || {
-        Ok(cluster.shoal_on(name, &["info"])?.contains("ledger.sealed` is damaged"))
+        Ok(cluster.shoal_on(name, &["info"])?.contains("ledger.sealed` is corrupt"))
     })
 }
 

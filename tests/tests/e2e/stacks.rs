@@ -202,7 +202,7 @@ fn a_deployment_that_fails_says_why() -> Result<()> {
     let waits = cluster.shoal(&["stack", "ps", "--no-trunc", "--filter", "name=shop_waits", "shop"])?;
     ensure!(waits.contains("Pending"), "{waits}");
     let listed = cluster.shoal(&["stack", "ls"])?;
-    ensure!(listed.contains("1 service is waiting for dependencies"), "{listed}");
+    ensure!(listed.contains("1 service waits for others"), "{listed}");
     cluster.wait_until("the good one runs", SOON, || {
         Ok(cluster
             .shoal(&["stack", "services", "shop"])?

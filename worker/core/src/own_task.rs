@@ -128,7 +128,7 @@ pub enum FindError {
     )]
     Missing(String),
     /// More than one id begins like this.
-    #[error("container id prefix {0} is ambiguous: use a longer prefix")]
+    #[error("container ID prefix {0} is ambiguous: use a longer prefix")]
     Several(String),
 }
 

@@ -142,7 +142,7 @@ pub struct Accounts {
 
 /// Nobody has given the user or group a range.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[error("`{file}` has no subordinate id range for {who}: add the line {line}")]
+#[error("`{file}` has no subordinate ID range for {who}: add the line {line}")]
 pub struct NoRange {
     /// Where it would be.
     pub file: &'static str,

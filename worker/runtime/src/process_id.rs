@@ -49,7 +49,7 @@ impl fmt::Display for ProcessId {
 
 /// Says that a text names no process.
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
-#[error("expected a process id and start time")]
+#[error("expected a process ID and start time")]
 pub(crate) struct ProcessIdError;
 
 impl FromStr for ProcessId {

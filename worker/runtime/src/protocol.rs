@@ -63,7 +63,7 @@ impl ShimConfig {
         let Some(users) = &self.users else { return Ok(user) };
         let found = users.map.users.outside(user);
         found.ok_or_else(|| {
-            format!("user {user} is outside the remapped id range: extend the range in /etc/subuid, see --userns-remap")
+            format!("user {user} is outside the remapped ID range: extend the range in /etc/subuid, see --userns-remap")
         })
     }
 

@@ -64,7 +64,7 @@ pub enum UserNamespaceError {
     Unshare,
     /// The kernel does not take its users.
     #[error(
-        "the kernel rejected the id mapping in `{path}`: check the ranges in /etc/subuid and /etc/subgid"
+        "the kernel rejected the ID mapping in `{path}`: check the ranges in /etc/subuid and /etc/subgid"
     )]
     Map {
         /// The file.

@@ -13,7 +13,7 @@ use worker_runtime::{Beneath, ContainerDir, StagedMount, StagedOrigin};
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ResolveError {
     #[error(
-        "cannot mount `{source_path}` at `{target}`: no such file or directory on this node; create it, \
+        "cannot mount `{source_path}` at `{target}`: the source does not exist on this node; create it, \
          add bind-create-src, or use a volume"
     )]
     NoSource { source_path: String, target: String },

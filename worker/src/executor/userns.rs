@@ -59,7 +59,7 @@ fn note(etc: &Path, lacking: &NoRange) -> Result<(), RemapError> {
         writeln!(file, "{}{}", if is_whole { "" } else { "\n" }, lacking.line)
     };
     append().map_err(|source| RemapError::File { verb: "write", path: path.clone(), source })?;
-    info!(file = %path.display(), line = lacking.line, "subordinate id range allocated for containers");
+    info!(file = %path.display(), line = lacking.line, "subordinate ID range allocated for containers");
     Ok(())
 }
 

@@ -95,8 +95,8 @@ fn left_over(node: &Node, now: Timestamp) -> Node {
     // Without a majority nobody could write down who is there, so each gets the time to call. Tasks wait for that.
     if node.description.is_some() {
         let message = match was_manager {
-            true => "was a manager until the cluster was recovered",
-            false => "has not connected since the cluster was recovered",
+            true => "was a manager until the cluster was re-created",
+            false => "has not connected since the cluster was re-created",
         };
         node.status = NodeStatus {
             state: NodeState::Ready,

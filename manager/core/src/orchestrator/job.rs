@@ -318,9 +318,7 @@ impl Run<'_> {
         let is_beyond = config.backoff_limit.is_some_and(|limit| run.failures > limit);
         let failure = match deadline {
             _ if is_complete => None,
-            _ if is_beyond => {
-                Some(format!("{} tasks failed, which exceeds the back-off limit", run.failures))
-            }
+            _ if is_beyond => Some(format!("{} tasks failed, which exceeds the backoff limit", run.failures)),
             Some((span, at)) if at <= self.moment.now => Some(format!("it did not complete within {span:?}")),
             _ if is_stuck => Some("the restart policy allows no more restarts".to_owned()),
             Some((_, at)) => {

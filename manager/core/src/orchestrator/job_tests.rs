@@ -73,7 +73,7 @@ fn beyond_the_back_off_limit_the_run_fails_and_the_rest_is_stopped() {
         harness.settle();
     }
     let failure = failure(&harness, job).unwrap();
-    assert_eq!(failure, "2 tasks failed, which exceeds the back-off limit");
+    assert_eq!(failure, "2 tasks failed, which exceeds the backoff limit");
     assert_eq!(numbers(&harness, job), Vec::<String>::new());
 }
 

@@ -121,7 +121,7 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Pressure => {
             // What several nodes say does not fit into a few words.
             let said = if let [room] = rooms { pressure(room.node) } else { None };
-            said.map_or("under disk pressure".to_owned(), |said| format!("under disk pressure ({said})"))
+            said.map_or("under resource pressure".into(), |said| format!("under resource pressure ({said})"))
         }
         Unfit::Constraint(constraint) if constraint.comparison.excludes() => {
             format!("excluded by {constraint}")

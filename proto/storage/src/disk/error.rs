@@ -28,7 +28,7 @@ pub enum DiskError {
         path: PathBuf,
     },
     /// The database does not open, or lacks something that it had acknowledged.
-    #[error("the database in `{path}` is damaged and cannot be opened; {ANEW}")]
+    #[error("the database in `{path}` is corrupt and cannot be opened; {ANEW}")]
     Damaged {
         /// The data directory.
         path: PathBuf,
@@ -90,7 +90,7 @@ pub enum DiskError {
         source: io::Error,
     },
     /// A part of a value is missing or in the wrong place.
-    #[error("the value of `{key}` in table `{table}` is incomplete, so the database is damaged; {ANEW}")]
+    #[error("the value of `{key}` in table `{table}` is incomplete, so the database is corrupt; {ANEW}")]
     Incomplete {
         /// The table.
         table: &'static str,

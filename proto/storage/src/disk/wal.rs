@@ -76,7 +76,7 @@ impl Wal {
         let mut behind = (journal.end..JOURNAL_BYTES).step_by(SECTOR);
         if behind.any(|at| record(&bytes, at, epoch).is_some()) {
             return Err(EngineError::Foreign(
-                "its write-ahead log has a damaged record followed by valid ones",
+                "its write-ahead log has a corrupt record followed by valid ones",
             ));
         }
         Ok((journal, puts))
@@ -248,7 +248,7 @@ mod tests {
                 }
                 Err(error) => {
                     prop_assert!(damaged < lengths.len() - 1, "{}", error);
-                    prop_assert!(error.to_string().contains("damaged"), "{}", error);
+                    prop_assert!(error.to_string().contains("corrupt"), "{}", error);
                 }
             }
         }

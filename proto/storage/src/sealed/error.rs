@@ -31,7 +31,7 @@ pub enum SealError {
     },
     /// The record of the format is cut short.
     #[error(
-        "the database's encryption format record is damaged; move the data directory away and rejoin the cluster"
+        "the database's encryption format record is corrupt; move the data directory away and rejoin the cluster"
     )]
     BadFormat,
     /// The key file cannot be read.

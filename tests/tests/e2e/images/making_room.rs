@@ -71,20 +71,20 @@ fn unused_images_make_room_and_a_full_disk_gets_no_new_tasks() -> Result<()> {
     let free = free.blocks_available() * free.fragment_size();
     fs::write(&ballast, vec![1; usize::try_from(free)? - (1 << 20)])?;
     cluster.wait_until("the node is known to be full", SOON, || {
-        Ok(cluster.shoal(&["node", "ls"])?.contains("Ready (under pressure)"))
+        Ok(cluster.shoal(&["node", "ls"])?.contains("Ready (no room)"))
     })?;
     cluster.shoal(&["service", "create", "-d", "-q", "--name", "more", &app])?;
     cluster.wait_until("a new task says why it waits", SOON, || {
         let tasks = cluster.shoal(&["service", "ps", "--no-trunc", "more"])?;
-        Ok(tasks.contains("under disk pressure") && tasks.contains("is over 95 % full"))
+        Ok(tasks.contains("under resource pressure") && tasks.contains("is over 95 % full"))
     })?;
     let explained = cluster.shoal(&["service", "explain", "more"])?;
-    ensure!(explained.contains("under disk pressure"), "{explained}");
+    ensure!(explained.contains("under resource pressure"), "{explained}");
     ensure!(cluster.running("app")? == task, "what runs is left alone");
 
     fs::remove_file(&ballast)?;
     cluster.wait_until("it runs once there is room", SOON, || Ok(cluster.running("more")?.len() == 1))?;
-    ensure!(!cluster.shoal(&["node", "ls"])?.contains("under pressure"));
+    ensure!(!cluster.shoal(&["node", "ls"])?.contains("no room"));
 
     let crowd = image_dir(&cluster).join("crowd");
     fs::create_dir(&crowd)?;

@@ -48,7 +48,7 @@ fn a_task_that_can_not_be_prepared_is_rejected_and_says_what_to_do() -> Result<(
     rejected("port", &publish, &["test:1"], &words)?;
     drop(taken);
 
-    let words = ["cannot mount `/no/such` at `/data`", "no such file or directory on this node", "create it"];
+    let words = ["cannot mount `/no/such` at `/data`", "the source does not exist on this node", "create it"];
     rejected("mount", &["--mount", "type=bind,source=/no/such,target=/data"], &["test:1"], &words)?;
     let words = ["user `nobody-here` not found in the image", "use an existing user"];
     rejected("user", &["--user", "nobody-here"], &["test:1"], &words)?;

@@ -12,7 +12,7 @@ pub enum LedgerError {
     #[error(transparent)]
     Name(#[from] NameError),
     /// Two tasks would share every name in the kernel.
-    #[error("task {task} has the same short id {short} as task {holder}: remove one of them")]
+    #[error("task {task} has the same short ID {short} as task {holder}: remove one of them")]
     ShortTaken {
         /// The task that asked.
         task: String,

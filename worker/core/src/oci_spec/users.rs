@@ -22,13 +22,13 @@ pub struct Identity {
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum UserError {
     /// No such name.
-    #[error("user `{0}` not found in the image's /etc/passwd; use an existing user or a numeric id")]
+    #[error("user `{0}` not found in the image's /etc/passwd; use an existing user or a numeric ID")]
     UnknownUser(String),
     /// No such name.
-    #[error("group `{0}` not found in the image's /etc/group; use an existing group or a numeric id")]
+    #[error("group `{0}` not found in the image's /etc/group; use an existing group or a numeric ID")]
     UnknownGroup(String),
     /// Too large a number.
-    #[error("invalid user or group id `{0}`: expected 0 to {ID_MAX}")]
+    #[error("invalid user or group ID `{0}`: expected 0 to {ID_MAX}")]
     IdOutOfRange(String),
 }
 

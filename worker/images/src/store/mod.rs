@@ -42,7 +42,7 @@ pub enum StoreError {
         query: String,
     },
     /// The beginning of several ids.
-    #[error("image id prefix `{query}` is ambiguous, use a longer prefix: {}", list(matches))]
+    #[error("image ID prefix `{query}` is ambiguous, use a longer prefix: {}", list(matches))]
     Ambiguous {
         /// What was asked for.
         query: String,

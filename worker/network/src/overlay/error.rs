@@ -18,7 +18,7 @@ use crate::sysctl::SysctlError;
 #[derive(Debug, Error)]
 pub enum OverlayError {
     /// The daemon has an id that no cluster gave it.
-    #[error("`{id}` is not a cluster node id, so the node cannot join networks: join a cluster first")]
+    #[error("`{id}` is not a cluster node ID, so the node cannot join networks: join a cluster first")]
     Node {
         /// The id.
         id: String,

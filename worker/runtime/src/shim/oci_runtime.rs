@@ -45,7 +45,7 @@ pub(super) enum OciRuntimeError {
     Refused { name: String, operation: &'static str, said: String },
     #[error("runtime `{name}` did not {operation} the container within {} s", .limit.as_secs())]
     Slow { name: String, operation: &'static str, limit: Duration },
-    #[error("runtime `{name}` did not report a process id")]
+    #[error("runtime `{name}` did not report a process ID")]
     Pid {
         name: String,
         #[source]

@@ -301,7 +301,7 @@ fn a_node_short_of_disk_space_keeps_its_tasks_and_gets_others_once_there_is_room
     harness.settle();
     assert_eq!(
         said(&harness, "db"),
-        "no suitable node (0 of 1 node: 1 under disk pressure (/data is 96 % full))"
+        "no suitable node (0 of 1 node: 1 under resource pressure (/data is 96 % full))"
     );
     assert_eq!(harness.states(web), [TaskState::Running]);
     full(&mut harness, "");

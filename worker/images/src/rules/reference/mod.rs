@@ -27,7 +27,7 @@ pub enum ReferenceError {
         scheme: String,
     },
     /// An image id was given where only a name can be fetched.
-    #[error("`{text}` is an image id, not a name: specify a name such as `nginx@sha256:{text}`")]
+    #[error("`{text}` is an image ID, not a name: specify a name such as `nginx@sha256:{text}`")]
     Id {
         /// What was given.
         text: String,
