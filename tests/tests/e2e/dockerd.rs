@@ -58,7 +58,7 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
         docker(&["load", "-i", &image.display().to_string()])?;
         docker(&["service", "create", "--quiet", "--detach=false", "--name", "web", "test:1"])?;
         ensure!(docker(&["service", "ls", "--format", "{{.Name}} {{.Replicas}}"])? == "web 1/1\n");
-        let info: Value = serde_json::from_str(&docker(&["info", "--format", "json"])?)?;
+        let info: Value = serde_json::from_str(&docker(&["info", "--format", "{{json .}}"])?)?;
         ensure!(info["DockerRootDir"] == machine.text(&format!("{name}.data/shoal")), "{info}");
         ensure!(info["Swarm"]["NodeAddr"] == "192.0.2.1", "{info}");
         let own = json!([info["Labels"], info["RegistryConfig"]["IndexConfigs"]["r.lan:5000"]["Secure"]]);
