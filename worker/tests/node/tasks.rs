@@ -295,11 +295,14 @@ async fn a_manager_that_asks_hears_what_the_node_has_of_its_networks() {
     let lose = || std::process::Command::new("nft").args(["flush", "ruleset"]).status().unwrap();
     assert!(node.host.run(lose).await.unwrap().success());
     let repairs = || node.manager.findings().last().map_or(0, |findings| findings.networks[0].repairs);
-    until("a repair that is told of", || {
-        repairs() == 1 || {
+    // One question at a time: each holds the lock that the repair needs, so a backlog would starve it.
+    let mut asked = 1;
+    until("a reported repair", || {
+        if node.manager.findings().len() == asked && repairs() == 0 {
+            asked += 1;
             futures::executor::block_on(node.manager.ask_of_networks("again"));
-            false
         }
+        repairs() == 1
     })
     .await;
 }
