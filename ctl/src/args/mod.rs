@@ -90,7 +90,7 @@ pub enum Command {
     Stop(container::StopArgs),
     /// Remove standalone containers
     Rm(container::RmArgs),
-    /// Wait for standalone containers to exit, and print their exit codes
+    /// Wait for standalone containers to exit, then print their exit codes
     Wait(container::WaitArgs),
     /// Show detailed information about containers
     Inspect(container::ContainerInspectArgs),

@@ -74,8 +74,8 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
     cluster.shoal(&["service", "scale", "busy=2"])?;
 
     for (options, says) in [
-        ("--autoscale max=3,cpu=50", "give --reserve-cpu or --limit-cpu"),
-        ("--autoscale max=3", "give cpu, memory, connections, query or a schedule"),
+        ("--autoscale max=3,cpu=50", "set --reserve-cpu or --limit-cpu"),
+        ("--autoscale max=3", "set cpu, memory, connections, query or a schedule"),
         ("--name free --autoscale max=3,connections=50", "add --network or --publish"),
         ("--mode global --limit-cpu 1 --autoscale max=3,cpu=50", "only replicated services"),
     ] {
@@ -196,7 +196,7 @@ fn a_service_has_more_tasks_while_the_clock_says_so() -> Result<()> {
     cluster.shoal(&create.collect::<Vec<_>>())?;
     await_tasks(&cluster, "shop", 1)?;
     let shown = cluster.shoal(&["service", "inspect", "--pretty", "shop"])?;
-    ensure!(shown.contains("at least 3 for 2h0m0s from 0 "), "{shown}");
+    ensure!(shown.contains("at least 3 for 2h0m0s starting at 0 "), "{shown}");
 
     let middle = Duration::from_secs(13 * 3600 - now % 3600);
     cluster.set_clock("m1", Some(Wrong::Ahead(middle)))?;

@@ -45,7 +45,8 @@ fn two_daemons_on_one_machine_are_started_with_dockers_flags_and_files() -> Resu
     ensure!(fs::read_to_string(&pid_file)? == first.pid().to_string());
     let again = machine.dockerd("c", &["--pidfile", &machine.text("a.pid")])?.status()?;
     let said = fs::read_to_string(machine.path("c.log"))?;
-    ensure!(!again.success() && said.contains(&format!("process {} runs", first.pid())), "{said}");
+    let expected = format!("process {} from PID file `{}` is still running", first.pid(), pid_file.display());
+    ensure!(!again.success() && said.contains(&expected), "{said}");
     let both = machine.dockerd("d", &["--config-file", &file, "--label", "zone=b"])?.status()?;
     let said = fs::read_to_string(machine.path("d.log"))?;
     ensure!(!both.success() && said.contains("--label: is set both as a flag and in the"), "{said}");
@@ -149,7 +150,7 @@ fn a_port_that_others_reach_is_for_clients_with_a_certificate() -> Result<()> {
     let machine = Machine::new()?;
     let open = machine.dockerd("open", &["--host", "tcp://0.0.0.0:2375"])?.status()?;
     let said = fs::read_to_string(machine.path("open.log"))?;
-    ensure!(!open.success() && said.contains("--host: `tcp://0.0.0.0:2375`: whoever"), "{said}");
+    ensure!(!open.success() && said.contains("--host: `tcp://0.0.0.0:2375`: anyone who"), "{said}");
 
     let (server, user, stranger) = (machine.path("server"), machine.path("user"), machine.path("stranger"));
     certificates::write(&[&server, &user])?;

@@ -55,7 +55,8 @@ fn a_service_stops_while_nobody_is_connected_and_the_first_client_gets_its_answe
     drop(connected);
     has_tasks(&cluster, "kept", 0)?;
     let shown = cluster.shoal(&["service", "inspect", "--pretty", "kept"])?;
-    ensure!(shown.contains("0 of 1 to 1") && shown.contains("none after 10s without connections"), "{shown}");
+    ensure!(shown.contains("0 of 1 to 1"), "{shown}");
+    ensure!(shown.contains("scale to zero after 10s without connections"), "{shown}");
     cluster.finish()
 }
 

@@ -103,7 +103,7 @@ fn a_task_that_is_alone_serves_until_its_replacement_does() -> Result<()> {
     let output = cluster.run("m1", &["swarm", "rebalance", "--dry-run"])?;
     let (plan, notes) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
     ensure!(plan.lines().count() == 2 && plan.contains("start-first"), "{plan}");
-    ensure!(notes.matches(" stays: its replacement would write to `/tmp`").count() == 3, "{notes}");
+    ensure!(notes.matches(" is not moved: its replacement would write to `/tmp`").count() == 3, "{notes}");
 
     let nodes: [SocketAddr; 2] = ["m1", "w1"].map(|name| (cluster.node(name).addr(), 8080).into());
     let load = Load::start(cluster.node("m1").namespace(), &nodes);

@@ -76,7 +76,7 @@ fn what_ends_or_does_not_start_under_runc_says_so() -> Result<()> {
     for (options, says) in [
         (
             "--restart-condition none --runtime runc test:1 nosuch",
-            "runtime `runc` can't create the container",
+            "runtime `runc` cannot create the container",
         ),
         ("--runtime runc --init test:1", "--init: not supported by runtime `runc`"),
         ("--runtime /bin/sh test:1", "--runtime: invalid runtime name `/bin/sh`"),

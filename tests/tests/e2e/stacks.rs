@@ -142,7 +142,7 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
         "wrong.yaml:3:5: services.web.imge: unknown key: did you mean image?",
         "wrong.yaml:4:13: services.web.ports[0]: `eighty` is not a port",
         "wrong.yaml:5:37: services.db.deploy.replicas: expected an integer",
-        "wrong.yaml:2:3: services.web: no image is named",
+        "wrong.yaml:2:3: services.web: an image is required",
     ] {
         ensure!(said.contains(part), "no {part} in {said}");
     }
