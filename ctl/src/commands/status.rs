@@ -14,6 +14,7 @@ use crate::{
 use proto::wire::{
     GetClusterRequest, InfoRequest, ListNodesRequest, ListServicesRequest, ListTasksRequest, Role,
 };
+use std::error::Error;
 use tonic::Code;
 
 /// Prints the cluster's health, and fails if anything is wrong.
@@ -21,7 +22,7 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let status = match observe(&client).await {
         Ok(observed) => Status::of(&observed, times::now_ms()),
-        Err(error) if error.code() == Code::Unavailable && is_manager(session, &client).await => {
+        Err(error) if is_unavailable(&error) && is_manager(session, &client).await => {
             Status::without_quorum(error.message())
         }
         Err(error) => return Err(CliError::cluster(error)),
@@ -56,6 +57,11 @@ async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
         }
     }
     Ok(observed)
+}
+
+/// Whether the daemon itself responded with `Unavailable`. A broken connection has the same code, and a source.
+fn is_unavailable(error: &tonic::Status) -> bool {
+    error.code() == Code::Unavailable && error.source().is_none()
 }
 
 /// Whether the daemon is a running manager. Other nodes fail RPCs for reasons unrelated to quorum.

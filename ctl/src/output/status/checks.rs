@@ -5,8 +5,9 @@ use crate::output::{tasks, times};
 use docker_core::node::{hostname, pressure};
 use proto::wire::{
     Availability, CertificateValidity, DesiredState, Node, NodeState, RolloutState, Service, Task, TaskState,
+    service_spec::Mode,
 };
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// How long before its expiry the root CA is reported: 90 days. Only an operator can rotate it.
 const ROOT_CA_NOTICE_MS: i64 = 90 * 24 * 3_600_000;
@@ -21,6 +22,10 @@ fn problem(name: &str, reason: String) -> Problem {
 /// Appends a cause, if there is one.
 fn with_cause(text: String, cause: &str) -> String {
     if cause.is_empty() { text } else { format!("{text}: {cause}") }
+}
+
+fn is_ready(node: &&Node) -> bool {
+    node.status.as_ref().is_some_and(|status| status.state() == NodeState::Ready)
 }
 
 pub(super) fn quorum(nodes: &[Node]) -> Check {
@@ -57,8 +62,7 @@ pub(super) fn nodes(nodes: &[Node], now_ms: i64) -> Check {
         }
     };
     let problems = nodes.iter().filter_map(|node| Some(problem(hostname(node), reason(node)?))).collect();
-    let ready =
-        nodes.iter().filter(|node| node.status.as_ref().is_some_and(|it| it.state() == NodeState::Ready));
+    let ready = nodes.iter().filter(is_ready);
     let mut summary = format!("{} of {} ready", ready.count(), nodes.len());
     // An operator chose these, so they are no problem.
     for (availability, word) in [(Availability::Pause, "paused"), (Availability::Drain, "drained")] {
@@ -72,10 +76,14 @@ pub(super) fn nodes(nodes: &[Node], now_ms: i64) -> Check {
     Check::new(summary, problems)
 }
 
-/// Whether the tasks of a service are needed to explain its state.
+/// Whether the tasks of a service are needed to determine its state.
 pub fn needs_tasks(service: &Service) -> bool {
-    !service.removing
-        && (service.running_tasks < service.desired_tasks || rollout_in_progress(service).is_some())
+    let is_behind = service.running_tasks < service.desired_tasks || rollout_in_progress(service).is_some();
+    !service.removing && (is_behind || is_global(service))
+}
+
+fn is_global(service: &Service) -> bool {
+    service.spec.as_ref().is_some_and(|spec| matches!(spec.mode, Some(Mode::Global(_))))
 }
 
 fn name(service: &Service) -> &str {
@@ -89,37 +97,49 @@ fn rollout_in_progress(service: &Service) -> Option<String> {
         RolloutState::RollbackStarted => "rollback",
         _ => return None,
     };
-    Some(format!("{kind} in progress, {} of {} tasks done", rollout.done, rollout.total))
+    Some(format!("{kind} in progress, {} of {} slots done", rollout.done, rollout.total))
 }
 
 pub(super) fn services(services: &[Service], tasks: &[Task]) -> Check {
-    let reason = |service: &Service| {
-        if let Some(job) = service.job.as_ref().filter(|job| !job.failure.is_empty()) {
-            return Some(format!("job failed: {}", job.failure));
-        }
-        let running = || format!("{} of {} tasks running", service.running_tasks, service.desired_tasks);
-        let state = || rollout_in_progress(service).unwrap_or_else(running);
-        needs_tasks(service).then(|| with_cause(state(), &cause(service, tasks)))
+    let mut by_service = BTreeMap::<&str, Vec<&Task>>::new();
+    tasks.iter().for_each(|task| by_service.entry(&task.service_id).or_default().push(task));
+    let check = |service: &&Service| {
+        let own = by_service.get(service.id.as_str()).map_or(&[][..], Vec::as_slice);
+        Some(problem(name(service), why_not_converged(service, own)?))
     };
     let services: Vec<_> = services.iter().filter(|service| !service.removing).collect();
-    let problems: Vec<_> =
-        services.iter().filter_map(|service| Some(problem(name(service), reason(service)?))).collect();
+    let problems: Vec<_> = services.iter().filter_map(check).collect();
     Check::new(format!("{} of {} converged", services.len() - problems.len(), services.len()), problems)
 }
 
-/// Returns why a wanted task is not running: its own reason, or else the error of its predecessor in the slot.
-fn cause(service: &Service, all: &[Task]) -> String {
-    let own = || all.iter().filter(|task| task.service_id == service.id);
-    let is_wanted = |task: &&Task| task.desired() <= DesiredState::Running;
-    let running = own().filter(is_wanted).filter(|task| tasks::status(task).state() == TaskState::Running);
+fn why_not_converged(service: &Service, own: &[&Task]) -> Option<String> {
+    let cause = cause(own);
+    match &service.job {
+        Some(job) if !job.failure.is_empty() => return Some(format!("job failed: {}", job.failure)),
+        // A job starts tasks all the time.
+        Some(_) if cause.is_empty() => return None,
+        _ => {}
+    }
+    // The desired count of a global service leaves out tasks that wait for their restart delay.
+    let delayed =
+        own.iter().filter(|task| is_global(service) && task.desired() == DesiredState::Ready).count();
+    let (running, desired) = (service.running_tasks as usize, service.desired_tasks as usize + delayed);
+    let missing = || (running < desired).then(|| format!("{running} of {desired} tasks running"));
+    Some(with_cause(rollout_in_progress(service).or_else(missing)?, &cause))
+}
+
+/// Returns why a wanted task is not running: its own reason, or else the last error in a slot without a running task.
+fn cause(own: &[&Task]) -> String {
+    let all = || own.iter().copied();
+    let wanted = || all().filter(|task| task.desired() <= DesiredState::Running);
+    let running = wanted().filter(|task| tasks::status(task).state() == TaskState::Running);
     let recovered: BTreeSet<&String> = running.map(|task| &task.slot).collect();
-    let waiting = own().filter(is_wanted).map(tasks::reason).find(|reason| !reason.is_empty());
     let last_error = || {
         let failed =
-            own().filter(|task| !tasks::status(task).error.is_empty() && !recovered.contains(&task.slot));
+            all().filter(|task| !tasks::status(task).error.is_empty() && !recovered.contains(&task.slot));
         failed.max_by_key(|task| task.created_at).map(|task| tasks::status(task).error)
     };
-    waiting.or_else(last_error).unwrap_or_default()
+    wanted().map(tasks::reason).find(|reason| !reason.is_empty()).or_else(last_error).unwrap_or_default()
 }
 
 pub(super) fn rollouts(services: &[Service]) -> Check {
@@ -156,7 +176,8 @@ pub(super) fn certificates(root_ca: Option<CertificateValidity>, nodes: &[Node],
     if root_ca.is_none_or(|root| expires_within(root, ROOT_CA_NOTICE_MS)) {
         problems.push(problem("root CA", "needs to be replaced; run 'shoal swarm ca --rotate'".into()));
     }
-    let reported = || nodes.iter().filter_map(|node| Some((node, node.certificate?)));
+    // A node that is down is reported as such, and renews when it returns.
+    let reported = || nodes.iter().filter(is_ready).filter_map(|node| Some((node, node.certificate?)));
     for (node, validity) in reported() {
         if expires_within(
             validity,

@@ -1,7 +1,8 @@
 use super::*;
 use crate::output::fixtures::{NOW_MS, node, task, web};
 use proto::wire::{
-    Availability, JobStatus, ManagerStatus, NodeState, RolloutState, RolloutStatus, TaskState,
+    Availability, DesiredState, JobStatus, ManagerStatus, NodeState, RolloutState, RolloutStatus, TaskState,
+    service_spec::Mode,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -81,6 +82,7 @@ fn an_unreachable_manager_uses_up_the_fault_tolerance() {
 #[test]
 fn a_down_node_is_reported_with_the_time_and_cause() {
     let lines = problems(|observed| {
+        observed.nodes[3].certificate = validity(89, 1);
         let status = observed.nodes[3].status.as_mut().unwrap();
         status.set_state(NodeState::Down);
         (status.since, status.message) = (NOW_MS - 180_000, "heartbeat failure".into());
@@ -114,6 +116,30 @@ fn a_crash_loop_shows_the_last_error_of_a_slot_that_has_not_recovered() {
 }
 
 #[test]
+fn a_global_service_in_its_restart_delay_is_not_converged() {
+    let global = |observed: &mut Observed| {
+        observed.services[0].spec.as_mut().unwrap().mode = Some(Mode::Global(Default::default()));
+        assert!(needs_tasks(&observed.services[0]));
+    };
+    assert_eq!(problems(global), [""; 0]);
+    let lines = problems(|observed| {
+        global(observed);
+        let delayed = Task { desired: DesiredState::Ready.into(), ..task("b", "n", TaskState::Ready) };
+        observed.tasks = vec![failed("a", "n", "exit 1", 1), delayed];
+    });
+    assert_eq!(lines, ["web: 3 of 4 tasks running: exit 1"]);
+}
+
+#[test]
+fn a_job_that_is_starting_a_task_is_no_problem() {
+    let lines = problems(|observed| {
+        (observed.services[0].job, observed.services[0].running_tasks) = (Some(JobStatus::default()), 2);
+        observed.tasks = vec![task("a", "3", TaskState::Starting)];
+    });
+    assert_eq!(lines, [""; 0]);
+}
+
+#[test]
 fn a_failed_job_is_a_problem_and_a_service_being_removed_is_not() {
     let job = Some(JobStatus { failure: "deadline exceeded".into(), ..Default::default() });
     assert_eq!(problems(|observed| observed.services[0].job = job), ["web: job failed: deadline exceeded"]);
@@ -123,7 +149,7 @@ fn a_failed_job_is_a_problem_and_a_service_being_removed_is_not() {
 #[test]
 fn unfinished_rollouts_are_reported_with_the_next_step() {
     let of = |state| problems(|observed| observed.services[0].rollout = rollout(state, "why"));
-    assert_eq!(of(RolloutState::Updating), ["web: update in progress, 1 of 3 tasks done"]);
+    assert_eq!(of(RolloutState::Updating), ["web: update in progress, 1 of 3 slots done"]);
     assert_eq!(
         of(RolloutState::Paused),
         ["web: why; run 'shoal service rollback web' or 'shoal service rollout resume web'"]
