@@ -80,8 +80,12 @@ fn add_examples(command: Command, depth: usize, candidates: &[&'static str]) -> 
         };
         examples = command.get_subcommands().filter_map(first).take(GROUP_EXAMPLES_MAX).collect();
     }
-    let before = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-    command.after_help(format!("{before}\n\nExamples:\n  {}", examples.join("\n  ")).trim_start().to_owned())
+    let mut help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
+    // Some definitions end with examples of their own.
+    if !help.contains("Examples:") {
+        help += "\n\nExamples:";
+    }
+    command.after_help(format!("{}\n  {}", help.trim_start(), examples.join("\n  ")))
 }
 
 #[cfg(test)]
@@ -110,7 +114,7 @@ mod tests {
                 command = inner;
             }
             let help = command.get_after_help().map(ToString::to_string).unwrap_or_default();
-            assert!(help.contains(example), "{example}");
+            assert!(help.contains(example) && help.matches("Examples:").count() == 1, "{example}: {help}");
         }
     }
 

@@ -401,7 +401,10 @@ mod tests {
         assert_eq!(read("10.0.0.0/8").unwrap(), ["r.lan:5000", "10.0.0.0/8"]);
         for wrong in ["10.0.0.0/33", "http://r.lan"] {
             let refused = read(wrong).unwrap_err().to_string();
-            assert!(refused.contains(&format!("--insecure-registry: `{wrong}`")), "{refused}");
+            assert!(
+                refused.contains(&format!("--insecure-registry: invalid registry `{wrong}`")),
+                "{refused}"
+            );
         }
     }
 
@@ -436,7 +439,7 @@ log-opts = [\"gelf-address=udp://logs:12201\", \"max-file=7\"]";
         assert_eq!(given, DiskMarks { collect_above: 70, collect_to: 70, refuse_above: 100 });
         for (text, says) in [
             ("image-gc-high-threshold = 70\nimage-gc-low-threshold = 71", "the high threshold, which is 70"),
-            ("disk-pressure-threshold = 101", "--disk-pressure-threshold: `101`"),
+            ("disk-pressure-threshold = 101", "--disk-pressure-threshold: invalid percentage `101`"),
         ] {
             let refused = marks(text).unwrap_err().to_string();
             assert!(refused.contains(says), "{refused}");

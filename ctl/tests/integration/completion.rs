@@ -104,8 +104,8 @@ async fn the_script_for_zsh_asks_for_names_in_the_place_of_files() {
     let script = with_service("web").shoal(&["completion", "zsh"]).await.stdout;
     for part in [
         "\n_shoal() {\n    local -a shoal_words\n",
-        "':service -- The service by id or name:_shoal_or_names' \\\n",
-        "':file -- The backup:_default' \\\n",
+        "':service -- Service name or ID:_shoal_or_names' \\\n",
+        "':file -- Backup file:_default' \\\n",
     ] {
         assert!(script.contains(part), "{part}");
     }

@@ -183,14 +183,15 @@ fn run_hostile_configs(cluster: &TestCluster) -> Result<()> {
 /// What steers containers is refused as a place of mounts, be it asked for or declared by an image.
 fn mount_over_what_steers(cluster: &TestCluster) -> Result<()> {
     for target in ["/proc", "/proc/self/attr", "/proc/sys", "/dev/null", "/dev/pts", "/dev/console"] {
-        let says = format!("cannot mount at {target}");
+        let reasons = [format!("cannot mount at {target}"), format!("/proc can be mounted at {target}")];
+        let is_rejection = |error: &str| reasons.iter().any(|reason| error.contains(reason));
         let folder = format!("{}:{target}", cluster.dir().display());
         for option in [["--tmpfs", target], ["-v", &folder], ["-v", &format!("data:{target}")]] {
             let refused = cluster.refused(&[&["run", "--rm"], &option[..], &["test:1", "true"]].concat())?;
-            ensure!(refused.contains(&says), "{option:?}: {refused}");
+            ensure!(is_rejection(&refused), "{option:?}: {refused}");
         }
         let (code, said) = run_image(cluster, json!({ "Volumes": { target: {} }, "Cmd": ["true"] }))?;
-        ensure!(code != Some(0) && said.contains(&says), "image with a volume at {target}: {code:?} {said}");
+        ensure!(code != Some(0) && is_rejection(&said), "image with a volume at {target}: {code:?} {said}");
     }
     // With the node's processes its own is of use.
     ensure!(cluster.shoal(&["run", "--rm", "-v", "/proc:/proc", "test:1", "echo", "ran"])? == "ran\n");

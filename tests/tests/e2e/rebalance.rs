@@ -80,7 +80,7 @@ fn tasks_come_two_at_a_time_to_a_node_that_returns_and_no_request_is_lost() -> R
     ensure!(tally.failed.is_empty(), "{tally:#?}");
     let refused = cluster.refused(&["swarm", "update", "--rebalance", "always", "--rebalance-moves", "0"])?;
     ensure!(
-        refused.contains("--rebalance: `always`") && refused.contains("--rebalance-moves: 0"),
+        refused.contains("--rebalance: invalid value `always`") && refused.contains("--rebalance-moves: 0"),
         "{refused}"
     );
     cluster.finish()

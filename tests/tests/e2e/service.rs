@@ -229,7 +229,7 @@ fn why_a_task_waits_and_where_another_one_would_go_is_told_node_by_node() -> Res
     cluster.wait_until("two run and one waits", SOON, || Ok(cluster.running("db")?.len() == 2))?;
     let output = cluster.run("m1", &["service", "explain", "db"])?;
     let aside = String::from_utf8_lossy(&output.stderr).into_owned();
-    ensure!(aside.contains("waits: no suitable node (0 of 3 nodes: "), "{aside}");
+    ensure!(aside.contains("is waiting: no suitable node (0 of 3 nodes: "), "{aside}");
     let refused = cluster.refused(&["service", "explain", "--filter", "fits=maybe", "db"])?;
     ensure!(refused.contains("expected true or false"), "{refused}");
     cluster.finish()

@@ -169,7 +169,7 @@ mod tests {
             resolve_in(dir.path(), &[bind(missing.to_str().unwrap())], &ImageConfig::default()).unwrap_err();
         let text = error.to_string();
         assert!(
-            text.contains("missing`") && text.contains("/data") && text.contains("no such file"),
+            text.contains("missing`") && text.contains("/data") && text.contains("does not exist"),
             "{text}"
         );
     }

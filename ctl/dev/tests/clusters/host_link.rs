@@ -64,7 +64,7 @@ fn a_network_that_the_machine_uses_is_not_chosen_and_refused_when_asked_for() {
         run("ip", &["route", "add", "10.88.1.0/25", "dev", "lo"]);
         let asked = UpOptions { subnet: Some("10.88.1.0/24".parse().unwrap()), ..linked(&home) };
         let error = up(asked, &|_| {}).await.unwrap_err().to_string();
-        assert!(error.contains("already uses 10.88.1.0/25, which 10.88.1.0/24 overlaps"), "{error}");
+        assert!(error.contains("10.88.1.0/24 overlaps 10.88.1.0/25, which the host already uses"), "{error}");
         assert_eq!(half_up(&home).await.subnet().to_string(), "10.88.2.0/24");
     });
 }

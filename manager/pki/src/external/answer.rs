@@ -184,7 +184,7 @@ mod tests {
             "another key",
             "organizational unit is `manager` and not `worker`",
             "organization is `other`",
-            r#"hosts {"manager"}"#,
+            r#"DNS names are {"manager"}"#,
             "less than an hour",
         ] {
             assert!(said.contains(part), "{part}: {said}");

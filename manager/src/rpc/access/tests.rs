@@ -2,10 +2,10 @@
 
 use super::*;
 use manager_core::authz::Proof;
-use proto::model::{NodeId, PersonId, Timestamp, TokenDigest};
-
-/// Who may call what, as the tests of a whole cluster find it too.
-const TABLE: &str = include_str!("table.golden.txt");
+use proto::{
+    model::{NodeId, PersonId, Timestamp, TokenDigest},
+    testing::assert_generated,
+};
 
 const WORKER: CallerKind = node(Role::Worker);
 const MANAGER: CallerKind = node(Role::Manager);
@@ -63,12 +63,7 @@ fn the_table_says_who_may_call_what() {
         let path = rule.path.trim_start_matches("/shoal.v1.");
         [path].into_iter().chain(all).collect::<Vec<_>>().join(" ")
     }));
-    let table = aligned(&lines);
-    if std::env::var_os("SHOAL_WRITE").is_some() {
-        std::fs::write(concat!(env!("CARGO_MANIFEST_DIR"), "/src/access/table.golden.txt"), &table).unwrap();
-    } else {
-        assert_eq!(table, TABLE, "run this test with SHOAL_WRITE=1, and look at what is different");
-    }
+    assert_generated("manager/src/rpc/access/table.golden.txt", &aligned(&lines));
 }
 
 fn aligned(lines: &[String]) -> String {

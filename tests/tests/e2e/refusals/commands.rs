@@ -81,7 +81,7 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
     misused(
         &cluster,
         &["node", "update", "--availability", "gone", "--role", "king", "m1"],
-        &["use active, pause, drain", "use worker, manager"],
+        &["one of active, pause, drain", "one of worker, manager"],
     )?;
     misused(
         &cluster,

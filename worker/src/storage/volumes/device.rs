@@ -91,6 +91,6 @@ mod tests {
         assert_eq!(of("//192.0.2.1/a", "ro"), "ro", "the kernel reads it there");
         assert_eq!(addressed("nfs", "//localhost/a", "ro").unwrap(), "ro");
         let refused = addressed("smb3", "//../a", "").unwrap_err().to_string();
-        assert!(refused.contains("`..`, which volume-opt=device names"), "{refused}");
+        assert!(refused.contains("`..` in volume-opt=device"), "{refused}");
     }
 }
