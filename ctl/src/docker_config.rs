@@ -7,7 +7,7 @@ use proto::{model, wire::RegistryLogin};
 use serde::Deserialize;
 use std::{
     collections::HashMap,
-    env, fs,
+    env,
     io::{self, Write},
     path::{Path, PathBuf},
     process::{Command, Stdio},
@@ -122,18 +122,42 @@ pub fn login(registry: &str) -> Result<Option<RegistryLogin>, LoginError> {
 }
 
 fn read(path: &Path) -> Result<Config, LoginError> {
-    match fs::read(path) {
-        Ok(bytes) => serde_json::from_slice(&bytes)
+    match compose::text::read(path) {
+        Ok(text) if text.trim().is_empty() => Ok(Config::default()),
+        Ok(text) => serde_json::from_str::<serde_json::Value>(&text)
+            .and_then(|mut json| {
+                remove_nulls(&mut json);
+                // Type errors quote the offending value, which can be a password.
+                let invalid = |_| {
+                    serde::de::Error::custom(
+                        "auths, credHelpers, credsStore or currentContext has the wrong type",
+                    )
+                };
+                serde_json::from_value::<Option<Config>>(json).map(Option::unwrap_or_default).map_err(invalid)
+            })
             .map_err(|source| LoginError::Malformed { path: path.to_owned(), source }),
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Config::default()),
         Err(source) => Err(LoginError::Read { path: path.to_owned(), source }),
     }
 }
 
+/// Removes keys whose value is `null`, which Docker treats as absent.
+fn remove_nulls(json: &mut serde_json::Value) {
+    if let Some(object) = json.as_object_mut() {
+        object.retain(|_, value| !value.is_null());
+        object.values_mut().for_each(remove_nulls);
+    }
+}
+
 fn login_in(path: &Path, registry: &str) -> Result<Option<RegistryLogin>, LoginError> {
     let config = read(path)?;
     let key = if registry == "docker.io" { DOCKER_HUB } else { registry };
-    let kept = match config.cred_helpers.get(host_of(key)).or(config.creds_store.as_ref()) {
+    let kept = match config
+        .cred_helpers
+        .get(host_of(key))
+        .or(config.creds_store.as_ref())
+        .filter(|name| !name.is_empty())
+    {
         Some(helper) => ask(helper, key, registry)?,
         None => in_file(&config, key),
     };
@@ -204,9 +228,16 @@ mod tests {
     fn found(config: &str, registry: &str) -> Result<Option<(String, String)>, String> {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("config.json");
-        fs::write(&path, config).unwrap();
+        std::fs::write(&path, config).unwrap();
         let login = login_in(&path, registry).map_err(|error| error.to_string())?;
         Ok(login.map(|login| (login.username, login.password)))
+    }
+
+    #[test]
+    fn empty_files_and_values_count_as_absent() {
+        for config in ["", " \r\n", "\u{feff}{}", "null", r#"{"auths": null, "credsStore": ""}"#] {
+            assert_eq!(found(config, "r.example"), Ok(None), "{config}");
+        }
     }
 
     #[test]

@@ -1,56 +1,75 @@
-//! Files of variables, `.env` and those of `env_file`: `NAME=value`, quotes, comments, `export`, and variables in values.
+//! Parses `.env` and `env_file` files: `NAME=value`, quotes, comments, `export`, and interpolation.
+//!
+//! Errors never quote the file, because any line can hold a secret.
 
 use crate::{
-    interpolate,
+    interpolate::{self, Lookup},
     place::{KeyPath, SourceLocation},
     report::Report,
 };
 use std::collections::BTreeMap;
 
-/// Reads a file of variables. Values may name variables that `outer` knows, or that stand further up. A name without a
-/// value has the one that `outer` knows, or is left out.
+/// Parses an env file. Interpolation looks in `outer`, then in the preceding lines, then in `earlier` files. A name without
+/// a value takes it from `outer`, or is omitted.
 pub fn parse(
     file: &str,
     text: &str,
-    outer: &dyn Fn(&str) -> Option<String>,
+    outer: Lookup,
+    earlier: Lookup,
     report: &Report,
 ) -> Vec<(String, String)> {
-    let mut scanner = Scanner { rest: text.strip_prefix('\u{feff}').unwrap_or(text), line: 1 };
+    let mut scanner = Scanner { rest: text, line: 1 };
     let mut known: BTreeMap<String, String> = BTreeMap::new();
     let mut order = Vec::new();
+    let (start, root) = (SourceLocation::start_of(file), KeyPath::root());
+    let mut previous_end = 0;
     while let Some(line) = scanner.next_statement() {
-        let place = SourceLocation { file: file.into(), line, column: 1 };
-        let statement = scanner.statement();
-        let Some((name, value)) = report.take(&place, &KeyPath::root(), statement) else { continue };
-        let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned());
-        let value = match value {
-            Written::None => outer(&name),
-            Written::Literal(value) => Some(value),
-            Written::Template(value) => {
-                let filled = report.take(&place, &KeyPath::root(), interpolate::fill(&value, &lookup));
-                filled.map(|filled| filled.text)
-            }
-        };
-        if !value.as_ref().is_none_or(|value| report.has_room(1 + value.len() / 64, &place)) {
+        let place = SourceLocation { line, ..start.clone() };
+        if !report.has_room(1, &place) {
             break;
         }
+        let statement = scanner.statement();
+        let follows_quote = std::mem::replace(&mut previous_end, scanner.line) == line;
+        let Some((name, value)) = report.take(&place, &root, statement) else { continue };
+        let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned()).or_else(|| earlier(name));
+        let value = match value {
+            Written::None => {
+                if follows_quote {
+                    report.warn(
+                        &place,
+                        &root,
+                        "ignored: text after the closing quote; quote the whole value",
+                    );
+                }
+                outer(name).filter(|value| report.has_room(value.len() / 64, &place))
+            }
+            Written::Literal(value) => report.has_room(value.len() / 64, &place).then_some(value),
+            Written::Template(value) if report.has_room(value.len() / 64, &place) => {
+                interpolate::expand(&value, &lookup, &place, &root, report)
+            }
+            Written::Template(_) => None,
+        };
         if let Some(value) = value
-            && known.insert(name.clone(), value).is_none()
+            && known.insert(name.to_owned(), value).is_none()
         {
             order.push(name);
         }
     }
-    order.into_iter().filter_map(|name| known.remove(&name).map(|value| (name, value))).collect()
+    order.into_iter().filter_map(|name| known.remove_entry(name)).collect()
 }
 
-/// Reads a file of variables without quotes and variables in values, as `docker run --env-file` does.
-pub fn parse_raw(text: &str, outer: &dyn Fn(&str) -> Option<String>) -> Vec<(String, String)> {
+/// Parses an env file without quoting or interpolation, as `docker run --env-file` does.
+pub fn parse_raw(file: &str, text: &str, outer: Lookup, report: &Report) -> Vec<(String, String)> {
     let lines = text.lines().map(str::trim_start).filter(|line| !line.is_empty() && !line.starts_with('#'));
     let variable = |line: &str| match line.split_once('=') {
         Some((name, value)) => Some((name.trim_end().to_owned(), value.to_owned())),
         None => outer(line.trim_end()).map(|value| (line.trim_end().to_owned(), value)),
     };
-    lines.filter_map(variable).collect()
+    let place = SourceLocation::start_of(file);
+    lines
+        .filter_map(variable)
+        .take_while(|(_, value)| report.has_room(1 + value.len() / 64, &place))
+        .collect()
 }
 
 enum Written {
@@ -61,14 +80,10 @@ enum Written {
 
 #[derive(Debug, thiserror::Error)]
 enum DotenvError {
-    #[error(
-        "`{0}` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`"
-    )]
-    Name(String),
+    #[error("expected NAME=VALUE, where NAME has only letters, digits, `_`, `.`, `-`, `[` and `]`")]
+    Name,
     #[error("the {0} quote of {1} is never closed")]
     OpenQuote(char, String),
-    #[error("`{0}` follows the closing quote of {1}: quote the whole value")]
-    AfterQuote(String, String),
 }
 
 struct Scanner<'a> {
@@ -77,18 +92,19 @@ struct Scanner<'a> {
 }
 
 impl<'a> Scanner<'a> {
-    fn skip(&mut self, bytes: usize) -> &'a str {
-        let (skipped, rest) = self.rest.split_at(bytes);
+    /// Advances to `rest`, a suffix of the remaining input, and returns the skipped text.
+    fn advance(&mut self, rest: &'a str) -> &'a str {
+        let skipped = &self.rest[..self.rest.len() - rest.len()];
         self.line += skipped.matches('\n').count();
         self.rest = rest;
         skipped
     }
 
-    /// Goes to the next line with something on it, and says which one it is.
+    /// Skips blank lines and comments, and returns the line number of the next statement.
     fn next_statement(&mut self) -> Option<usize> {
         loop {
-            let blank = self.rest.len() - self.rest.trim_start().len();
-            self.skip(blank);
+            // Concatenated files have byte order marks in the middle.
+            self.advance(self.rest.trim_start_matches(|c: char| c.is_whitespace() || c == '\u{feff}'));
             if self.rest.is_empty() {
                 return None;
             }
@@ -99,79 +115,100 @@ impl<'a> Scanner<'a> {
         }
     }
 
-    /// The rest of the line.
+    /// Consumes the rest of the line, except for the line feed.
     fn line(&mut self) -> &'a str {
         let end = self.rest.find('\n').unwrap_or(self.rest.len());
-        self.skip(end).trim_end_matches('\r')
+        self.advance(&self.rest[end..])
     }
 
-    fn statement(&mut self) -> Result<(String, Written), DotenvError> {
-        if let Some(rest) = self.rest.strip_prefix("export").filter(|rest| rest.starts_with([' ', '\t'])) {
-            self.skip(self.rest.len() - rest.trim_start_matches([' ', '\t']).len());
+    fn statement(&mut self) -> Result<(&'a str, Written), DotenvError> {
+        if let Some(rest) = self.rest.strip_prefix("export").filter(|rest| rest.starts_with(is_blank)) {
+            self.advance(rest.trim_start_matches(is_blank));
         }
-        let inner = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '.' | '-');
-        let end = self.rest.find(|c: char| !inner(c)).unwrap_or(self.rest.len());
-        let name = self.rest[..end].to_owned();
-        let after = self.rest[end..].trim_start_matches([' ', '\t']);
-        let begins = name.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_');
-        if !begins || !(after.is_empty() || after.starts_with(['=', ':', '\n', '\r', '#'])) {
-            return Err(DotenvError::Name(self.line().chars().take(40).collect()));
-        }
-        self.skip(self.rest.len() - after.len());
-        if !self.rest.starts_with(['=', ':']) {
+        let is_name = |c: char| c.is_alphanumeric() || matches!(c, '_' | '.' | '-' | '[' | ']');
+        let name = self.advance(self.rest.trim_start_matches(is_name));
+        self.advance(self.rest.trim_start_matches(is_blank));
+        let Some(rest) = self.rest.strip_prefix(['=', ':']).filter(|_| !name.is_empty()) else {
+            let is_bare = !name.is_empty() && ends_line(self.rest);
             self.line();
-            return Ok((name, Written::None));
-        }
-        self.skip(1);
-        self.skip(self.rest.len() - self.rest.trim_start_matches([' ', '\t']).len());
-        let value = match self.rest.chars().next() {
-            Some(quote @ ('"' | '\'')) => self.quoted(quote, &name)?,
-            _ => {
-                let line = self.line();
-                let comment = if line.starts_with('#') {
-                    Some(0)
-                } else {
-                    line.find(" #").or_else(|| line.find("\t#"))
-                };
-                Written::Template(line[..comment.unwrap_or(line.len())].trim_end().to_owned())
-            }
+            return if is_bare { Ok((name, Written::None)) } else { Err(DotenvError::Name) };
         };
-        Ok((name, value))
+        let value = rest.trim_start_matches(is_blank);
+        let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'')) else {
+            self.advance(rest);
+            let line = self.line();
+            let comment = line.find(" #").or_else(|| line.find("\t#")).unwrap_or(line.len());
+            return Ok((name, Written::Template(line[..comment].trim().to_owned())));
+        };
+        let body = &value[1..];
+        let mut closed = split_quoted(body, quote);
+        // Accept 'C:\dir\', where reading `\'` as an escape would leave the statement malformed.
+        if quote == '\'' && !closed.as_ref().is_some_and(|(_, rest)| ends_line(rest)) {
+            let literal = body.split_once('\'').filter(|(_, rest)| ends_line(rest));
+            closed = literal.map(|(value, rest)| (value.to_owned(), rest)).or(closed);
+        }
+        let Some((value, rest)) = closed else {
+            self.advance("");
+            return Err(DotenvError::OpenQuote(quote, name.to_owned()));
+        };
+        self.advance(rest);
+        Ok((name, if quote == '\'' { Written::Literal(value) } else { Written::Template(unescape(&value)) }))
     }
+}
 
-    fn quoted(&mut self, quote: char, name: &str) -> Result<Written, DotenvError> {
-        self.skip(1);
-        let mut value = String::new();
-        let mut chars = self.rest.char_indices();
-        let end = loop {
-            let Some((at, c)) = chars.next() else {
-                self.skip(self.rest.len());
-                return Err(DotenvError::OpenQuote(quote, name.to_owned()));
-            };
-            if c == quote {
-                break at + 1;
-            }
-            match c {
-                '\\' if quote == '"' => match chars.next().map(|(_, c)| c) {
-                    Some('n') => value.push('\n'),
-                    Some('r') => value.push('\r'),
-                    Some('t') => value.push('\t'),
-                    // Still a template.
-                    Some('$') => value.push_str("$$"),
-                    Some(c @ ('"' | '\\')) => value.push(c),
-                    Some(c) => value.extend(['\\', c]),
-                    None => {}
-                },
-                c => value.push(c),
-            }
-        };
-        self.skip(end);
-        let after = self.line().trim();
-        if !(after.is_empty() || after.starts_with('#')) {
-            return Err(DotenvError::AfterQuote(after.chars().take(40).collect(), name.to_owned()));
+fn is_blank(c: char) -> bool {
+    c.is_whitespace() && c != '\n'
+}
+
+/// Whether only whitespace or a comment remains on the line.
+fn ends_line(text: &str) -> bool {
+    matches!(text.trim_start_matches(is_blank).chars().next(), None | Some('\n' | '#'))
+}
+
+/// Splits at the closing quote. Unescapes that kind of quote, and keeps every other backslash.
+fn split_quoted(body: &str, quote: char) -> Option<(String, &str)> {
+    let mut value = String::new();
+    let mut chars = body.chars();
+    loop {
+        match chars.next()? {
+            c if c == quote => return Some((value, chars.as_str())),
+            '\\' => match chars.next()? {
+                c if c == quote => value.push(c),
+                c => value.extend(['\\', c]),
+            },
+            c => value.push(c),
         }
-        Ok(if quote == '\'' { Written::Literal(value) } else { Written::Template(value) })
     }
+}
+
+/// Resolves the escape sequences of a double-quoted value. The result is an interpolation template.
+fn unescape(mut rest: &str) -> String {
+    let mut value = String::new();
+    while let Some((before, after)) = rest.split_once('\\') {
+        value.push_str(before);
+        let octal = || {
+            let digits = after.get(1..4).filter(|digits| digits.bytes().all(|byte| byte.is_ascii_digit()))?;
+            Some((char::from(u8::from_str_radix(digits, 8).ok()?), 4))
+        };
+        let (c, length) = match after.chars().next() {
+            Some('a') => ('\x07', 1),
+            Some('b') => ('\x08', 1),
+            Some('f') => ('\x0c', 1),
+            Some('n') => ('\n', 1),
+            Some('r') => ('\r', 1),
+            Some('t') => ('\t', 1),
+            Some('v') => ('\x0b', 1),
+            Some(c @ ('\\' | '$')) => (c, 1),
+            Some('0') => octal().unwrap_or(('\\', 0)),
+            _ => ('\\', 0),
+        };
+        value.push(c);
+        if c == '$' {
+            value.push('$');
+        }
+        rest = &after[length..];
+    }
+    value + rest
 }
 
 #[cfg(test)]
@@ -182,7 +219,7 @@ mod tests {
     fn read(text: &str) -> (String, Vec<String>) {
         let report = Report::default();
         let outer = |name: &str| (name == "HOME").then(|| "/root".to_owned());
-        let variables = parse(".env", text, &outer, &report);
+        let variables = parse(".env", text, &outer, &|_| None, &report);
         let shown: Vec<_> = variables.iter().map(|(name, value)| format!("{name}={value}")).collect();
         (shown.join("|"), report.errors().iter().map(ToString::to_string).collect())
     }
@@ -193,33 +230,48 @@ mod tests {
             ("A=1\nB = two words # not this\n\n# nor this\nexport C=\"x # y\"\n", "A=1|B=two words|C=x # y"),
             ("A='$B \\n'\nB=\"a\\nb\\$c\"\nC=x#y\n", "A=$B \\n|B=a\nb$c|C=x#y"),
             ("A=1\nB=${A}${HOME}${C:-d}\nA=2", "A=2|B=1/rootd"),
-            ("HOME\nNONE\nE=\nF: x\r\nG='a\nb'", "HOME=/root|E=|F=x|G=a\nb"),
+            ("HOME\r\nNONE\nE=\nF: x\r\nG='a\nb'", "HOME=/root|E=|F=x|G=a\nb"),
             ("\u{feff}A=é", "A=é"),
+            ("3D=1\nhosts[1].name=x\nGRÖSSE=2", "3D=1|hosts[1].name=x|GRÖSSE=2"),
+            ("A=#general\nB= # comment\nC=5$", "A=#general|B=|C=5$"),
+            (r#"A='o\'clock' B="\"\v\0101\q\08\\n""#, "A=o'clock|B=\"\x0bA\\q\\08\\n"),
+            ("A='C:\\dir\\'\nB='x'\nC='\\'", "A=C:\\dir\\|B=x|C=\\"),
         ] {
             assert_eq!(read(text), (expected.to_owned(), vec![]), "{text}");
         }
     }
 
     #[test]
-    fn every_line_that_is_wrong_is_named() {
-        let (read, errors) = read("A=1\n2B=x\nC x\nD=\"a\" b\nE=${F:?please}\nG='open\nH=1");
-        assert_eq!(read, "A=1");
-        assert_eq!(
-            errors,
-            [
-                ".env:2:1: `2B=x` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`",
-                ".env:3:1: `C x` is not a variable: expected NAME=VALUE, where NAME has only letters, digits, `_`, `.` and `-`",
-                ".env:4:1: `b` follows the closing quote of D: quote the whole value",
-                ".env:5:1: variable F is required: please",
-                ".env:6:1: the ' quote of G is never closed",
-            ]
-        );
+    fn every_invalid_line_is_reported_without_its_content() {
+        let (read, errors) =
+            read("A=1\nB!=hunter2\nC hunter2\nD=\"a\"hunter2\"\nE=${F:?please}\nG='hunter2\nH=1");
+        assert_eq!(read, "A=1|D=a");
+        let name = |line: usize| format!(".env:{line}:1: {}", DotenvError::Name);
+        let others =
+            [".env:5:1: variable F is required: please", ".env:6:1: the ' quote of G is never closed"];
+        assert_eq!(errors, [name(2), name(3), name(4), others[0].into(), others[1].into()]);
+    }
+
+    #[test]
+    fn dropped_text_causes_a_warning() {
+        let report = Report::default();
+        parse(".env", "A=\"x\"y\nB\nC=pa$word\n", &|_| None, &|_| None, &report);
+        let lines: Vec<_> = report.warnings().iter().map(|warning| warning.place.line).collect();
+        assert_eq!(lines, [1, 3]);
     }
 
     proptest! {
+        #![proptest_config(crate::seeded())]
+
         #[test]
-        fn any_file_of_variables_is_survived(text in "[A-C0=:\"'\\\\$ #\né{}-]{0,60}") {
+        fn arbitrary_files_do_not_panic(text in "[A-C0=:\"'\\\\$ #\r\né{}-]{0,60}") {
             let _ = read(&text);
+        }
+
+        #[test]
+        fn double_quoted_values_round_trip(value in "[an0=\"'\\\\$ #\né{}]{0,30}") {
+            let escaped = value.replace('\\', "\\\\").replace('"', "\\\"").replace('$', "\\$");
+            prop_assert_eq!(read(&format!("A=\"{escaped}\" # c\r\nB=1")), (format!("A={value}|B=1"), vec![]));
         }
     }
 }

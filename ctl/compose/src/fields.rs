@@ -88,6 +88,16 @@ impl<'a> Fields<'a> {
         self.read(key, "a string", |node| node.as_text().map(str::to_owned))
     }
 
+    /// A string. An empty one, typically from `${NAME:-}`, counts as unset.
+    pub fn nonempty_text(&self, key: &'static str) -> Option<At<String>> {
+        self.text(key).filter(|text| !text.is_empty())
+    }
+
+    /// A list of strings or numbers, without its empty strings.
+    pub fn nonempty_texts(&self, key: &'static str) -> Vec<At<String>> {
+        self.texts(key).into_iter().filter(|text| !text.is_empty()).collect()
+    }
+
     /// A text or a number, as a text.
     pub fn text_or_number(&self, key: &'static str) -> Option<At<String>> {
         self.read(key, "a string or a number", |node| match node.value {

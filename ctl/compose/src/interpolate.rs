@@ -1,201 +1,210 @@
-//! Variables in texts: `$A`, `${A}`, `${A:-default}`, `${A:?message}`, `${A:+instead}`, nested, and `$$` for a `$`.
+//! Variable interpolation: `$A`, `${A}`, `${A:-default}`, `${A:?message}`, `${A:+alternative}`, and `$$` for a `$`.
+//!
+//! A `$` that is followed by neither a name nor a brace is literal. Errors never quote the template, which can be a
+//! password.
 
-/// What a text with variables becomes.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Filled {
-    /// The text.
-    pub text: String,
-    /// Variables that were asked for, are not set, and have no default.
-    pub unset: Vec<String>,
-}
+use crate::{
+    place::{KeyPath, SourceLocation},
+    redact::Substitution,
+    report::Report,
+};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Says why a text can't be filled in.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub enum InterpolationError {
-    /// A `$` begins nothing.
-    #[error("`{0}` has a `$` without a variable name: use $NAME or ${{NAME}}, or $$ for a literal `$`")]
-    NoName(String),
-    /// A brace is not closed.
-    #[error("`{0}` has a ${{ without }}")]
-    Open(String),
-    /// Something stands behind the name that is none of the operators.
-    #[error(
-        "unknown operator `{0}` after a variable name: use :- or - for a default, :? or ? for an error, :+ or + for an alternative value"
-    )]
-    Operator(String),
-    /// Defaults of defaults, without end.
-    #[error("variables are nested more than {NESTING_MAX} deep")]
-    Nesting,
-    /// A variable that must be set is not.
-    #[error("variable {name} is required: {message}")]
-    Required {
-        /// Its name.
-        name: String,
-        /// What the file says to that.
-        message: String,
-    },
-}
+/// Looks up the value of a variable.
+pub type Lookup<'a> = &'a dyn Fn(&str) -> Option<String>;
 
 const NESTING_MAX: usize = 32;
+/// The number of bytes that count as one value toward the project's size limit.
+const VALUE_BYTES: usize = 64;
 
-enum Part {
-    Text(String),
-    Variable { name: String, operation: Option<Operation> },
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+enum InterpolationError {
+    #[error("`${{` is not followed by a variable name: use ${{NAME}}, or $$ for a literal `$`")]
+    NoName,
+    #[error("`${{` is not closed: add `}}`, or use $$ for a literal `$`")]
+    Unclosed,
+    #[error(
+        "unknown operator after a variable name: use :- or - for a default, :? or ? for an error, :+ or + for an alternative value"
+    )]
+    Operator,
+    #[error("variables are nested more than {NESTING_MAX} deep")]
+    Nesting,
+    #[error("variable {name} is required: {message}")]
+    Required { name: String, message: String },
+    #[error("the expansion exceeds the size limit")]
+    TooLarge,
 }
 
-struct Operation {
-    kind: Kind,
-    /// Whether an empty variable counts as one that is not set.
-    or_empty: bool,
-    word: Vec<Part>,
-}
-
-#[derive(Clone, Copy)]
-enum Kind {
-    Default,
-    Required,
-    Instead,
-}
-
-/// Fills the variables in.
-pub fn fill(text: &str, lookup: &dyn Fn(&str) -> Option<String>) -> Result<Filled, InterpolationError> {
-    if !text.contains('$') {
-        return Ok(Filled { text: text.to_owned(), unset: Vec::new() });
+/// Interpolates a template. Errors and unset variables are reported at the given location.
+pub fn expand(
+    template: &str,
+    lookup: Lookup,
+    place: &SourceLocation,
+    path: &KeyPath,
+    report: &Report,
+) -> Option<String> {
+    if !template.contains('$') {
+        return Some(template.to_owned());
     }
-    let mut parser = Parser { text, rest: text };
-    let parts = parser.parts(0)?;
-    let mut filled = Filled { text: String::new(), unset: Vec::new() };
-    evaluate(&parts, lookup, &mut filled)?;
-    Ok(filled)
+    let mut expander = Expander::new(template, lookup, report.remaining_values() * VALUE_BYTES);
+    let result = expander.word(0, true);
+    // Reports the size limit, once for the whole project.
+    if !report.has_room(expander.cost.div_ceil(VALUE_BYTES), place) {
+        report.suppress(place);
+        return None;
+    }
+    if let Err(error) = result {
+        report.unfilled(place, path, error);
+        return None;
+    }
+    for name in expander.unset {
+        report.unset_variable(place, path, name);
+    }
+    if !expander.used.is_empty() {
+        report.substituted(place, Substitution::new(template, expander.used));
+    }
+    Some(expander.output)
 }
 
-struct Parser<'a> {
-    text: &'a str,
+/// Expands in a single pass, so that memory use is bounded by the template and the budget.
+struct Expander<'a> {
     rest: &'a str,
+    lookup: Lookup<'a>,
+    output: String,
+    /// Variables that are unset and have no default.
+    unset: BTreeSet<&'a str>,
+    /// Variables whose values are in the output.
+    used: BTreeMap<&'a str, String>,
+    /// Bytes of variable values that were looked up.
+    cost: usize,
+    budget: usize,
 }
 
-impl Parser<'_> {
-    fn shown(&self) -> String {
-        self.text.chars().take(60).collect()
+impl<'a> Expander<'a> {
+    fn new(rest: &'a str, lookup: Lookup<'a>, budget: usize) -> Self {
+        Self {
+            rest,
+            lookup,
+            output: String::new(),
+            unset: BTreeSet::new(),
+            used: BTreeMap::new(),
+            cost: 0,
+            budget,
+        }
     }
 
-    /// Up to the end, or within braces up to the one that closes them.
-    fn parts(&mut self, depth: usize) -> Result<Vec<Part>, InterpolationError> {
+    fn eat(&mut self, c: char) -> bool {
+        self.rest.strip_prefix(c).inspect(|rest| self.rest = rest).is_some()
+    }
+
+    /// Consumes the rest of the template or, if nested, up to the closing brace. An inactive word is only parsed.
+    fn word(&mut self, depth: usize, active: bool) -> Result<(), InterpolationError> {
         if depth > NESTING_MAX {
             return Err(InterpolationError::Nesting);
         }
-        let mut parts = Vec::new();
-        let mut text = String::new();
-        // Braces of the text itself, such as those of JSON in a default.
+        // Literal braces, such as those of JSON in a default.
         let mut braces = 0usize;
-        loop {
-            let Some(c) = self.rest.chars().next() else {
-                if depth > 0 {
-                    return Err(InterpolationError::Open(self.shown()));
-                }
-                break;
-            };
-            if c == '}' && depth > 0 && braces == 0 {
-                break;
-            }
+        while let Some(c) = self.rest.chars().next() {
             self.rest = &self.rest[c.len_utf8()..];
             match c {
+                '$' if self.eat('$') => {}
+                '$' if self.eat('{') => {
+                    self.braced(depth, active)?;
+                    continue;
+                }
                 '$' => {
-                    if let Some(rest) = self.rest.strip_prefix('$') {
-                        self.rest = rest;
-                        text.push('$');
+                    if let Some(name) = self.name() {
+                        self.plain(name, active)?;
                         continue;
                     }
-                    parts.push(Part::Text(std::mem::take(&mut text)));
-                    parts.push(self.variable(depth)?);
                 }
-                c => {
-                    if depth > 0 && c == '{' {
-                        braces += 1;
-                    } else if depth > 0 && c == '}' {
-                        braces -= 1;
-                    }
-                    text.push(c);
-                }
+                '{' => braces += 1,
+                '}' if depth > 0 && braces == 0 => return Ok(()),
+                '}' => braces = braces.saturating_sub(1),
+                _ => {}
+            }
+            if active {
+                self.output.push(c);
             }
         }
-        parts.push(Part::Text(text));
-        Ok(parts)
+        if depth > 0 { Err(InterpolationError::Unclosed) } else { Ok(()) }
     }
 
-    /// What follows a `$`.
-    fn variable(&mut self, depth: usize) -> Result<Part, InterpolationError> {
-        let Some(rest) = self.rest.strip_prefix('{') else {
-            let name = self.name()?;
-            return Ok(Part::Variable { name, operation: None });
-        };
-        self.rest = rest;
-        let name = self.name()?;
-        if let Some(rest) = self.rest.strip_prefix('}') {
-            self.rest = rest;
-            return Ok(Part::Variable { name, operation: None });
+    fn name(&mut self) -> Option<&'a str> {
+        if !self.rest.starts_with(|c: char| c.is_ascii_alphabetic() || c == '_') {
+            return None;
         }
-        let after_colon = self.rest.strip_prefix(':');
-        let rest = after_colon.unwrap_or(self.rest);
-        let kind = match rest.chars().next() {
-            Some('-') => Kind::Default,
-            Some('?') => Kind::Required,
-            Some('+') => Kind::Instead,
-            None => return Err(InterpolationError::Open(self.shown())),
-            Some(_) => return Err(InterpolationError::Operator(self.rest.chars().take(10).collect())),
-        };
-        self.rest = &rest[1..];
-        let word = self.parts(depth + 1)?;
-        // `parts` ends before the closing brace.
-        self.rest = self.rest.strip_prefix('}').unwrap_or(self.rest);
-        Ok(Part::Variable {
-            name,
-            operation: Some(Operation { kind, or_empty: after_colon.is_some(), word }),
-        })
-    }
-
-    fn name(&mut self) -> Result<String, InterpolationError> {
         let end = self.rest.find(|c: char| !c.is_ascii_alphanumeric() && c != '_').unwrap_or(self.rest.len());
         let (name, rest) = self.rest.split_at(end);
-        if name.is_empty() || name.starts_with(|c: char| c.is_ascii_digit()) {
-            return Err(InterpolationError::NoName(self.shown()));
-        }
         self.rest = rest;
-        Ok(name.to_owned())
+        Some(name)
     }
-}
 
-fn evaluate(
-    parts: &[Part],
-    lookup: &dyn Fn(&str) -> Option<String>,
-    filled: &mut Filled,
-) -> Result<(), InterpolationError> {
-    for part in parts {
-        match part {
-            Part::Text(text) => filled.text.push_str(text),
-            Part::Variable { name, operation: None } => match lookup(name) {
-                Some(value) => filled.text.push_str(&value),
-                None => filled.unset.push(name.clone()),
-            },
-            Part::Variable { name, operation: Some(operation) } => {
-                let value = lookup(name).filter(|value| !(operation.or_empty && value.is_empty()));
-                match (operation.kind, value) {
-                    (Kind::Default | Kind::Required, Some(value)) => filled.text.push_str(&value),
-                    (Kind::Default, None) | (Kind::Instead, Some(_)) => {
-                        evaluate(&operation.word, lookup, filled)?
-                    }
-                    (Kind::Instead, None) => {}
-                    (Kind::Required, None) => {
-                        let mut said = Filled { text: String::new(), unset: Vec::new() };
-                        evaluate(&operation.word, lookup, &mut said)?;
-                        let message = if said.text.is_empty() { "set it".to_owned() } else { said.text };
-                        return Err(InterpolationError::Required { name: name.clone(), message });
-                    }
-                }
+    /// Consumes everything after `${`, including the closing brace.
+    fn braced(&mut self, depth: usize, active: bool) -> Result<(), InterpolationError> {
+        let name = self.name().ok_or(InterpolationError::NoName)?;
+        if self.eat('}') {
+            return self.plain(name, active);
+        }
+        let empty_is_unset = self.eat(':');
+        let Some(operator) = ['-', '?', '+'].into_iter().find(|c| self.eat(*c)) else {
+            return Err(if self.rest.is_empty() {
+                InterpolationError::Unclosed
+            } else {
+                InterpolationError::Operator
+            });
+        };
+        if !active {
+            return self.word(depth + 1, false);
+        }
+        let value = self.value(name)?.filter(|value| !(empty_is_unset && value.is_empty()));
+        match (operator, value) {
+            ('+', value) => self.word(depth + 1, value.is_some()),
+            (_, Some(value)) => {
+                self.insert(name, value);
+                self.word(depth + 1, false)
+            }
+            ('-', None) => self.word(depth + 1, true),
+            (_, None) => {
+                // The message is not expanded, so that it cannot reveal another variable.
+                let start = self.rest;
+                self.word(depth + 1, false)?;
+                let message = &start[..start.len() - self.rest.len() - 1];
+                let message = if message.is_empty() { "set it" } else { message };
+                Err(InterpolationError::Required { name: name.to_owned(), message: message.to_owned() })
             }
         }
     }
-    Ok(())
+
+    fn plain(&mut self, name: &'a str, active: bool) -> Result<(), InterpolationError> {
+        if !active {
+            return Ok(());
+        }
+        match self.value(name)? {
+            Some(value) => self.insert(name, value),
+            None if self.unset.insert(name) => self.charge(VALUE_BYTES)?,
+            None => {}
+        }
+        Ok(())
+    }
+
+    fn value(&mut self, name: &str) -> Result<Option<String>, InterpolationError> {
+        let value = (self.lookup)(name);
+        self.charge(value.as_ref().map_or(0, String::len))?;
+        Ok(value)
+    }
+
+    fn charge(&mut self, bytes: usize) -> Result<(), InterpolationError> {
+        self.cost += bytes;
+        if self.cost > self.budget { Err(InterpolationError::TooLarge) } else { Ok(()) }
+    }
+
+    fn insert(&mut self, name: &'a str, value: String) {
+        if !value.is_empty() {
+            self.output.push_str(&value);
+            self.used.insert(name, value);
+        }
+    }
 }
 
 #[cfg(test)]
@@ -203,16 +212,22 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
 
-    fn filled(text: &str) -> Result<Filled, InterpolationError> {
-        fill(text, &|name| match name {
+    fn lookup(name: &str) -> Option<String> {
+        match name {
             "A" => Some("a".into()),
             "EMPTY" => Some(String::new()),
             _ => None,
-        })
+        }
+    }
+
+    fn expanded(template: &str) -> Result<String, String> {
+        let report = Report::default();
+        let text = expand(template, &lookup, &SourceLocation::start_of("f"), &KeyPath::root(), &report);
+        text.ok_or_else(|| report.errors()[0].message.clone())
     }
 
     #[test]
-    fn variables_are_filled_in_as_compose_does() {
+    fn variables_are_expanded_as_in_compose() {
         for (text, expected) in [
             ("plain", "plain"),
             ("$A/${A}", "a/a"),
@@ -225,33 +240,47 @@ mod tests {
             ("${A:?must be set}", "a"),
             ("${A:-${MISSING:?never asked}}", "a"),
             ("$A_", ""),
+            ("$5 $(id) $ $é ^x$", "$5 $(id) $ $é ^x$"),
+            ("${B:-5$}$$$", "5$$$"),
         ] {
-            assert_eq!(filled(text).unwrap().text, expected, "{text}");
+            assert_eq!(expanded(text).unwrap(), expected, "{text}");
         }
-        assert_eq!(filled("$B${C:-$D}").unwrap().unset, ["B", "D"]);
     }
 
     #[test]
-    fn what_can_not_be_filled_in_says_why() {
-        for (text, says) in [
-            ("${B:?set it to $A}", "variable B is required: set it to a"),
+    fn errors_quote_neither_templates_nor_values() {
+        for (text, expected) in [
+            ("${B:?set it to $A}", "variable B is required: set it to $A"),
             ("${B?}", "variable B is required: set it"),
-            ("cost: $5", "use $NAME or ${NAME}, or $$ for a literal `$`"),
-            ("$", "use $NAME"),
-            ("${A", "has a ${ without }"),
-            ("${A:-${B}", "has a ${ without }"),
-            ("${A!}", "unknown operator `!}`"),
-            ("${}", "without a variable name"),
+            ("hunter2${A", "is not closed"),
+            ("${A:-hunter2${B}", "is not closed"),
+            ("${A!hunter2}", "unknown operator"),
+            ("hunter2${}", "not followed by a variable name"),
         ] {
-            let error = filled(text).unwrap_err().to_string();
-            assert!(error.contains(says), "{text}: {error}");
+            let error = expanded(text).unwrap_err();
+            assert!(error.contains(expected) && !error.contains("hunter2"), "{text}: {error}");
         }
     }
 
+    #[test]
+    fn expansion_stops_at_the_budget() {
+        let template = "$A".repeat(100);
+        let mut expander = Expander::new(&template, &lookup, 10);
+        assert_eq!(expander.word(0, true), Err(InterpolationError::TooLarge));
+        assert_eq!(expander.output.len(), 10);
+    }
+
     proptest! {
+        #![proptest_config(crate::seeded())]
+
         #[test]
-        fn any_text_with_variables_is_survived(text in "[${}:?+A-C é-]{0,60}") {
-            let _ = filled(&text);
+        fn arbitrary_templates_do_not_panic(text in "[${}:?+A-C é-]{0,60}") {
+            let _ = expanded(&text);
+        }
+
+        #[test]
+        fn escaped_text_round_trips(text in "[${}:?+A-C é-]{0,60}") {
+            prop_assert_eq!(expanded(&text.replace('$', "$$")), Ok(text));
         }
     }
 }

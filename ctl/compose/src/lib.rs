@@ -1,7 +1,7 @@
 //! Compose files: read, put together and checked, every value with its place.
 //!
-//! Nothing here asks a cluster or touches a disk: files come through [`Files`], variables through a function, and what
-//! is wrong goes to a [`Report`].
+//! The loader accesses neither a cluster nor the disk: it gets files through [`Files`] and variables through a function,
+//! and writes diagnostics to a [`Report`].
 //!
 //! ```text
 //! text -> events -> tree of nodes -> variables filled in -> long form -> extended, merged, included -> model
@@ -17,15 +17,17 @@ mod merge;
 pub mod model;
 mod node;
 mod place;
+mod redact;
 #[cfg(test)]
 mod reference;
 mod report;
+pub mod text;
 mod variables;
 pub mod words;
 pub mod yaml;
 
 pub use files::{Files, join};
-pub use load::{Source, Values, load};
+pub use load::{Source, Values, load, project_variables};
 pub use node::{Key, Map, MergeTag, Node, Value};
 pub use place::{At, KeyPath, SourceLocation};
 pub use report::{Finding, Report};
@@ -69,4 +71,10 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
         services.retain(|name, _| project.services.contains_key(name));
     }
     Some(Loaded { project, tree, values })
+}
+
+/// A property test configuration with a fixed seed.
+#[cfg(test)]
+fn seeded() -> proptest::test_runner::Config {
+    proptest::test_runner::Config { rng_seed: proptest::test_runner::RngSeed::Fixed(1), ..Default::default() }
 }

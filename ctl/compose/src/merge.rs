@@ -127,8 +127,8 @@ fn merge_maps(mut first: Map, over: Map, path: &mut Vec<String>, report: &Report
     first
 }
 
-/// What makes an element of a list the same as one of an earlier file, which it then replaces.
-fn identity(path: &[String], node: &Node) -> String {
+/// The merge key of a list element: it replaces an earlier element with the same key.
+pub fn identity(path: &[String], node: &Node) -> String {
     let path: Vec<&str> = path.iter().map(String::as_str).collect();
     let map = node.as_map();
     let of = |key: &str| map.and_then(|map| map.get(key)).and_then(Node::scalar_text);
@@ -143,7 +143,9 @@ fn identity(path: &[String], node: &Node) -> String {
                 or(of("mode"), "ingress"),
             ]
         }
-        (["services", _, "volumes"], Some(_)) => vec![of("target")],
+        (["services", _, "volumes"], Some(_)) => {
+            vec![of("target").map(|path| path.trim_end_matches('/').to_owned())]
+        }
         (["services", _, "secrets" | "configs"], Some(_)) => vec![of("target").or_else(|| of("source"))],
         (["services", _, "env_file" | "label_file"], Some(_)) => vec![of("path")],
         (["networks", _, "ipam", "config"], Some(_)) => vec![of("subnet")],

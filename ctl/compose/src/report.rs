@@ -1,9 +1,12 @@
 //! What is wrong with a file, and what of it is not honoured: all of it, each with its place.
 
-use crate::place::{At, KeyPath, SourceLocation};
+use crate::{
+    place::{At, KeyPath, SourceLocation},
+    redact::Substitution,
+};
 use std::{
     cell::{Cell, RefCell},
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     fmt,
 };
 
@@ -33,32 +36,71 @@ const VALUES_MAX: usize = 500_000;
 
 /// Everything there is to say, and how much may still be read. It is passed around by shared reference, so that every reader
 /// can add to it.
-#[derive(Debug, Default)]
+#[derive(Default)]
 pub struct Report {
     errors: RefCell<BTreeSet<Finding>>,
     warnings: RefCell<BTreeSet<Finding>>,
     /// Where texts stand whose variables could not be filled in.
     unfilled: RefCell<BTreeSet<SourceLocation>>,
+    /// Unset variables that already have a warning.
+    unset: RefCell<BTreeSet<String>>,
+    /// The variable values to redact from diagnostics at each location.
+    substitutions: RefCell<BTreeMap<SourceLocation, Substitution>>,
     values: Cell<usize>,
+}
+
+impl fmt::Debug for Report {
+    /// Omits the values of variables.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Report")
+            .field("errors", &self.errors)
+            .field("warnings", &self.warnings)
+            .finish_non_exhaustive()
+    }
 }
 
 impl Report {
     /// Notes an error. Of a text whose variables are not filled in nothing else can be said.
     pub fn error(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         if !self.unfilled.borrow().contains(place) {
-            self.errors.borrow_mut().insert(finding(place, path, message));
+            self.errors.borrow_mut().insert(self.finding(place, path, message));
         }
     }
 
-    /// Notes why the variables of a text can't be filled in.
+    /// Records an interpolation error, and suppresses further errors about the same string.
     pub fn unfilled(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
         self.error(place, path, message);
+        self.suppress(place);
+    }
+
+    /// Suppresses further errors at a location.
+    pub(crate) fn suppress(&self, place: &SourceLocation) {
         self.unfilled.borrow_mut().insert(place.clone());
+    }
+
+    /// Warns about an unset variable, once for each name.
+    pub(crate) fn unset_variable(&self, place: &SourceLocation, path: &KeyPath, name: &str) {
+        if self.unset.borrow_mut().insert(name.to_owned()) {
+            let message = format!(
+                "variable {name} is not set and defaults to an empty string: set it, or use ${{{name}:-}}"
+            );
+            self.warn(place, path, message);
+        }
+    }
+
+    /// Records the variables substituted at a location, so that later diagnostics omit their values.
+    pub(crate) fn substituted(&self, place: &SourceLocation, substitution: Substitution) {
+        self.substitutions.borrow_mut().insert(place.clone(), substitution);
+    }
+
+    /// The number of values that can still be added before the project exceeds its limit.
+    pub(crate) fn remaining_values(&self) -> usize {
+        VALUES_MAX.saturating_sub(self.values.get())
     }
 
     /// Notes a warning.
     pub fn warn(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) {
-        self.warnings.borrow_mut().insert(finding(place, path, message));
+        self.warnings.borrow_mut().insert(self.finding(place, path, message));
     }
 
     /// Takes the value out of a result, noting the error if it is one.
@@ -113,8 +155,12 @@ impl Report {
     pub fn warnings(&self) -> Vec<Finding> {
         self.warnings.borrow().iter().cloned().collect()
     }
-}
 
-fn finding(place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
-    Finding { place: place.clone(), path: path.clone(), message: message.to_string() }
+    fn finding(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
+        let mut message = message.to_string();
+        if let Some(substitution) = self.substitutions.borrow().get(place) {
+            message = substitution.redact(&message);
+        }
+        Finding { place: place.clone(), path: path.clone(), message }
+    }
 }

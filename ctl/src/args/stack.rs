@@ -41,8 +41,8 @@ Examples:
 /// Options that select and load the Compose files of a project.
 #[derive(Debug, Args)]
 pub struct ProjectArgs {
-    /// Compose file, or '-' for stdin; multiple files are merged [default: compose.yaml in the current
-    /// directory, with its override file]
+    /// Compose file, or '-' for stdin; multiple files are merged [default: $COMPOSE_FILE, or the nearest
+    /// compose.yaml with its override file]
     #[arg(short = 'c', long = "compose-file", value_name = "FILE", value_delimiter = ',')]
     pub files: Vec<String>,
     /// File of variables for ${NAME} interpolation [default: .env in the directory of the first Compose file]

@@ -20,7 +20,7 @@ use repeats::Sparing;
 use serde::Deserialize;
 use std::{
     collections::BTreeMap,
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 use tokio::signal::unix::{SignalKind, signal};
@@ -196,7 +196,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
 
 fn read(named: Option<&Path>) -> Result<File, CliError> {
     let path = named.unwrap_or(Path::new(CONFIG_FILE));
-    let text = match fs::read_to_string(path) {
+    let text = match compose::text::read(path) {
         Ok(text) => text,
         Err(error) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
             return Ok(File::default());
@@ -312,7 +312,7 @@ mod tests {
     fn with_file(text: &str, args: DaemonArgs) -> Result<(DaemonConfig, EnvFilter), CliError> {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("config.toml");
-        fs::write(&path, text).unwrap();
+        std::fs::write(&path, text).unwrap();
         settings(args, read(Some(&path))?)
     }
 
@@ -430,6 +430,13 @@ log-opts = [\"gelf-address=udp://logs:12201\", \"max-file=7\"]";
         assert_eq!((log.driver, log.max_files, log.options.len()), (LogDriver::Gelf, 7, 1));
         let refused = with_file("log-driver = \"gelf\"", DaemonArgs::default()).unwrap_err().to_string();
         assert!(refused.contains("gelf-address is a required parameter"), "{refused}");
+    }
+
+    #[test]
+    fn the_configuration_file_is_decoded() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        std::fs::write(&file, b"\xef\xbb\xbf# M\xfcnchen\r\n").unwrap();
+        assert!(read(Some(file.path())).is_ok());
     }
 
     #[test]

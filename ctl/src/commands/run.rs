@@ -126,7 +126,7 @@ fn spec_of(args: &RunArgs) -> Result<(Fetch, ServiceSpec), Problems> {
     let when = problems.take("--pull", when);
     // A relative path without a folder to begin in is refused by the node.
     let folder = std::env::current_dir().unwrap_or_else(|_| PathBuf::new());
-    let read_file = |path: &str| std::fs::read_to_string(path);
+    let read_file = |path: &str| compose::text::read(path);
     let variable = |name: &str| std::env::var(name).ok();
     match spec::run(args, &folder, &Surroundings { read_file: &read_file, variable: &variable }) {
         Ok(spec) => problems.finish((when.unwrap_or(Fetch::Missing), spec)),

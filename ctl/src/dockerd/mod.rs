@@ -16,7 +16,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use mapping::{Machine, wanted};
 use options::{Fate, OPTIONS, Takes};
 use pid_file::PidFile;
-use std::{collections::BTreeMap, env, fs, io, path::Path};
+use std::{collections::BTreeMap, env, io, path::Path};
 
 /// Read if no other file is named and it exists.
 const CONFIG_FILE: &str = "/etc/docker/daemon.json";
@@ -100,7 +100,7 @@ fn flags(matches: &ArgMatches) -> Given {
 
 fn file(named: Option<&Path>) -> Result<Given, CliError> {
     let path = named.unwrap_or(Path::new(CONFIG_FILE));
-    match fs::read_to_string(path) {
+    match compose::text::read(path) {
         Ok(text) => {
             let read =
                 file::read(&text).map_err(|source| CliError::DaemonJson { path: path.to_owned(), source })?;

@@ -2,14 +2,19 @@
 
 use std::{io, path::PathBuf};
 
-/// Says why a variable or a file of them can't be used.
+/// The maximum number of variables in one env file.
+const VARIABLES_MAX: usize = 500_000;
+
+/// An invalid variable or env file.
 #[derive(Debug, thiserror::Error)]
 pub enum EnvError {
     /// No name before the `=`.
-    #[error("`{0}` has no name: expected NAME=VALUE, or NAME to use the value from the local environment")]
-    NoName(String),
-    /// White space in the name.
-    #[error("variable name `{0}` contains whitespace")]
+    #[error(
+        "a variable has no name: expected NAME=VALUE, or NAME to use the value from the local environment"
+    )]
+    NoName,
+    /// The name contains whitespace. Holds only its first word, because the rest can be a value.
+    #[error("variable name `{0}` is followed by whitespace: expected NAME=VALUE")]
     Space(String),
     /// The file can't be read.
     #[error("cannot read {}: {why}; specify a file of NAME=VALUE lines", path.display())]
@@ -19,6 +24,9 @@ pub enum EnvError {
         /// Why.
         why: io::Error,
     },
+    /// The file has too many variables.
+    #[error("{} exceeds the limit of {VARIABLES_MAX} variables", .0.display())]
+    TooMany(PathBuf),
     /// A line of the file is wrong.
     #[error("{} line {line}: {why}", path.display())]
     Line {
@@ -39,10 +47,12 @@ pub fn variable(text: &str, ours: impl Fn(&str) -> Option<String>) -> Result<Opt
         None => (text, None),
     };
     if name.is_empty() {
-        return Err(EnvError::NoName(text.chars().take(40).collect()));
+        return Err(EnvError::NoName);
     }
     if name.chars().any(char::is_whitespace) {
-        return Err(EnvError::Space(name.chars().take(40).collect()));
+        return Err(EnvError::Space(
+            name.trim_start().chars().take_while(|c| !c.is_whitespace()).take(40).collect(),
+        ));
     }
     Ok(match value {
         Some(_) => Some(text.to_owned()),
@@ -55,6 +65,9 @@ pub fn variable(text: &str, ours: impl Fn(&str) -> Option<String>) -> Result<Opt
 pub fn file(path: &str, text: &str, ours: impl Fn(&str) -> Option<String>) -> Vec<Result<String, EnvError>> {
     let lines = text.lines().enumerate().map(|(nth, line)| (nth + 1, line.trim_start()));
     let meaningful = lines.filter(|(_, line)| !line.is_empty() && !line.starts_with('#'));
+    if meaningful.clone().nth(VARIABLES_MAX).is_some() {
+        return vec![Err(EnvError::TooMany(path.into()))];
+    }
     meaningful
         .filter_map(|(line, text)| {
             let located = |why| EnvError::Line { path: path.into(), line, why: Box::new(why) };
@@ -77,7 +90,13 @@ mod tests {
         assert_eq!(variable("HOME", ours).unwrap(), Some("HOME=/root".into()));
         assert_eq!(variable("UNSET", ours).unwrap(), None);
         assert!(variable("=x", ours).is_err());
-        assert!(variable("A B=x", ours).is_err());
+        assert!(!variable("A hunter2", ours).unwrap_err().to_string().contains("hunter2"));
+    }
+
+    #[test]
+    fn a_file_with_too_many_variables_is_one_error() {
+        let read = file("app.env", &"=\n".repeat(VARIABLES_MAX + 1), ours);
+        assert!(matches!(read[..], [Err(EnvError::TooMany(_))]));
     }
 
     #[test]
@@ -88,6 +107,6 @@ mod tests {
             read.iter().filter_map(|line| line.as_ref().err()).map(ToString::to_string).collect();
         assert_eq!(good, ["A=1", "B=two words"]);
         assert_eq!(bad.len(), 2);
-        assert!(bad[0].starts_with("app.env line 5: `=x` has no name"), "{}", bad[0]);
+        assert!(bad[0].starts_with("app.env line 5: a variable has no name"), "{}", bad[0]);
     }
 }

@@ -165,7 +165,8 @@ proptest! {
         for read in env::file("f", &text, |_| Some("ours".into())) {
             match read {
                 Ok(variable) => prop_assert!(variable.find('=').is_some_and(|at| at > 0), "{:?}", variable),
-                Err(error) => prop_assert!(names_it(&error, &text), "{:?}: {}", text, error),
+                // The line is identified by its number, because its text can be a secret.
+                Err(error) => prop_assert!(error.to_string().starts_with("f line "), "{:?}: {}", text, error),
             }
         }
         survives(&text, pairs::label, |(key, value)| format!("{key}={value}"))?;

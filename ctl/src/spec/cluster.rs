@@ -51,7 +51,7 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
         spec.backups_kept = Some(count);
     }
     if !args.external_cas.is_empty() {
-        let read = external_ca::parse_all(&args.external_cas, |path| std::fs::read_to_string(path));
+        let read = external_ca::parse_all(&args.external_cas, |path| compose::text::read(path));
         spec.external_cas = Some(ExternalCas { list: problems.take_all("--external-ca", read) });
     }
     let after = &args.replace_managers_after;

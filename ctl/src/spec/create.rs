@@ -181,7 +181,7 @@ mod tests {
 --network: bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks
 IMAGE: image name `Nginx` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
 --env-file: cannot read gone.env: entity not found; specify a file of NAME=VALUE lines
---env: `=x` has no name: expected NAME=VALUE, or NAME to use the value from the local environment
+--env: a variable has no name: expected NAME=VALUE, or NAME to use the value from the local environment
 --mount: `src=v` has no target: add target=/PATH";
         assert_eq!(problems.to_string(), expected);
     }

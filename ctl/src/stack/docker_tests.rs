@@ -14,7 +14,8 @@ use std::{
 const ACCEPTED: [&str; 8] = ["base", "gitlab", "monitoring", "queue", "rails", "site", "swarm", "wordpress"];
 
 /// What the two print differently, and why that is right: the end of the keys that lead there.
-const DIFFERENT: [(&str, &str); 8] = [
+const DIFFERENT: [(&str, &str); 9] = [
+    (".create_host_path", "the short syntax creates the source in docker compose, but not in Swarm"),
     (".env_file", "its variables are in the environment, where docker lists it again"),
     (".RAILS_LOG_LEVEL", "docker takes comments of an env_file for values, docker compose does not"),
     (".REDIS_URL", "docker leaves the quotes of an env_file in place, docker compose does not"),
@@ -115,10 +116,13 @@ fn docker_reads_the_same_files_the_same() {
 fn what_docker_prints_becomes_the_same_stack() {
     // Docker reads files of variables otherwise.
     for name in ACCEPTED.into_iter().filter(|name| *name != "rails") {
-        let (ours, errors, _) = shop_of(&format!("{name}.yml"), &[]);
+        let (mut ours, errors, _) = shop_of(&format!("{name}.yml"), &[]);
         let printed = printed_by_docker(name).replace('$', "$$");
         let (theirs, others, _) = shop_of("printed.yml", &[("printed.yml", &printed)]);
         assert_eq!((errors, others), (vec![], vec![]), "{name}");
+        // Docker prints binds in long syntax, which does not create the source.
+        let deployed: Vec<_> = theirs.services.iter().filter_map(|service| service.spec.clone()).collect();
+        super::deployed::keep_binds(&mut ours, &loaded(&format!("{name}.yml"), &[]).0.project, &deployed);
         assert_eq!(ours, theirs, "{name}");
     }
 }

@@ -1,5 +1,6 @@
 //! Stacks: from Compose files to what the managers are asked for.
 
+pub mod deployed;
 mod devices;
 mod networks;
 mod options;
@@ -11,6 +12,8 @@ mod spec;
 pub use payloads::contents;
 pub use spec::{NAMESPACE, stack_spec};
 
+#[cfg(test)]
+mod compatibility_tests;
 #[cfg(test)]
 mod docker_tests;
 #[cfg(test)]

@@ -3,7 +3,10 @@
 use super::spec::{NAMESPACE, name_of, scoped};
 use crate::{
     args::{Cli, Command, network::NetworkCommand},
-    parse::csv,
+    parse::{
+        csv,
+        network::{OptionError, apply_option},
+    },
     spec,
 };
 use clap::Parser;
@@ -109,7 +112,13 @@ fn network_spec(network: &Network, stack: &str, report: &Report) -> Option<wire:
         set("--driver", driver.value.clone(), driver.clone());
     }
     for (key, value) in &network.driver_opts {
-        set("--opt", format!("{key}={}", value.value), value.clone());
+        let option = format!("{key}={}", value.value);
+        if let Err(OptionError::Unknown(_)) = apply_option(&option, &mut wire::NetworkSpec::default()) {
+            let message = "ignored: the supported driver options are mtu, parent and macvlan_mode";
+            report.warn(&value.place, &value.path, message);
+        } else {
+            set("--opt", option, value.clone());
+        }
     }
     for (key, value) in &network.labels {
         set("--label", format!("{key}={}", value.value), value.clone());

@@ -33,9 +33,9 @@ impl<'a> Options<'a> {
         self.made_of.push((option.to_owned(), value, at.place.clone(), at.path.clone()));
     }
 
-    /// Gives an option the text that stands there, if one does.
+    /// Sets an option to a string. An empty one, typically from `${NAME:-}`, counts as unset.
     pub fn set_text(&mut self, option: &str, text: Option<&At<String>>) {
-        if let Some(text) = text {
+        if let Some(text) = text.filter(|text| !text.is_empty()) {
             self.set(option, text.value.clone(), text);
         }
     }

@@ -7,7 +7,7 @@ use super::{
     payloads, rules,
     spec::{NAMESPACE, scoped},
 };
-use crate::parse::{csv, log_driver, words};
+use crate::parse::{csv, duration, entrypoint, log_driver, words};
 use compose::{
     At, Report,
     model::{
@@ -42,6 +42,7 @@ pub fn service_spec(
     devices::set(&service.deploy.reservations.devices, &mut options, report);
     rules::set(&service.deploy.placement, stack, project, &mut options);
     container(service, &mut options);
+    hostname(service, &mut options, report);
     options.set_own("--label", format!("{IMAGE}={}", image.value));
     options.set_own("--label", format!("{NAMESPACE}={stack}"));
     options.set_own("--container-label", format!("{NAMESPACE}={stack}"));
@@ -49,7 +50,7 @@ pub fn service_spec(
         options.set("--mount", mount_text(mount, stack, project), &mount.target);
     }
     for port in &service.ports {
-        options.set("--publish", port_text(port), &port.at);
+        options.set("--publish", port_text(port, report), &port.at);
     }
     for Connected { at, option } in networks.of(service) {
         options.set("--network", option, &at);
@@ -64,7 +65,27 @@ pub fn service_spec(
         let container = spec.task.get_or_insert_default().container.get_or_insert_default();
         container.health.get_or_insert_default().kind = Some(Kind::Exec(Exec { args }));
     }
+    if let Some(at) = &service.empty_entrypoint
+        && entrypoint::leave_out(spec.task.get_or_insert_default().container.get_or_insert_default()).is_err()
+    {
+        report.warn(&at.place, &at.path, "ignored: clearing the image's entrypoint requires a command");
+    }
     Some(spec)
+}
+
+/// Sets the hostname. Docker allows underscores in it, but a service's hostname must conform to RFC 1123.
+fn hostname(service: &Service, options: &mut Options, report: &Report) {
+    match &service.hostname {
+        Some(name) if name.contains('_') && !name.contains("{{") => {
+            report.warn(&name.place, &name.path, "ignored: a hostname cannot contain `_`; use `-` instead");
+        }
+        name => options.set_text("--hostname", name.as_ref()),
+    }
+}
+
+/// Drops a zero duration, which selects the default in a health check.
+fn nonzero(time: Option<&At<String>>) -> Option<&At<String>> {
+    time.filter(|time| !matches!(duration::parse_ms(time), Ok(0)))
 }
 
 /// How the service is checked. Answers with the program and its arguments, if it is one without a shell.
@@ -74,11 +95,11 @@ fn health(check: &Healthcheck, options: &mut Options) -> Option<Vec<String>> {
         options.switch("--no-healthcheck");
         return None;
     }
-    options.set_text("--health-interval", check.interval.as_ref());
-    options.set_text("--health-timeout", check.timeout.as_ref());
-    options.set_number("--health-retries", check.retries.as_ref());
+    options.set_text("--health-interval", nonzero(check.interval.as_ref()));
+    options.set_text("--health-timeout", nonzero(check.timeout.as_ref()));
+    options.set_number("--health-retries", check.retries.as_ref().filter(|retries| retries.value > 0));
     options.set_text("--health-start-period", check.start_period.as_ref());
-    options.set_text("--health-start-interval", check.start_interval.as_ref());
+    options.set_text("--health-start-interval", nonzero(check.start_interval.as_ref()));
     let (first, rest) = check.test.split_first()?;
     let words = || rest.iter().map(|word| word.value.as_str());
     if kind == Some("CMD-SHELL") {
@@ -102,7 +123,6 @@ fn container(service: &Service, options: &mut Options) {
     for (key, value) in &service.labels {
         options.set("--container-label", format!("{key}={}", value.value), value);
     }
-    options.set_text("--hostname", service.hostname.as_ref());
     options.set_text("--user", service.user.as_ref());
     options.set_text("--workdir", service.working_dir.as_ref());
     options.set_each("--group", &service.group_add);
@@ -185,7 +205,8 @@ fn deploy(service: &Service, options: &mut Options, report: &Report) {
     options.set_text("--platform", service.platform.as_ref());
     options.set_text("--min-available", deploy.min_available.as_ref());
     if let Some(schedule) = &deploy.schedule {
-        options.set_text("--schedule", schedule.cron.as_ref());
+        // An empty schedule does not count as unset, because the job would then run immediately.
+        options.set_each("--schedule", schedule.cron.as_slice());
         options.set_text("--time-zone", schedule.time_zone.as_ref());
         options.set_text("--overlap", schedule.overlap.as_ref());
         options.set_text("--start-deadline", schedule.start_deadline.as_ref());
@@ -290,10 +311,28 @@ fn volume_options(volume: &Volume) -> Vec<(&'static str, String)> {
     driver.chain(options.concat()).collect()
 }
 
-fn port_text(port: &Port) -> String {
+/// The published port. Of a range for a single target, the first port is used.
+fn published(port: &Port, report: &Report) -> Option<At<String>> {
+    let published = port.published.as_ref()?;
+    let number = |text: &str| text.parse::<u16>().ok();
+    match published.split_once('-').and_then(|(first, last)| number(first).zip(number(last))) {
+        Some((first, last)) if first <= last => {
+            if first < last {
+                let message =
+                    "only the first port of the range is published: choosing a free one is not supported";
+                report.warn(&published.place, &published.path, message);
+            }
+            Some(published.with(first.to_string()))
+        }
+        _ => Some(published.clone()),
+    }
+}
+
+fn port_text(port: &Port, report: &Report) -> String {
+    let published = published(port, report);
     let mut fields = vec![format!("target={}", port.target.value)];
     let given = [
-        ("published", &port.published),
+        ("published", &published),
         ("protocol", &port.protocol),
         ("mode", &port.mode),
         ("host-ip", &port.host_ip),

@@ -119,7 +119,7 @@ networks: {front: }
     let expected = created(
         "--name shop_web --entrypoint '/entry.sh --wait \"two words\"' --env A=1,x=y --env B=2 --container-label tier=front \
          --container-label com.docker.stack.namespace=shop --hostname '{{.Node.Hostname}}' --user 1000:1000 --workdir /srv --group mail --read-only \
-         --mount type=volume,source=shop_data,target=/data,readonly --mount 'type=bind,\"source=/project/a,b\",target=/b' \
+         --mount type=volume,source=shop_data,target=/data,readonly --mount 'type=bind,\"source=/project/a,b\",target=/b,bind-create-src' \
          --mount type=tmpfs,target=/t,tmpfs-size=64m,tmpfs-mode=1777 --cap-add NET_ADMIN --cap-drop CHOWN --stop-signal SIGINT \
          --stop-grace-period 90s --host db:10.0.0.9 --host six:fd00::5 --dns 10.0.0.2 --dns-search example.com --dns-option ndots:2 \
          --ulimit nofile=1024:4096 --ulimit nproc=100 --sysctl net.core.somaxconn=1024 --oom-score-adj 100 --memory-swap 128m --memory-swappiness 10 --blkio-weight 300 --device-read-bps /dev/sda:12mb \

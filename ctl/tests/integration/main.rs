@@ -5,3 +5,4 @@ mod completion;
 mod fake;
 mod networks;
 mod stacks;
+mod text_files;

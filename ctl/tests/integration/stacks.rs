@@ -208,3 +208,15 @@ async fn a_script_can_tell_a_difference_from_a_failure_to_look_for_one() {
         assert_eq!(output.await.unwrap().status.code(), Some(status));
     }
 }
+
+#[tokio::test]
+async fn a_new_bridge_network_is_deployed_as_an_overlay() {
+    let (fake, directory) = (Fake::start(script()), folder());
+    let file = "services: {web: {image: x}}\nnetworks: {default: {driver: bridge}}";
+    std::fs::write(directory.path().join("compose.yaml"), file).unwrap();
+    let mut command = fake.command(&["stack", "deploy", "--detach", "shop"]);
+    let stderr =
+        String::from_utf8(command.current_dir(directory.path()).output().await.unwrap().stderr).unwrap();
+    assert!(stderr.contains("network shop_default is created as an overlay"), "{stderr}");
+    assert_eq!(fake.script().applied[0].spec.as_ref().unwrap().networks[0].driver, "");
+}

@@ -2,6 +2,7 @@
 //!
 //! What has a wrong form altogether is left as it is: reading it later says so.
 
+mod duplicates;
 mod ports;
 mod volumes;
 
@@ -117,6 +118,7 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
     }
     ports::expand(service, &path.key("ports"), report);
     volumes::expand(service, &path.key("volumes"), home, report);
+    duplicates::remove(service, path, report);
 }
 
 fn network(node: &mut Node, _: &KeyPath, _: &Home, _: &Report) {

@@ -57,6 +57,9 @@ fn short(text: &str, at: &SourceLocation, home: &Home) -> Result<Map, VolumeErro
         map.set(key("source"), Node::text(source, at));
     }
     map.set(key("target"), Node::text(target, at));
+    if kind == "bind" {
+        put_in(&mut map, "bind", "create_host_path", node(Value::Bool(true)), at);
+    }
     for option in options.split(',').filter(|option| !option.is_empty()) {
         match option {
             "ro" => map.set(key("read_only"), node(Value::Bool(true))),

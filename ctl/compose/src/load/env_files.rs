@@ -3,13 +3,14 @@
 use super::{Loader, Scope};
 use crate::{
     dotenv,
+    interpolate::Lookup,
     node::{Key, Map, Node, Value},
     place::KeyPath,
 };
 
 impl Loader<'_> {
-    /// Reads the files that services name. What a service says itself counts more. Variables without a value have the
-    /// caller's, or are left out.
+    /// Merges env files and label files into each service, whose own entries take precedence. A variable without a value
+    /// takes it from the project's variables, or is omitted.
     pub(super) fn fill_environments(&self, tree: &mut Node, scope: &Scope) {
         self.note_values(tree, scope);
         let Some(services) =
@@ -27,6 +28,7 @@ impl Loader<'_> {
                 for (key, node) in environment.iter_mut() {
                     if node.is_null()
                         && let Some(value) = scope.variables.get(&key.text)
+                        && self.report.has_room(value.len() / 64, &node.place)
                     {
                         node.value = Value::Text(value);
                     }
@@ -47,7 +49,11 @@ impl Loader<'_> {
         let mut values = Map::default();
         for (nth, one) in node.as_list().into_iter().flatten().enumerate() {
             let at = path.key(files).nth(nth);
-            for (name, value) in self.env_file(one, &at, scope) {
+            // Interpolation prefers the project's variables, then the service's own entries, then the files.
+            let own = service.get(of).and_then(Node::as_map);
+            let outer = |name: &str| scope.variables.get(name).or_else(|| own?.get(name)?.scalar_text());
+            let earlier = |name: &str| values.get(name)?.scalar_text();
+            for (name, value) in self.env_file(one, &at, &outer, &earlier) {
                 if !self.report.has_room(1 + value.len() / 64, &one.place) {
                     return;
                 }
@@ -69,7 +75,7 @@ impl Loader<'_> {
         }
     }
 
-    fn env_file(&self, node: &Node, at: &KeyPath, scope: &Scope) -> Vec<(String, String)> {
+    fn env_file(&self, node: &Node, at: &KeyPath, outer: Lookup, earlier: Lookup) -> Vec<(String, String)> {
         let Some(map) = node.as_map() else { return Vec::new() };
         for (key, _) in
             map.iter().filter(|(key, _)| !matches!(key.text.as_str(), "path" | "required" | "format"))
@@ -87,18 +93,20 @@ impl Loader<'_> {
         let is_optional = map
             .get("required")
             .is_some_and(|node| node.value == Value::Bool(false) || node.as_text() == Some("false"));
-        let text = match self.files.read(path) {
-            Ok(bytes) => String::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8")),
-            Err(error) if is_optional && error.kind() == std::io::ErrorKind::NotFound => return Vec::new(),
+        let text = match self.decoded(path) {
+            Ok(text) => Ok(text),
+            Err(error) if error.kind() != std::io::ErrorKind::NotFound => {
+                Err(format!("cannot read {path}: {error}"))
+            }
+            Err(_) if is_optional => return Vec::new(),
             Err(error) => {
                 Err(format!("cannot read {path}: {error}; if the file is optional, set required: false"))
             }
         };
         let Some(text) = self.report.take(&node.place, at, text) else { return Vec::new() };
-        let outer = |name: &str| scope.variables.get(name);
         match map.get("format").and_then(Node::as_text) {
-            None => dotenv::parse(path, &text, &outer, self.report),
-            Some("raw") => dotenv::parse_raw(&text, &outer),
+            None => dotenv::parse(path, &text, outer, earlier, self.report),
+            Some("raw") => dotenv::parse_raw(path, &text, outer, self.report),
             Some(other) => {
                 let message = format!("unknown format `{other}`: use raw, or remove the key");
                 self.report.error(&node.place, &at.key("format"), message);

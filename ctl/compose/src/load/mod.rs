@@ -17,12 +17,14 @@ use crate::{
     node::{Node, Value},
     place::{KeyPath, SourceLocation},
     report::Report,
+    text,
     variables::Variables,
     yaml,
 };
 use std::{
     cell::RefCell,
-    collections::{BTreeMap, BTreeSet},
+    collections::BTreeMap,
+    io::{self, ErrorKind},
 };
 
 /// What a project is read from.
@@ -46,13 +48,7 @@ pub struct Source<'a> {
 pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<String, String>)> {
     let first = source.paths.first()?;
     let directory = source.directory.map_or_else(|| parent(first), str::to_owned);
-    let loader = Loader {
-        files: source.files,
-        report,
-        unset: RefCell::default(),
-        values: RefCell::default(),
-        keeps_variables: source.keeps_variables,
-    };
+    let loader = Loader::new(source, report);
     let place = SourceLocation::outside("");
     let own = loader.variables(source.env_files, &directory, &place, source.variable);
     let variables = Variables { outer: source.variable, own };
@@ -69,6 +65,13 @@ pub fn load(source: &Source, report: &Report) -> Option<(Node, Values, BTreeMap<
     Some((tree, loader.values.into_inner(), variables.own))
 }
 
+/// Reads only the project's variables: those of `source.env_files`, or else of `.env` in `source.directory`. They can select
+/// the Compose files, so `source.paths` is not used.
+pub fn project_variables(source: &Source, report: &Report) -> BTreeMap<String, String> {
+    let (directory, place) = (source.directory.unwrap_or("."), SourceLocation::outside(""));
+    Loader::new(source, report).variables(source.env_files, directory, &place, source.variable)
+}
+
 /// How deep files may include each other.
 const INCLUDES_MAX: usize = 32;
 /// What a file takes up beside the values in it.
@@ -78,8 +81,6 @@ const FILE_WEIGHT: usize = 500;
 struct Loader<'a> {
     files: &'a dyn Files,
     report: &'a Report,
-    /// Variables that were warned of already.
-    unset: RefCell<BTreeSet<String>>,
     keeps_variables: bool,
     values: RefCell<Values>,
 }
@@ -93,7 +94,16 @@ struct Scope<'a> {
 /// The files that lead to one, so that none includes itself.
 type Chain = Vec<String>;
 
-impl Loader<'_> {
+impl<'a> Loader<'a> {
+    fn new(source: &Source<'a>, report: &'a Report) -> Self {
+        Self {
+            files: source.files,
+            report,
+            values: RefCell::default(),
+            keeps_variables: source.keeps_variables,
+        }
+    }
+
     /// The variables of `.env`, or of the files given instead.
     fn variables(
         &self,
@@ -104,26 +114,52 @@ impl Loader<'_> {
     ) -> BTreeMap<String, String> {
         if env_files.is_empty() {
             let path = join(directory, ".env");
-            let text = self.files.read(&path).ok().and_then(|bytes| String::from_utf8(bytes).ok());
-            return text
-                .map(|text| dotenv::parse(&path, &text, outer, self.report))
-                .into_iter()
-                .flatten()
-                .collect();
+            let text = match self.decoded(&path) {
+                Ok(text) => text,
+                // A directory named `.env` is usually a Python virtual environment.
+                Err(error)
+                    if matches!(
+                        error.kind(),
+                        ErrorKind::NotFound | ErrorKind::IsADirectory | ErrorKind::NotADirectory
+                    ) =>
+                {
+                    String::new()
+                }
+                Err(error) => {
+                    let message = format!("cannot be read: {error}");
+                    self.report.error(&SourceLocation::outside(&path), &KeyPath::root(), message);
+                    String::new()
+                }
+            };
+            return dotenv::parse(&path, &text, outer, &|_| None, self.report).into_iter().collect();
         }
         let mut all = BTreeMap::new();
         for path in env_files {
             if let Some(text) = self.text(path, place, &KeyPath::root()) {
-                let known = |name: &str| outer(name).or_else(|| all.get(name).cloned());
-                let more = dotenv::parse(path, &text, &known, self.report);
+                let more = dotenv::parse(path, &text, outer, &|name| all.get(name).cloned(), self.report);
                 all.extend(more);
             }
         }
         all
     }
 
+    /// Reads and decodes a text file, with a warning if its encoding had to be guessed.
+    fn decoded(&self, path: &str) -> io::Result<String> {
+        let decoded = text::decode(&self.files.read(path)?)?;
+        if let Some(line) = decoded.latin1_line {
+            let place = SourceLocation { line, ..SourceLocation::start_of(path) };
+            self.report.warn(
+                &place,
+                &KeyPath::root(),
+                "invalid UTF-8 is read as Latin-1: save the file as UTF-8",
+            );
+        }
+        Ok(decoded.text)
+    }
+
+    /// Reads a required text file, and reports a failure at the location that references it.
     fn text(&self, path: &str, place: &SourceLocation, at: &KeyPath) -> Option<String> {
-        // Where no file names it, it was given as an argument.
+        // A location without a line is a command-line argument.
         let itself = SourceLocation::outside(path);
         let (place, what) = match place.line {
             0 => (&itself, "cannot be read".to_owned()),
@@ -132,10 +168,7 @@ impl Loader<'_> {
         if !self.report.has_room(FILE_WEIGHT, place) {
             return None;
         }
-        let read = self.files.read(path).map_err(|error| format!("{what}: {error}"));
-        let bytes = self.report.take(place, at, read)?;
-        let text = String::from_utf8(bytes).map_err(|_| format!("{path} is not valid UTF-8"));
-        self.report.take(place, at, text)
+        self.report.take(place, at, self.decoded(path).map_err(|error| format!("{what}: {error}")))
     }
 
     /// Several files as one tree.
@@ -207,21 +240,9 @@ impl Loader<'_> {
     fn interpolate(&self, node: &mut Node, path: &KeyPath, scope: &Scope) {
         match &mut node.value {
             Value::Text(text) => {
-                let filled = match interpolate::fill(text, &|name| scope.variables.get(name)) {
-                    Ok(filled) => filled,
-                    Err(error) => return self.report.unfilled(&node.place, path, error),
-                };
-                for name in filled.unset {
-                    if self.unset.borrow_mut().insert(name.clone()) {
-                        let message = format!(
-                            "variable {name} is not set and defaults to an empty string: set it, or use ${{{name}:-}}"
-                        );
-                        self.report.warn(&node.place, path, message);
-                    }
-                }
-                let growth = filled.text.len().saturating_sub(text.len()) / 64;
-                if growth == 0 || self.report.has_room(growth, &node.place) {
-                    *text = filled.text;
+                let lookup = |name: &str| scope.variables.get(name);
+                if let Some(expanded) = interpolate::expand(text, &lookup, &node.place, path, self.report) {
+                    *text = expanded;
                 }
             }
             Value::List(list) => {

@@ -32,7 +32,9 @@ impl Loader<'_> {
         let all = ["secrets", "configs"].into_iter().filter_map(objects).flat_map(|objects| objects.iter());
         let names = all.filter_map(|(_, object)| object.as_map()?.get("environment"));
         for node in names {
-            if let Some(value) = node.as_text().and_then(|name| scope.variables.get(name)) {
+            if let Some(value) = node.as_text().and_then(|name| scope.variables.get(name))
+                && self.report.has_room(value.len() / 64, &node.place)
+            {
                 self.values.borrow_mut().0.entry(node.place.clone()).or_insert(value);
             }
         }

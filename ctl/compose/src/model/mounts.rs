@@ -22,6 +22,13 @@ pub struct Mount {
     pub options: Vec<(&'static str, At<String>)>,
 }
 
+impl Mount {
+    /// Whether the mount was written as a single string, in which case all of its parts share one location.
+    pub fn is_short_syntax(&self) -> bool {
+        self.kind.place == self.target.place
+    }
+}
+
 /// What is mounted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MountKind {
@@ -36,7 +43,7 @@ pub enum MountKind {
 /// The mounts of a service.
 pub(super) fn read(service: &Fields) -> Vec<Mount> {
     let mut mounts: Vec<Mount> = service.list("volumes").into_iter().filter_map(mount).collect();
-    for text in service.texts("tmpfs") {
+    for text in service.texts("tmpfs").into_iter().filter(|text| !text.is_empty()) {
         let (target, options) = text.split_once(':').unwrap_or((&text, ""));
         let read = service.report.take(&text.place, &text.path, TmpfsOptions::read(options));
         let Some(TmpfsOptions { size, mode, read_only, others }) = read else { continue };

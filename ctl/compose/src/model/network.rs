@@ -61,13 +61,13 @@ impl Network {
     pub(super) fn read(key: At<String>, node: &Node, report: &Report) -> Option<Network> {
         let nothing = Node::new(crate::Value::Map(Default::default()), node.place.clone());
         let fields = Fields::of(if node.is_null() { &nothing } else { node }, key.path.clone(), report)?;
-        let mut name = fields.text("name");
+        let mut name = fields.nonempty_text("name");
         let external = external(&fields, &mut name);
         let network = Network {
             key,
             name,
             external,
-            driver: fields.text("driver"),
+            driver: fields.nonempty_text("driver"),
             driver_opts: fields.pairs("driver_opts"),
             internal: fields.truth("internal"),
             attachable: fields.truth("attachable"),
@@ -84,9 +84,9 @@ impl Network {
 fn ipam(fields: Fields) -> Ipam {
     let pool = |fields: Fields| {
         let pool = Pool {
-            subnet: fields.text("subnet"),
-            gateway: fields.text("gateway"),
-            ip_range: fields.text("ip_range"),
+            subnet: fields.nonempty_text("subnet"),
+            gateway: fields.nonempty_text("gateway"),
+            ip_range: fields.nonempty_text("ip_range"),
             aux_addresses: fields.pairs("aux_addresses"),
         };
         fields.finish();

@@ -22,6 +22,8 @@ pub struct Service {
     pub platform: Option<At<String>>,
     /// Replaces the image's entrypoint.
     pub entrypoint: Vec<At<String>>,
+    /// Set if `entrypoint` is present but empty, which clears the image's entrypoint.
+    pub empty_entrypoint: Option<At<()>>,
     /// Replaces the image's command.
     pub command: Vec<At<String>>,
     /// Variables.
@@ -171,30 +173,41 @@ impl Service {
             fields.finish();
         }
         older_forms(&fields, &mut deploy);
+        let mut entrypoint = command(&fields, "entrypoint");
+        if matches!(&entrypoint[..], [only] if only.is_empty()) {
+            entrypoint.clear();
+        }
+        let empty_entrypoint = fields.get("entrypoint").filter(|_| entrypoint.is_empty());
+        let empty_entrypoint = empty_entrypoint.map(|node| At {
+            value: (),
+            place: node.place.clone(),
+            path: fields.at("entrypoint"),
+        });
         let service = Service {
             image: fields.text("image"),
             platform: fields.text("platform"),
-            entrypoint: command(&fields, "entrypoint"),
+            entrypoint,
+            empty_entrypoint,
             command: command(&fields, "command"),
             environment: fields.pairs("environment"),
             labels: fields.pairs("labels"),
             hostname: fields.text("hostname"),
             user: fields.text_or_number("user"),
             working_dir: fields.text("working_dir"),
-            group_add: fields.texts("group_add"),
+            group_add: fields.nonempty_texts("group_add"),
             read_only: fields.truth("read_only"),
             init: fields.truth("init"),
             tty: fields.truth("tty"),
             stdin_open: fields.truth("stdin_open"),
             mounts: mounts::read(&fields),
-            cap_add: fields.texts("cap_add"),
-            cap_drop: fields.texts("cap_drop"),
+            cap_add: fields.nonempty_texts("cap_add"),
+            cap_drop: fields.nonempty_texts("cap_drop"),
             stop_signal: fields.text("stop_signal"),
             stop_grace_period: fields.text("stop_grace_period"),
             extra_hosts: extra_hosts(&fields),
-            dns: fields.texts("dns"),
-            dns_search: fields.texts("dns_search"),
-            dns_opt: fields.texts("dns_opt"),
+            dns: fields.nonempty_texts("dns"),
+            dns_search: fields.nonempty_texts("dns_search"),
+            dns_opt: fields.nonempty_texts("dns_opt"),
             ulimits: ulimits(&fields),
             sysctls: fields.pairs("sysctls"),
             oom_score_adj: fields.number("oom_score_adj"),
@@ -206,7 +219,7 @@ impl Service {
             ports: references::ports(&fields),
             logging: fields.fields("logging").map(logging),
             deploy,
-            restart: fields.text("restart"),
+            restart: fields.nonempty_text("restart"),
             healthcheck: fields.fields("healthcheck").map(Healthcheck::read),
             depends_on: references::dependencies(&fields),
             secrets: references::files(&fields, "secrets"),
@@ -237,11 +250,14 @@ fn older_forms(fields: &Fields, deploy: &mut Deploy) {
     deploy.reservations.devices.extend(device_requests::gpus(fields));
 }
 
-/// A command as words; a text is split as a shell splits it.
+/// Reads a command as a list of arguments. A string is split with shell quoting rules.
 fn command(fields: &Fields, key: &'static str) -> Vec<At<String>> {
     match fields.get(key) {
         Some(node) if node.as_text().is_some() => {
             let Some(text) = fields.text(key) else { return Vec::new() };
+            if !fields.report.has_room(text.split_whitespace().count(), &text.place) {
+                return Vec::new();
+            }
             let words = fields.report.read(&text, |text| crate::words::split(text));
             words.into_iter().flatten().map(|word| text.with(word)).collect()
         }
@@ -305,7 +321,7 @@ fn ulimits(fields: &Fields) -> Vec<Ulimit> {
 }
 
 fn network_mode(fields: &Fields) -> Option<At<NetworkMode>> {
-    let mode = fields.text("network_mode")?;
+    let mode = fields.nonempty_text("network_mode")?;
     let read = |word: &String| match word.as_str() {
         "bridge" | "default" => Ok(NetworkMode::Bridge),
         "host" => Ok(NetworkMode::Host),

@@ -66,6 +66,12 @@ fn what_grows_without_end_is_refused() {
         ("values", vec![("a.yml", growing), (".env", format!("L={long}"))], none),
         ("values", vec![("a.yml", format!("services:\n  base:\n    environment:\n{base}{extended}"))], none),
         ("values", vec![("a.yml", ports)], none),
+        ("values", vec![("a.yml", format!("services:\n  a:\n    command: {}", "a ".repeat(500_001)))], none),
+        (
+            "values",
+            vec![("a.yml", format!("a: {}", "$L".repeat(100_000))), (".env", format!("L={long}"))],
+            none,
+        ),
         ("recursion limit", vec![("a.yml", "[".repeat(100_000))], none),
         ("deep", vec![("a.yml", format!("a: {}1{}", "{a: ".repeat(150), "}".repeat(150)))], none),
         ("deep", vec![("a.yml", lines(1_000, |nth| " ".repeat(nth) + "a:"))], none),

@@ -31,7 +31,7 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
 
 /// The spec that the options make.
 pub fn spec_of(args: &CreateArgs) -> Result<ServiceSpec, Problems> {
-    let read_file = |path: &str| std::fs::read_to_string(path);
+    let read_file = |path: &str| compose::text::read(path);
     spec::create(args, &Surroundings { read_file: &read_file, variable: &own_variable })
 }
 

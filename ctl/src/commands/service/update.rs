@@ -18,7 +18,7 @@ use std::cell::Cell;
 /// Changes a service and waits for it.
 pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError> {
     let profiles = &mut args.confinement.security_opt_add;
-    spec::read_profiles("--security-opt-add", profiles, &|path| std::fs::read_to_string(path)).finish(())?;
+    spec::read_profiles("--security-opt-add", profiles, &|path| compose::text::read(path)).finish(())?;
     if args.rollback {
         only_rollback(&args)?;
         return rollback::run(

@@ -13,7 +13,8 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     if args.with_registry_auth {
         request.registry_logins = images::logins(spec)?;
     }
-    images::pin(session, &client, spec, when, &request.registry_logins).await?;
+    let services = images::pin(session, &client, spec, when, &request.registry_logins).await?;
+    read.reconcile(session, &client, spec, &services).await?;
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);
     }

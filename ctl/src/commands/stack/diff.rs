@@ -19,11 +19,12 @@ pub async fn run(session: &Session, args: DiffArgs) -> Result<(), CliError> {
 
 async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let when = images::when(&args.resolve_image)?;
-    let mut request =
-        project::read(&args.project, args.stack.as_deref())?.request(session, args.prune, true)?;
+    let read = project::read(&args.project, args.stack.as_deref())?;
+    let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
     let spec = request.spec.get_or_insert_default();
-    images::pin(session, &client, spec, when, &Default::default()).await?;
+    let services = images::pin(session, &client, spec, when, &Default::default()).await?;
+    read.reconcile(session, &client, spec, &services).await?;
     show(session, &client, request).await
 }
 

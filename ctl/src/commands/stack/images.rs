@@ -24,15 +24,15 @@ pub fn when(text: &str) -> Result<ResolveImage, Problems> {
     problems.finish(when.unwrap_or(ResolveImage::Always))
 }
 
-/// Pins what is to be pinned. A service whose file names the same image as before keeps what it has unless the registry says
-/// something else: one that can't be asked is no reason to replace tasks. Each image is asked for, and warned of, once.
+/// Pins images to digests, and returns the specs of the cluster's services. A service with an unchanged image keeps its digest
+/// if the registry is unreachable, so that no tasks are replaced. Each image is resolved, and warned about, once.
 pub async fn pin(
     session: &Session,
     client: &Client,
     spec: &mut StackSpec,
     when: ResolveImage,
     logins: &HashMap<String, RegistryLogin>,
-) -> Result<(), CliError> {
+) -> Result<Vec<ServiceSpec>, CliError> {
     let listed = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
     let by_name = |service: Service| Some((service.spec.as_ref()?.name.clone(), service));
     let present = listed.into_inner().services.into_iter().filter_map(by_name).collect();
@@ -47,7 +47,7 @@ pub async fn pin(
     });
     let answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
     choice.apply(spec, &answers).iter().for_each(|resolved| warn(session, resolved));
-    Ok(())
+    Ok(choice.present.into_values().filter_map(|service| service.spec).collect())
 }
 
 /// What decides which image a service gets.

@@ -4,6 +4,7 @@ mod config;
 mod converge;
 mod deploy;
 mod diff;
+mod files;
 mod images;
 mod left_over;
 mod ls;

@@ -1,38 +1,22 @@
-//! Reading Compose files from the disk, and saying what is wrong with them.
+//! Loads a Compose project, reports its diagnostics, and builds the deployment request.
 
-use super::Session;
+use super::{
+    Session,
+    files::{self, Disk, STDIN},
+};
 use crate::{
     args::stack::ProjectArgs,
+    client::Client,
     commands::payload::content,
     error::{CliError, ComposeErrors},
-    stack::{self, stack_spec},
+    stack::{self, deployed, stack_spec},
 };
-use compose::{Files, Loaded, Report, Source};
+use compose::{Loaded, Report, Source};
 use proto::{
     convert::check_stack_size,
-    wire::{ApplyStackRequest, Content, StackSpec},
+    wire::{ApplyStackRequest, Content, ListNetworksRequest, ServiceSpec, StackSpec},
 };
-use std::{
-    io::{self, Read as _},
-    path::Path,
-};
-
-/// Standard input.
-const STDIN: &str = "-";
-/// The files that are looked for if none is named, and what is added to each if it is there.
-const USUAL: [&str; 4] = ["compose.yaml", "compose.yml", "docker-compose.yaml", "docker-compose.yml"];
-
-struct Disk;
-
-impl Files for Disk {
-    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
-        if path == STDIN {
-            let mut bytes = Vec::new();
-            return io::stdin().lock().read_to_end(&mut bytes).map(|_| bytes);
-        }
-        std::fs::read(path)
-    }
-}
+use std::{collections::BTreeMap, path::Path};
 
 /// A project with the name of its stack.
 pub struct Read {
@@ -48,32 +32,44 @@ pub fn read(args: &ProjectArgs, stack: Option<&str>) -> Result<Read, CliError> {
     read_with(args, stack, false)
 }
 
-/// The same, with variables left as they are written if asked for.
+/// Like [`read`], but optionally without interpolation.
 pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool) -> Result<Read, CliError> {
     let here = std::env::current_dir().map_err(CliError::Program)?;
     let here = here.to_string_lossy().into_owned();
-    let absolute = |path: &String| if path == STDIN { path.clone() } else { compose::join(&here, path) };
-    let paths: Vec<String> =
-        if args.files.is_empty() { usual(&here)? } else { args.files.iter().map(absolute).collect() };
-    let directory = match (&args.project_directory, paths.first()) {
-        (Some(directory), _) => Some(compose::join(&here, directory)),
-        (None, Some(first)) if first == STDIN => Some(here.clone()),
-        (None, _) => None,
-    };
-    let env_files: Vec<String> = args.env_files.iter().map(absolute).collect();
-    let variable = |name: &str| match (name, stack) {
+    let directory = args.project_directory.as_ref().map(|directory| compose::join(&here, directory));
+    let start = directory.as_deref().unwrap_or(&here);
+    let env_files = env_files(args, &here);
+    let environment = |name: &str| match (name, stack) {
         ("COMPOSE_PROJECT_NAME", Some(stack)) => Some(stack.to_owned()),
         _ => std::env::var(name).ok(),
     };
-    let report = Report::default();
+    let (report, disk) = (Report::default(), Disk::default());
     let source = Source {
-        paths: &paths,
-        directory: directory.as_deref(),
+        paths: &[],
+        directory: Some(start),
         env_files: &env_files,
-        files: &Disk,
-        variable: &variable,
+        files: &disk,
+        variable: &environment,
         keeps_variables,
     };
+    let mut paths: Vec<String> = args.files.iter().map(|path| files::absolute(&here, path)).collect();
+    let mut local = BTreeMap::new();
+    if paths.is_empty() {
+        // Diagnostics are discarded here, because the same files are read again below.
+        let variables = compose::project_variables(&source, &Report::default());
+        let variable = |name: &str| environment(name).or_else(|| variables.get(name).cloned());
+        paths = files::select(&here, start, &variable, &report)?;
+        // The `.env` of the working directory still applies if the selected files are in another directory.
+        let is_elsewhere =
+            |path: &String| path != STDIN && Path::new(path).parent() != Some(Path::new(&here));
+        if directory.is_none() && env_files.is_empty() && paths.first().is_some_and(is_elsewhere) {
+            local = compose::project_variables(&source, &report);
+        }
+    }
+    let is_stdin = paths.first().is_some_and(|first| first == STDIN);
+    let variable = |name: &str| environment(name).or_else(|| local.get(name).cloned());
+    let directory = (directory.is_some() || is_stdin).then_some(start);
+    let source = Source { paths: &paths, directory, variable: &variable, ..source };
     let loaded = compose::read(&source, &args.profiles, &report);
     let stack =
         stack.map(str::to_owned).or_else(|| Some(loaded.as_ref()?.project.name.as_ref()?.value.clone()));
@@ -84,7 +80,38 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
     }
 }
 
+/// The env files that replace `.env`: those of `--env-file`, or else of `COMPOSE_ENV_FILES`.
+fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
+    let listed = std::env::var("COMPOSE_ENV_FILES").unwrap_or_default();
+    let mut paths: Vec<&str> = args.env_files.iter().map(String::as_str).collect();
+    if paths.is_empty() {
+        paths.extend(listed.split(',').filter(|path| !path.is_empty()));
+    }
+    paths.into_iter().map(|path| files::absolute(working_dir, path)).collect()
+}
+
 impl Read {
+    /// Adjusts the spec to the networks and services that are already deployed.
+    pub async fn reconcile(
+        &self,
+        session: &Session,
+        client: &Client,
+        spec: &mut StackSpec,
+        services: &[ServiceSpec],
+    ) -> Result<(), CliError> {
+        deployed::keep_binds(spec, &self.loaded.project, services);
+        if spec.networks.iter().any(|network| network.driver == deployed::BRIDGE) {
+            let listed =
+                client.control().list_networks(ListNetworksRequest {}).await.map_err(CliError::cluster)?;
+            let networks: Vec<_> =
+                listed.into_inner().networks.into_iter().filter_map(|it| it.spec).collect();
+            let report = Report::default();
+            deployed::convert_bridges(spec, &self.loaded.project, &networks, &report);
+            print_warnings(session, &report);
+        }
+        Ok(())
+    }
+
     /// What the managers are asked for, if nothing is wrong with the files and those that secrets and configs are made of.
     pub fn request(
         &self,
@@ -121,9 +148,7 @@ impl Read {
         let name = if self.stack.is_empty() { "stack" } else { &self.stack };
         let spec = stack_spec(&self.loaded.project, name, &self.report);
         let contents = contents(&spec);
-        for warning in self.report.warnings() {
-            session.printer.note(&format!("shoal: warning: {warning}"));
-        }
+        print_warnings(session, &self.report);
         if self.report.has_errors() {
             return Err(ComposeErrors(self.report.errors()).into());
         }
@@ -131,15 +156,8 @@ impl Read {
     }
 }
 
-/// The file that is usual here, and the changes beside it.
-fn usual(here: &str) -> Result<Vec<String>, CliError> {
-    let there = |name: &str| Some(compose::join(here, name)).filter(|path| Path::new(path).is_file());
-    let Some(found) = USUAL.into_iter().find_map(there) else {
-        return Err(CliError::NoComposeFile { folder: here.to_owned() });
-    };
-    let stem =
-        found.strip_suffix(".yaml").or_else(|| found.strip_suffix(".yml")).unwrap_or(&found).to_owned();
-    let over = [".override.yaml", ".override.yml"].map(|end| format!("{stem}{end}"));
-    let over = over.into_iter().find(|path| Path::new(path).is_file());
-    Ok([Some(found), over].into_iter().flatten().collect())
+fn print_warnings(session: &Session, report: &Report) {
+    for warning in report.warnings() {
+        session.printer.note(&format!("shoal: warning: {warning}"));
+    }
 }

@@ -175,7 +175,7 @@ fn given_key(args: &KeyArgs) -> Result<Option<String>, BackupFault> {
             Ok(Some(key.trim().to_owned()))
         }
         Some(path) => {
-            let key = fs::read_to_string(path);
+            let key = compose::text::read(path);
             let key = key.map_err(|source| BackupFault::Read { path: path.into(), source })?;
             Ok(Some(key.trim().to_owned()))
         }

@@ -89,7 +89,7 @@ async fn put_back(client: &Client, spec: Option<ClusterSpec>) {
 /// What a file has that was given.
 fn read(path: &Option<String>, option: &str, problems: &mut Problems) -> String {
     let Some(path) = path else { return String::new() };
-    let text = std::fs::read_to_string(path).map_err(|error| format!("cannot read `{path}`: {error}"));
+    let text = compose::text::read(path).map_err(|error| format!("cannot read `{path}`: {error}"));
     match problems.take(option, text) {
         Some(text) if text.trim().is_empty() => {
             problems.add(option, format!("`{path}` is empty"));

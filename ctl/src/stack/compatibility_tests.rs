@@ -1,0 +1,117 @@
+//! Files that `docker compose` accepts, and redeploying them.
+
+use super::{
+    deployed::{convert_bridges, keep_binds},
+    tests::{loaded, shop_of},
+};
+use compose::Report;
+use proto::wire::{ContainerSpec, NetworkSpec, ServiceSpec, StackSpec};
+
+fn file(keys: &str) -> String {
+    format!("services: {{web: {{image: x, {keys}}}}}")
+}
+
+/// The spec of a service with these keys, and its warnings.
+fn service(keys: &str) -> (ServiceSpec, Vec<String>) {
+    let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &file(keys))]);
+    assert_eq!(errors, [""; 0], "{keys}");
+    (first(&spec), warnings)
+}
+
+fn first(spec: &StackSpec) -> ServiceSpec {
+    spec.services[0].spec.clone().expect("a service has a spec")
+}
+
+fn container(spec: ServiceSpec) -> ContainerSpec {
+    spec.task.and_then(|task| task.container).expect("a service has a container")
+}
+
+#[test]
+fn lenient_forms_equal_their_strict_forms() {
+    for (lenient, strict, warnings) in [
+        (
+            "dns: '', cap_add: [''], restart: '', network_mode: '', stop_signal: '', mem_limit: '', tmpfs: ''",
+            "",
+            0,
+        ),
+        ("healthcheck: {test: x, interval: 0s, timeout: 0ms, retries: 0}", "healthcheck: {test: x}", 0),
+        ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
+        ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
+        ("ports: ['9000-9005:90']", "ports: ['9000:90']", 1),
+        ("hostname: a_b", "", 1),
+        ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
+        ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
+        ("entrypoint: [''], command: ls", "entrypoint: [ls]", 0),
+        ("entrypoint: null, command: ls", "command: ls", 0),
+        ("entrypoint: []", "", 1),
+    ] {
+        let (spec, warned) = service(lenient);
+        assert_eq!((spec, warned.len()), (service(strict).0, warnings), "{lenient}: {warned:?}");
+    }
+}
+
+#[test]
+fn env_files_see_the_service_and_earlier_files() {
+    let text = file("env_file: [a.env, b.env], environment: {OWN: service}");
+    let files = [("f.yml", text.as_str()), ("a.env", "A=a\nB=a\nOWN=a"), ("b.env", "B=b\nALL=$A,$B,$OWN")];
+    let (spec, errors, warnings) = shop_of("f.yml", &files);
+    assert_eq!((errors, warnings), (vec![], vec![]));
+    assert!(container(first(&spec)).env.contains(&"ALL=a,b,service".to_owned()));
+}
+
+#[test]
+fn errors_omit_the_values_of_variables() {
+    for key in [
+        "ports: ['$S']",
+        "restart: $S",
+        "mem_limit: $S",
+        "cap_add: [$S]",
+        "volumes: ['/a:/b:$S']",
+        "env_file: $S",
+    ] {
+        for value in ["hunter2 x".to_owned(), "a:hunter2,b".to_owned(), "hunter2 ".repeat(40)] {
+            let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file(key)), (".env", &format!("S={value}"))]);
+            assert!(!errors.is_empty() && !errors.concat().contains("hunter2"), "{key}: {errors:?}");
+        }
+    }
+}
+
+#[test]
+fn a_short_bind_creates_its_source_unless_that_would_replace_tasks() {
+    let old = service("volumes: [{type: bind, source: /a, target: /b}]").0;
+    let redeployed = |keys: &str, deployed: &[ServiceSpec]| {
+        let text = file(keys);
+        let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
+        keep_binds(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project, deployed);
+        first(&spec)
+    };
+    let short = "volumes: ['/a:/b']";
+    let new = redeployed(short, &[]);
+    assert!(container(new.clone()).mounts[0].bind.as_ref().unwrap().create_source);
+    assert_eq!(redeployed(short, std::slice::from_ref(&new)), new);
+    assert_eq!(redeployed(short, std::slice::from_ref(&old)), old);
+    let explicit = "volumes: [{type: bind, source: /a, target: /b, bind: {create_host_path: true}}]";
+    assert_eq!(redeployed(explicit, std::slice::from_ref(&old)), new);
+    let mut other_image = old;
+    other_image.task.as_mut().unwrap().container.as_mut().unwrap().image = "y".into();
+    assert_eq!(redeployed(short, &[other_image]), new);
+}
+
+#[test]
+fn a_bridge_becomes_an_overlay_unless_it_exists() {
+    let text = file("") + "\nnetworks: {default: {driver: bridge, driver_opts: {com.example.tuning: 1}}}";
+    for (existing, driver, warnings) in [(None, "", 1), (Some(""), "", 0), (Some("bridge"), "bridge", 1)] {
+        let (mut spec, errors, ignored) = shop_of("f.yml", &[("f.yml", &text)]);
+        assert_eq!((errors, ignored.len()), (vec![], 1));
+        let network = |driver: &str| NetworkSpec { driver: driver.into(), ..spec.networks[0].clone() };
+        let deployed = existing.map(network);
+        let report = Report::default();
+        convert_bridges(
+            &mut spec,
+            &loaded("f.yml", &[("f.yml", &text)]).0.project,
+            deployed.as_slice(),
+            &report,
+        );
+        assert_eq!((spec.networks[0].driver.as_str(), report.warnings().len()), (driver, warnings));
+    }
+}
