@@ -86,7 +86,7 @@ fn every_wrong_option_of_a_command_is_told_and_nothing_is_made() -> Result<()> {
     misused(
         &cluster,
         &["service", "logs", "--tail", "x", "--since", "y", "web"],
-        &["--tail: `x`", "--since: `y`"],
+        &["--tail: `x`", "--since: invalid time `y`"],
     )?;
     ensure!(made(&cluster)? == before, "something was made");
     cluster.finish()

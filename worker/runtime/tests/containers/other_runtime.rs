@@ -88,7 +88,7 @@ fn a_runtime_that_is_missing_or_fails_is_named_with_what_it_said() {
     let folder = tempfile::tempdir().unwrap();
     let failing = program(&folder, "echo one >&2\necho no kernel module >&2\nexit 1");
     for (program, says) in [
-        (failing.clone(), "runtime `other` can't create the container: one; no kernel module"),
+        (failing.clone(), "runtime `other` cannot create the container: one; no kernel module"),
         (folder.path().join("gone"), "cannot run runtime `other`"),
         ("/bin/false".into(), "it exited with exit status: 1"),
     ] {
