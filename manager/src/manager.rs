@@ -431,7 +431,7 @@ impl Manager {
         self.succession.hand_over("this manager is stopping").await;
         // Before the sessions end, which would look as if every node were down.
         running.tasks.shutdown().await;
-        self.hub.clear();
+        self.hub.shut_down();
         drop(running.stop.take());
         running.closing.send_replace(true);
         if timeout(STOP_TIME_MAX, running.serving.join_next()).await.is_err() {

@@ -61,6 +61,8 @@ pub struct Hub {
     pub(crate) turns: FanoutLimit,
     /// When this process was last seen running.
     awake_at: Arc<Mutex<Option<Timestamp>>>,
+    /// Cancelled when the manager stops. The parent of every session's `dismissed` token.
+    stopped: CancellationToken,
 }
 
 /// What is known of one node's agent under this leadership.
@@ -117,7 +119,7 @@ impl Hub {
         outbound: Outbound,
         now: Timestamp,
     ) -> Seat {
-        let seat = Seat::default();
+        let seat = Seat { dismissed: self.stopped.child_token(), ..Seat::default() };
         let session = Some(Handle { number, seat: seat.clone(), outbound });
         let known = Known {
             last_heard: now,
@@ -222,7 +224,14 @@ impl Hub {
         self.note_change();
     }
 
-    /// Forgets everything and ends all sessions: another manager leads, this one leads anew, or it stops.
+    /// Ends all sessions, including those that are still registering. After Raft has stopped, a leader's term never changes, so
+    /// nothing else would end them, and their agents would never look for another manager.
+    pub fn shut_down(&self) {
+        self.stopped.cancel();
+        self.clear();
+    }
+
+    /// Drops all state and ends the open sessions, when the leadership changes.
     pub fn clear(&self) {
         self.tables.clear();
         self.loads.clear();

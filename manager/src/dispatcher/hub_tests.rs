@@ -19,6 +19,17 @@ fn has_changed(hub: &Hub) -> bool {
 }
 
 #[test]
+fn a_session_that_opens_while_the_manager_stops_is_ended_too() {
+    let hub = Hub::default();
+    hub.clear();
+    let before = opened(&hub, 1);
+    assert!(!before.dismissed.is_cancelled(), "a change of leadership does not affect later sessions");
+    hub.shut_down();
+    assert!(before.dismissed.is_cancelled());
+    assert!(opened(&hub, 2).dismissed.is_cancelled());
+}
+
+#[test]
 fn a_node_that_calls_again_has_its_old_session_ended_and_keeps_the_new_one() {
     let hub = Hub::default();
     let (old, new) = (opened(&hub, 1), opened(&hub, 2));
