@@ -1,0 +1,1 @@
+//! Names, entrypoints and mounts that Compose accepts.

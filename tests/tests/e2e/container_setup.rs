@@ -1,0 +1,1 @@
+//! What images expect inside a container: streams, directories, devices and generated files.

@@ -1,0 +1,1 @@
+//! Forwarded traffic, and nodes with several interfaces.

@@ -1,0 +1,1 @@
+//! Tags that move in their registry, and pulls that fail.

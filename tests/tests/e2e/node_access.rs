@@ -1,0 +1,1 @@
+//! Connections from containers to their own node.

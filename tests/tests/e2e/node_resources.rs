@@ -1,0 +1,1 @@
+//! Volumes and sockets of the node, as containers use them.

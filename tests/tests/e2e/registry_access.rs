@@ -1,0 +1,1 @@
+//! Registry connections: TLS, proxies, redirects and retries.
