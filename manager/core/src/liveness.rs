@@ -20,12 +20,7 @@
 //! end is confirmed or [`ORPHANED_AFTER`] has passed, as the node may still run them. So do the addresses of containers that
 //! people run there.
 
-use crate::{
-    Decision,
-    cluster::force_new_cluster::CALL_TIME_MAX,
-    moment::Moment,
-    state::{Change, ObjectId, State},
-};
+use crate::{Decision, cluster::force_new_cluster::CALL_TIME_MAX, moment::Moment, state::{Change, ObjectId, State, Expect}};
 use proto::model::{
     AttachedContainer, Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Task, TaskId, TaskState,
     TaskStatus, Timestamp,
@@ -232,7 +227,12 @@ fn judge(cluster: &Cluster, node: &Node, liveness: &Liveness, moment: Moment) ->
 
 fn set_status(node: &Node, state: NodeState, message: String, now: Timestamp, decision: &mut Decision) {
     let status = NodeStatus { state, message, since: now, ..node.status.clone() };
-    decision.propose(None, [Change::SetNodeStatus { node: node.id, status }]);
+    decision.propose(Some(node_as_seen(node)), [Change::SetNodeStatus { node: node.id, status }]);
+}
+
+/// Guards a [`Change::SetNodeStatus`], which replaces the whole status: a concurrent registration may have stored a new address.
+pub(crate) fn node_as_seen(node: &Node) -> Expect {
+    Expect { object: ObjectId::Node(node.id), version: node.version }
 }
 
 /// When the tasks of a node that is down count as lost.
@@ -390,6 +390,19 @@ mod tests {
         after(&mut harness, node, 3 * PERIOD_MS);
         harness.hear(node);
         assert_eq!(after(&mut harness, node, 0), NodeState::Ready);
+    }
+
+    #[test]
+    fn a_stale_decision_does_not_erase_the_address_of_a_registration() {
+        let (mut harness, node) = harness();
+        after(&mut harness, node, 3 * PERIOD_MS);
+        harness.hear(node);
+        let stale = decide(&harness.state, harness.now, &harness.liveness, &mut Calm::default(), 0);
+        let addr = Some([192, 0, 2, 77].into());
+        harness.edit_node(node, |node| node.status.addr = addr);
+        assert!(harness.state.apply(&stale.transactions[0]).is_err());
+        assert_eq!(after(&mut harness, node, 0), NodeState::Ready);
+        assert_eq!(harness.state.node(node).unwrap().status.addr, addr);
     }
 
     #[test]

@@ -12,15 +12,7 @@
 //! The incoming root may give way to another one on the way: what either signs is shown with what the outgoing root has signed for
 //! it, and that one all nodes trust until the end.
 
-use crate::{
-    Decision,
-    cluster::{
-        backups,
-        force_new_cluster::CALL_TIME_MAX,
-        signers::{self, SignersError},
-    },
-    state::{Change, State, Transaction},
-};
+use crate::{Decision, cluster::{backups, force_new_cluster::CALL_TIME_MAX, signers::{self, SignersError}}, state::{Change, State, Transaction}, liveness::node_as_seen};
 use proto::model::{Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp};
 use std::{sync::Arc, time::Duration};
 
@@ -104,13 +96,13 @@ pub fn decide(state: &State, now: Timestamp, leader_since: Timestamp) -> Decisio
         decision.wake(deadline);
         return decision;
     }
-    let left_behind = waiting.into_iter().map(|node| {
+    let left_behind = waiting.iter().map(|node| {
         let status = NodeStatus { message: LEFT_BEHIND.to_owned(), ..node.status.clone() };
         Change::SetNodeStatus { node: node.id, status }
     });
     let ended = Transaction::of_cluster(ended(cluster, rotation, now), now);
     let changes: Vec<Change> = ended.changes.into_iter().chain(left_behind).collect();
-    decision.propose(ended.expect, changes);
+    decision.propose(ended.expect.into_iter().chain(waiting.iter().map(|node| node_as_seen(node))), changes);
     decision
 }
 

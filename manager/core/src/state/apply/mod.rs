@@ -248,7 +248,7 @@ impl State {
         }
     }
 
-    /// Touches nothing that a person or the node itself may be writing at the same time.
+    /// Replaces the whole status, including the address, and leaves the spec and the description alone.
     fn set_node_status(&mut self, id: NodeId, status: &NodeStatus) -> Option<Event> {
         if self.nodes.get(&id)?.status == *status {
             return None;
