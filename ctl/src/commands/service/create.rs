@@ -1,14 +1,7 @@
 //! `service create`.
 
 use super::{Session, converge, own_variable};
-use crate::{
-    args::service::CreateArgs,
-    client::Client,
-    commands::image::resolve,
-    error::CliError,
-    output::progress::Goal,
-    spec::{self, Surroundings},
-};
+use crate::{args::service::CreateArgs, client::Client, commands::image::resolve, error::CliError, output::{progress::Goal, ports}, spec::{self, Surroundings}};
 use docker_core::names;
 use proto::{
     model::Problems,
@@ -26,6 +19,9 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let login = resolve::pin(session, &client, &args.task.image, &mut spec).await?;
     let service = made(&client, args.name.is_some(), spec, login).await?;
     session.printer.line(&service.id)?;
+    if let Some(notice) = ports::start_first_notice(&service) {
+        session.printer.note(&notice);
+    }
     converge::wait(session, client, &service, Goal::Spec, &args.wait).await
 }
 

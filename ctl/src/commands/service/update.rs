@@ -1,14 +1,7 @@
 //! `service update`.
 
 use super::{Session, converge, edit::edit_with, networks, own_variable, rollback};
-use crate::{
-    args::service::{RollbackServiceArgs, UpdateArgs},
-    client::Client,
-    commands::image::resolve,
-    error::CliError,
-    output::progress::Goal,
-    spec::{self, NetworkIds},
-};
+use crate::{args::service::{RollbackServiceArgs, UpdateArgs}, client::Client, commands::image::resolve, error::CliError, output::{progress::Goal, ports}, spec::{self, NetworkIds}};
 use proto::{
     model::Problems,
     wire::{GetServiceRequest, RegistryLogin, ServiceSpec},
@@ -53,6 +46,9 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
             "shoal: warning: nothing was changed: service {} already has these settings",
             args.service
         ));
+    }
+    if let Some(notice) = ports::start_first_notice(&service) {
+        session.printer.note(&notice);
     }
     converge::wait(session, client, &service, Goal::Spec, &args.wait).await
 }

@@ -1,7 +1,7 @@
 //! `stack deploy`.
 
 use super::{Session, converge, diff, images, left_over, project};
-use crate::{args::stack::DeployArgs, error::CliError, output::stack_changes};
+use crate::{args::stack::DeployArgs, error::CliError, output::{stack_changes, ports}};
 
 /// Makes a stack what its files say, and waits for it.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
@@ -21,6 +21,9 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let applied = client.control().apply_stack(request).await.map_err(CliError::cluster)?.into_inner();
     for line in stack_changes::done(&applied.changes) {
         session.printer.line(&line)?;
+    }
+    for notice in applied.services.iter().filter_map(ports::start_first_notice) {
+        session.printer.note(&notice);
     }
     if !args.prune {
         left_over::tell(session, &client, &applied).await?;

@@ -21,6 +21,7 @@ pub(crate) mod budget;
 pub mod enforcer;
 pub mod global;
 pub mod handover;
+mod host_ports;
 pub mod job;
 pub mod placement;
 pub mod replicated;
@@ -102,8 +103,8 @@ pub(crate) fn runs(state: &State, task: &Task) -> bool {
     task.status.state == TaskState::Running && !is_lost(state, task)
 }
 
-/// Which task of a slot acts first, if the service has it so: one that writes to the slot's data is stopped before the next one
-/// does.
+/// The order that applies to a slot. Start-first falls back to stop-first if both tasks would write to the slot's volume, or if the
+/// new one needs the old one's host port.
 pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: RolloutOrder) -> RolloutOrder {
     let (spec, _) = canary::wanted(service, slot);
     let is_written = || match slot {
@@ -113,7 +114,9 @@ pub(crate) fn order_in(state: &State, service: &Service, slot: SlotKey, order: R
         // The next task is on the same node in any case.
         SlotKey::Node(_) => volume_binding::handed_over(&spec.task).is_some(),
     };
-    if order == RolloutOrder::StartFirst && is_written() { RolloutOrder::StopFirst } else { order }
+    let falls_back = order == RolloutOrder::StartFirst
+        && (is_written() || host_ports::blocks_replacement(state, service.id, slot, spec));
+    if falls_back { RolloutOrder::StopFirst } else { order }
 }
 
 /// Replaces what is live in a slot by a task of the spec that is wanted of it: the changes that stop it,
