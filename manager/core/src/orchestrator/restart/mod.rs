@@ -78,8 +78,14 @@ fn fate(state: &State, task: &Task) -> Fate {
 /// Until when nothing is done about a task that could not even be prepared: it ended before it was to
 /// be started, and one made in its place now would end as soon.
 fn held_until(state: &State, service: &Service, slot: &SlotTasks<'_>, moment: Moment) -> Option<Timestamp> {
-    let ended = slot.live().filter(|task| fate(state, task) == Fate::Ended);
+    let ended = slot.live().filter(|task| fate(state, task) == Fate::Ended && !is_rolled_back(service, task));
     ended.filter_map(|task| starts_at(service, task, moment)).filter(|&at| at > moment.now).max()
+}
+
+/// Whether a rollback is replacing the task's spec. Its failure is then no reason to delay a task of the restored spec.
+fn is_rolled_back(service: &Service, task: &Task) -> bool {
+    task.task_version != service.task_version
+        && service.rollout.as_ref().is_some_and(|rollout| rollout.state == RolloutState::RollingBack)
 }
 
 /// When a task may be started that has to wait for that.
@@ -137,7 +143,7 @@ fn settle(
             let (mut changes, new) = replace(state, service, slot, order, now, ids);
             changes.extend(set_history(service, slot.key, history));
             // It is prepared during the delay, and started by the handover.
-            let new = match at > now {
+            let new = match at > now && !is_rolled_back(service, task) {
                 true => NewTask { start_after: Some(at), desired: DesiredState::Ready, ..new },
                 false => new,
             };
