@@ -1,6 +1,6 @@
 //! The only place that prints: data to standard output, everything else to standard error.
 
-use crate::error::CliError;
+use crate::{error::CliError, output::quote};
 use std::{
     io::{self, IsTerminal, Write},
     os::fd::AsFd,
@@ -53,9 +53,9 @@ impl Printer {
         self.data(format!("{text}\n"))
     }
 
-    /// Tells something beside the data.
+    /// Writes a message to standard error, with control characters escaped.
     pub fn note(&self, text: &str) {
-        self.aside(format!("{text}\n"));
+        self.aside(quote::escaped_lines(text) + "\n");
     }
 
     /// Writes bytes beside the data: drawings, and what tasks wrote to their standard error.
@@ -74,10 +74,10 @@ impl Printer {
         Ok(())
     }
 
-    /// Tells why the command failed.
+    /// Reports why the command failed.
     pub fn failure(&self, error: &CliError) {
         let word = if self.colour { "\x1b[1;31merror:\x1b[0m" } else { "error:" };
-        self.note(&format!("{}: {word} {}", self.program, error.report()));
+        self.aside(format!("{}: {word} {}\n", self.program, quote::escaped_lines(&error.report())));
     }
 
     /// Columns and lines of the terminal that standard error is; `None` if it is none and lines must stay.

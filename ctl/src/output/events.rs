@@ -1,7 +1,7 @@
 //! Events, a line each.
 
 use super::{
-    json,
+    json, quote,
     template::{self, FormatError, Parsed, Target},
 };
 use crate::error::CliError;
@@ -43,7 +43,13 @@ fn text(event: &Event, at_ms: i64) -> String {
     let time = rfc3339_nanos(at_ms.saturating_mul(1_000_000));
     let attributes: Vec<String> =
         event.actor.attributes.iter().map(|(name, value)| format!("{name}={value}")).collect();
-    format!("{time} {} {} {} ({})", event.kind, event.action, event.actor.id, attributes.join(", "))
+    quote::escaped(&format!(
+        "{time} {} {} {} ({})",
+        event.kind,
+        event.action,
+        event.actor.id,
+        attributes.join(", ")
+    ))
 }
 
 #[cfg(test)]

@@ -1,7 +1,7 @@
 //! Lists: rows of named fields, shown as a table, as JSON or by a template.
 
 use super::{
-    json, table,
+    json, quote, table,
     template::{self, FormatError, Target},
 };
 use gotmpl::Value;
@@ -63,8 +63,23 @@ pub fn render(listing: &Listing, format: &Format, rows: Vec<Row>) -> Result<Stri
             let header: Row =
                 listing.fields.iter().map(|(field, word)| (*field, Value::from(*word))).collect();
             let header = template::execute(&template::parse(columns, Target::Header)?, &object(header))?;
+            let escape = |row: Row| row.into_iter().map(|(field, value)| (field, escaped(&value))).collect();
+            let rows = rows.into_iter().map(escape).collect();
             Ok(table::align(&format!("{header}\n{}", each(columns, rows)?)))
         }
+    }
+}
+
+/// A cell with its control characters escaped. Only tables need this: JSON and plain templates are read by programs.
+fn escaped(value: &Value) -> Value {
+    match value {
+        Value::String(text) => Value::String(quote::escaped(text).into()),
+        Value::List(items) => Value::List(items.iter().map(escaped).collect()),
+        Value::Map(fields) => {
+            let fields = fields.iter().map(|(key, value)| (quote::escaped(key).into(), escaped(value)));
+            Value::Map(Arc::new(fields.collect()))
+        }
+        other => other.clone(),
     }
 }
 
@@ -117,5 +132,14 @@ mod tests {
         let format = Format::choose(&THINGS, Some("table {{.Nope}}"), false);
         let error = render(&THINGS, &format, vec![]).unwrap_err().to_string();
         assert_eq!(error, "--format: unknown field `Nope`; available at the top level: DesiredState, ID");
+    }
+
+    #[test]
+    fn a_table_escapes_control_characters_and_a_template_keeps_them() {
+        let rows =
+            || vec![Row::from([("ID", Value::from("a\tb\n\u{1b}[2J")), ("DesiredState", Value::from("x"))])];
+        let text = |format| render(&THINGS, &Format::choose(&THINGS, format, false), rows()).unwrap();
+        assert_eq!(text(None), "ID              DESIRED STATE\na\\tb\\n\\x1b[2J   x\n");
+        assert_eq!(text(Some("{{.ID}}")), "a\tb\n\u{1b}[2J\n");
     }
 }

@@ -19,23 +19,36 @@ pub fn shorten(text: &str, most: usize) -> String {
     text.chars().take(most.saturating_sub(1)).chain(['…']).collect()
 }
 
-/// The text in double quotes, with what can't be shown escaped as Go's `%q` does.
+/// The text in double quotes, escaped like Go's `%q`.
 pub fn go_quoted(text: &str) -> String {
-    let mut quoted = String::from("\"");
+    format!("\"{}\"", escaped(&text.replace('\\', "\\\\").replace('"', "\\\"")))
+}
+
+/// A value with every control character escaped, so that it cannot break a table or drive the terminal.
+pub fn escaped(text: &str) -> String {
+    escape(text, |_| false)
+}
+
+/// Laid-out text with every control character escaped, except tabs and line breaks.
+pub fn escaped_lines(text: &str) -> String {
+    let lines: Vec<String> =
+        text.split("\r\n").map(|line| escape(line, |c| matches!(c, '\n' | '\t'))).collect();
+    lines.join("\r\n")
+}
+
+fn escape(text: &str, is_kept: impl Fn(char) -> bool) -> String {
+    let mut escaped = String::with_capacity(text.len());
     for c in text.chars() {
         match c {
-            '"' => quoted.push_str("\\\""),
-            '\\' => quoted.push_str("\\\\"),
-            '\n' => quoted.push_str("\\n"),
-            '\r' => quoted.push_str("\\r"),
-            '\t' => quoted.push_str("\\t"),
-            c if (c as u32) < 0x80 && c.is_control() => quoted.push_str(&format!("\\x{:02x}", c as u32)),
-            c if c.is_control() => quoted.push_str(&format!("\\u{:04x}", c as u32)),
-            c => quoted.push(c),
+            c if !c.is_control() || is_kept(c) => escaped.push(c),
+            '\n' => escaped.push_str("\\n"),
+            '\r' => escaped.push_str("\\r"),
+            '\t' => escaped.push_str("\\t"),
+            c if c.is_ascii() => escaped.push_str(&format!("\\x{:02x}", u32::from(c))),
+            c => escaped.push_str(&format!("\\u{:04x}", u32::from(c))),
         }
     }
-    quoted.push('"');
-    quoted
+    escaped
 }
 
 /// The text on one line and without control characters, so that it can't move the cursor.
@@ -64,5 +77,12 @@ mod tests {
         assert_eq!(go_quoted("a \"b\"\n\u{1b}[2J\\é"), r#""a \"b\"\n\x1b[2J\\é""#);
         assert_eq!(one_line("a\n  b\u{1b}[2J"), "a b[2J");
         assert_eq!(capitalised("ready"), "Ready");
+    }
+
+    #[test]
+    fn control_characters_are_escaped() {
+        let text = "é\\\t\u{1b}[2J\u{7f}\u{9b}\r\n\rx";
+        assert_eq!(escaped(text), r"é\\t\x1b[2J\x7f\u009b\r\n\rx");
+        assert_eq!(escaped_lines(text), "é\\\t\\x1b[2J\\x7f\\u009b\r\n\\rx");
     }
 }

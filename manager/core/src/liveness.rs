@@ -20,7 +20,12 @@
 //! end is confirmed or [`ORPHANED_AFTER`] has passed, as the node may still run them. So do the addresses of containers that
 //! people run there.
 
-use crate::{Decision, cluster::force_new_cluster::CALL_TIME_MAX, moment::Moment, state::{Change, ObjectId, State, Expect}};
+use crate::{
+    Decision,
+    cluster::force_new_cluster::CALL_TIME_MAX,
+    moment::Moment,
+    state::{Change, Expect, ObjectId, State},
+};
 use proto::model::{
     AttachedContainer, Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Task, TaskId, TaskState,
     TaskStatus, Timestamp,

@@ -1,7 +1,14 @@
 //! `service create`.
 
 use super::{Session, converge, own_variable};
-use crate::{args::service::CreateArgs, client::Client, commands::image::resolve, error::CliError, output::{progress::Goal, ports}, spec::{self, Surroundings}};
+use crate::{
+    args::service::CreateArgs,
+    client::Client,
+    commands::image::resolve,
+    error::CliError,
+    output::{ports, progress::Goal},
+    spec::{self, Surroundings},
+};
 use docker_core::names;
 use proto::{
     model::Problems,

@@ -1,7 +1,14 @@
 //! `service update`.
 
 use super::{Session, converge, edit::edit_with, networks, own_variable, rollback};
-use crate::{args::service::{RollbackServiceArgs, UpdateArgs}, client::Client, commands::image::resolve, error::CliError, output::{progress::Goal, ports}, spec::{self, NetworkIds}};
+use crate::{
+    args::service::{RollbackServiceArgs, UpdateArgs},
+    client::Client,
+    commands::image::resolve,
+    error::CliError,
+    output::{ports, progress::Goal},
+    spec::{self, NetworkIds},
+};
 use proto::{
     model::Problems,
     wire::{GetServiceRequest, RegistryLogin, ServiceSpec},

@@ -1,7 +1,11 @@
 //! `stack deploy`.
 
 use super::{Session, converge, diff, images, left_over, project};
-use crate::{args::stack::DeployArgs, error::CliError, output::{stack_changes, ports}};
+use crate::{
+    args::stack::DeployArgs,
+    error::CliError,
+    output::{ports, stack_changes},
+};
 
 /// Makes a stack what its files say, and waits for it.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {

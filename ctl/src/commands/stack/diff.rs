@@ -1,7 +1,12 @@
 //! `stack diff`, which is `stack deploy --dry-run` under another name.
 
 use super::{Session, images, left_over, project};
-use crate::{args::stack::DiffArgs, client::Client, error::CliError, output::stack_changes};
+use crate::{
+    args::stack::DiffArgs,
+    client::Client,
+    error::CliError,
+    output::{quote, stack_changes},
+};
 use docker_core::node::hostname;
 use proto::wire::{ApplyStackRequest, ListNodesRequest};
 use std::collections::BTreeMap;
@@ -38,7 +43,7 @@ pub async fn show(session: &Session, client: &Client, request: ApplyStackRequest
     let named = |node: &proto::wire::Node| (node.id.clone(), hostname(node).to_owned());
     let hostnames: BTreeMap<String, String> = all.into_inner().nodes.iter().map(named).collect();
     let applied = applied.into_inner();
-    session.printer.data(stack_changes::planned(&applied.changes, &hostnames)?)?;
+    session.printer.data(quote::escaped_lines(&stack_changes::planned(&applied.changes, &hostnames)?))?;
     if !prune {
         left_over::tell(session, client, &applied).await?;
     }

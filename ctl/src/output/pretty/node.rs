@@ -73,7 +73,7 @@ pub fn node(node: &Node) -> String {
     if !description.volume_plugins.is_empty() {
         text += &format!("Volume Plugins:\t\t{}\n", description.volume_plugins.join(" "));
     }
-    text
+    quote::escaped_lines(&text)
 }
 
 #[cfg(test)]

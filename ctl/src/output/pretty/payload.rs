@@ -1,7 +1,7 @@
 //! A secret or config for people.
 
 use super::label_lines;
-use crate::output::times;
+use crate::output::{quote, times};
 use proto::wire::{Payload, PayloadKind};
 
 /// Writes a secret or config; of a secret not what is in it.
@@ -26,7 +26,7 @@ pub fn payload(payload: &Payload) -> String {
     if let Some(content) = &payload.content {
         text += &format!("Data:\n{}\n", String::from_utf8_lossy(&content.data));
     }
-    text
+    quote::escaped_lines(&text)
 }
 
 #[cfg(test)]

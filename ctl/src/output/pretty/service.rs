@@ -2,7 +2,11 @@
 
 use super::{autoscale, confinement, label_lines, schedule};
 use crate::{
-    output::{networks, sizes, times},
+    output::{
+        networks,
+        quote::{escaped, escaped_lines},
+        sizes, times,
+    },
     parse::duration,
 };
 use docker_core::generic_resource;
@@ -63,7 +67,7 @@ pub fn service(service: &Service, networks: &[Network], now_ms: i64) -> String {
     text += &network_names(&task, networks);
     text += &format!("Endpoint Mode:\t{}\n", words::endpoint_mode(endpoint_mode));
     text += &ports(&service.ports);
-    text
+    escaped_lines(&text)
 }
 
 fn job(run: &JobStatus, now_ms: i64) -> String {
@@ -77,7 +81,7 @@ fn job(run: &JobStatus, now_ms: i64) -> String {
         text += &format!(" Ended:\t\t{}\n", times::ago(ended, now_ms));
     }
     if !run.failure.is_empty() {
-        text += &format!(" Failed:\t{}\n", run.failure);
+        text += &format!(" Failed:\t{}\n", escaped(&run.failure));
     }
     text
 }
@@ -88,7 +92,7 @@ fn update_status(rollout: &RolloutStatus, now_ms: i64) -> String {
     if let (RolloutState::Completed, Some(ended)) = (rollout.state(), rollout.ended_at) {
         text += &format!(" Completed:\t{}\n", times::ago(ended, now_ms));
     }
-    text + &format!(" Message:\t{}\n", rollout.message)
+    text + &format!(" Message:\t{}\n", escaped(&rollout.message))
 }
 
 fn image_updates(updates: &ImageUpdates, watch: Option<&ImageWatch>, now_ms: i64) -> String {
@@ -104,7 +108,7 @@ fn image_updates(updates: &ImageUpdates, watch: Option<&ImageWatch>, now_ms: i64
         text += &format!(" Rolled back from: {}\n", watch.rejected.join(" "));
     }
     if !watch.waits.is_empty() {
-        text += &format!(" Waiting:\t{}\n", watch.waits);
+        text += &format!(" Waiting:\t{}\n", escaped(&watch.waits));
     }
     text
 }
@@ -112,10 +116,10 @@ fn image_updates(updates: &ImageUpdates, watch: Option<&ImageWatch>, now_ms: i64
 fn placement(task: &TaskSpec) -> String {
     let mut text = "Placement:\n".to_owned();
     if !task.constraints.is_empty() {
-        text += &format!(" Constraints:\t[{}]\n", task.constraints.join(" "));
+        text += &format!(" Constraints:\t[{}]\n", escaped(&task.constraints.join(" ")));
     }
     if !task.preferences.is_empty() {
-        text += &format!(" Preferences:   [{}]\n", task.preferences.join(" "));
+        text += &format!(" Preferences:   [{}]\n", escaped(&task.preferences.join(" ")));
     }
     if task.max_replicas_per_node > 0 {
         text += &format!(" Max Replicas Per Node:   {}\n", task.max_replicas_per_node);
@@ -130,7 +134,7 @@ fn placement(task: &TaskSpec) -> String {
         ("Tolerations:", &task.tolerations),
     ] {
         if !rules.is_empty() {
-            text += &format!(" {word:<18} [{}]\n", rules.join(" "));
+            text += &format!(" {word:<18} [{}]\n", escaped(&rules.join(" ")));
         }
     }
     if !task.strategy.is_empty() {
@@ -165,16 +169,16 @@ fn rollout_config(config: &RolloutConfig, word: &str) -> String {
 fn container(container: &ContainerSpec) -> String {
     let mut text = format!("ContainerSpec:\n Image:\t\t{}\n", container.image);
     if !container.args.is_empty() {
-        text += &format!(" Args:\t\t{} \n", container.args.join(" "));
+        text += &format!(" Args:\t\t{} \n", escaped(&container.args.join(" ")));
     }
     if !container.env.is_empty() {
-        text += &format!(" Env:\t\t{} \n", container.env.join(" "));
+        text += &format!(" Env:\t\t{} \n", escaped(&container.env.join(" ")));
     }
     if !container.workdir.is_empty() {
-        text += &format!(" Dir:\t\t{}\n", container.workdir);
+        text += &format!(" Dir:\t\t{}\n", escaped(&container.workdir));
     }
     if !container.user.is_empty() {
-        text += &format!(" User: {}\n", container.user);
+        text += &format!(" User: {}\n", escaped(&container.user));
     }
     let switches = [("Init", container.init), ("TTY", container.tty), ("Stdin", container.stdin_open)];
     for (word, _) in switches.iter().filter(|(_, is_set)| *is_set) {
@@ -183,13 +187,13 @@ fn container(container: &ContainerSpec) -> String {
     text += &capabilities(container);
     text += &container.confinement.as_ref().map(confinement::confinement).unwrap_or_default();
     if !container.hosts.is_empty() {
-        text += &format!(" Hosts:\t\t{}\n", container.hosts.join(" "));
+        text += &format!(" Hosts:\t\t{}\n", escaped(&container.hosts.join(" ")));
     }
     if !container.mounts.is_empty() {
         text += "Mounts:\n";
     }
     for mount in &container.mounts {
-        text += &format!(" Target:\t{}\n  Source:\t{}\n", mount.target, mount.source);
+        text += &format!(" Target:\t{}\n  Source:\t{}\n", escaped(&mount.target), escaped(&mount.source));
         text += &format!("  ReadOnly:\t{}\n  Type:\t\t{}\n", mount.read_only, words::mount(mount.kind()));
         text += &mount_options(mount);
     }
@@ -198,7 +202,7 @@ fn container(container: &ContainerSpec) -> String {
             text += &format!("{word}:\n");
         }
         for used in uses {
-            text += &format!(" Target:\t{}\n  Source:\t{}\n", used.target, used.name);
+            text += &format!(" Target:\t{}\n  Source:\t{}\n", escaped(&used.target), used.name);
         }
     }
     text
@@ -223,7 +227,7 @@ fn mount_options(mount: &Mount) -> String {
         }
     }
     let given = options.iter().filter(|(_, value)| !value.is_empty());
-    given.map(|(option, value)| format!("  {option}:\t{value}\n")).collect()
+    given.map(|(option, value)| format!("  {option}:\t{}\n", escaped(value))).collect()
 }
 
 fn capabilities(container: &ContainerSpec) -> String {
@@ -243,7 +247,7 @@ fn log(task: &TaskSpec) -> String {
     let options = docker_core::task_template::log_options(log);
     let options: String = options
         .iter()
-        .map(|(name, value)| format!("  {name:<16}{value}\n", name = format!("{name}:")))
+        .map(|(name, value)| format!("  {:<16}{}\n", format!("{name}:"), escaped(value)))
         .collect();
     let options = if options.is_empty() { options } else { format!(" LogOpts:\n{options}") };
     format!("Log Driver:\n Name:\t\t{name}\n{options}\n")
@@ -406,5 +410,19 @@ ContainerSpec:
 Endpoint Mode:\tvip
 ";
         assert_eq!(service(&small, &[], fixtures::NOW_MS), expected);
+    }
+
+    #[test]
+    fn control_characters_in_values_are_escaped() {
+        let mut web = fixtures::web();
+        let spec = web.spec.as_mut().unwrap();
+        spec.labels = [("a\u{7}".to_owned(), "b\nID: c".to_owned())].into();
+        let container = spec.task.as_mut().unwrap().container.as_mut().unwrap();
+        container.env = vec!["A=\u{1b}[2J\n".to_owned()];
+        container.image = "app\u{9b}".to_owned();
+        let text = service(&web, &[], fixtures::NOW_MS);
+        for line in [" a\\x07=b\\nID: c\n", " Env:\t\tA=\\x1b[2J\\n \n", " Image:\t\tapp\\u009b\n"] {
+            assert!(text.contains(line), "{text}");
+        }
     }
 }

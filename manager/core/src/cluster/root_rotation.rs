@@ -12,7 +12,16 @@
 //! The incoming root may give way to another one on the way: what either signs is shown with what the outgoing root has signed for
 //! it, and that one all nodes trust until the end.
 
-use crate::{Decision, cluster::{backups, force_new_cluster::CALL_TIME_MAX, signers::{self, SignersError}}, state::{Change, State, Transaction}, liveness::node_as_seen};
+use crate::{
+    Decision,
+    cluster::{
+        backups,
+        force_new_cluster::CALL_TIME_MAX,
+        signers::{self, SignersError},
+    },
+    liveness::node_as_seen,
+    state::{Change, State, Transaction},
+};
 use proto::model::{Cluster, Node, NodeState, NodeStatus, RootRotation, Timestamp};
 use std::{sync::Arc, time::Duration};
 

@@ -15,7 +15,12 @@ use proto::model::{Node, NodeId, ServiceId, ServiceSpec, SlotKey, Task};
 use std::collections::BTreeSet;
 
 /// Whether a new task of `spec` could get its host ports only after the slot's running task has stopped.
-pub(super) fn blocks_replacement(state: &State, service: ServiceId, slot: SlotKey, spec: &ServiceSpec) -> bool {
+pub(super) fn blocks_replacement(
+    state: &State,
+    service: ServiceId,
+    slot: SlotKey,
+    spec: &ServiceSpec,
+) -> bool {
     let ports: Vec<PortNumber> = host_ports(spec).collect();
     let conflicts = |task: &Task| host_ports(&task.spec).any(|port| ports.contains(&port));
     if ports.is_empty()
@@ -41,8 +46,9 @@ pub(super) fn blocks_replacement(state: &State, service: ServiceId, slot: SlotKe
         let load = state.load_of(node.id);
         released.contains(&node.id) || !ports.iter().any(|&port| load.has_port(port))
     };
-    let eligible =
-        state.nodes().filter(|node| homes.iter().all(|&home| home == node.id) && global::takes(node, &spec.task));
+    let eligible = state
+        .nodes()
+        .filter(|node| homes.iter().all(|&home| home == node.id) && global::takes(node, &spec.task));
     eligible.filter(|node| is_free(node)).nth(unplaced).is_none()
 }
 
@@ -70,7 +76,8 @@ mod tests {
             harness.now = harness.now + Duration::from_secs(1);
             harness.pass();
             harness.agents_obey();
-            let running = harness.tasks(id).iter().filter(|task| task.status.state == TaskState::Running).count();
+            let running =
+                harness.tasks(id).iter().filter(|task| task.status.state == TaskState::Running).count();
             fewest = fewest.min(running);
         }
         assert_eq!(harness.service(id).rollout.as_ref().unwrap().state, RolloutState::Completed);

@@ -126,9 +126,12 @@ fn a_new_task_that_loses_its_node_is_no_failure() {
 
 #[test]
 fn a_rollback_does_not_wait_for_the_restart_delay() {
-    for (image, parallelism) in [(BROKEN_IMAGE, 1), (MISSING_IMAGE, 1), (BROKEN_IMAGE, 2), (MISSING_IMAGE, 0)] {
-        let service = web().parallelism(parallelism).restart(|policy| policy.delay = Duration::from_secs(600));
-        let (mut harness, id) = harness(service.update(|config| config.failure_action = FailureAction::Rollback));
+    for (image, parallelism) in [(BROKEN_IMAGE, 1), (MISSING_IMAGE, 1), (BROKEN_IMAGE, 2), (MISSING_IMAGE, 0)]
+    {
+        let service =
+            web().parallelism(parallelism).restart(|policy| policy.delay = Duration::from_secs(600));
+        let (mut harness, id) =
+            harness(service.update(|config| config.failure_action = FailureAction::Rollback));
         harness.update_image(id, image);
         harness.run_for(Duration::from_secs(1));
         assert_eq!(images(&harness, id), "app:1 x4", "{image} {parallelism}");
