@@ -282,6 +282,7 @@ impl Worker {
             disk: self.node.disks.condition(),
             volume_plugins: self.node.volumes.plugins().known(),
             generic: self.node.devices.offered(),
+            node: self.node.clone(),
             networks: self.node.networks.clone(),
             payloads: self.node.payloads.clone(),
             registry_logins: self.node.registry_logins.clone(),
@@ -303,6 +304,8 @@ impl Worker {
 
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.keep(stopped.cancelled()).await });
+        let (node, stopped) = (self.node.clone(), stop_following.clone());
+        following.spawn(async move { node.network.follow_node_access(stopped.cancelled()).await });
         let (disks, stopped) = (self.node.disks.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(disks.watch()).await.unwrap_or(()) });
         let (devices, stopped) = (self.node.devices.clone(), stop_following.clone());

@@ -11,6 +11,7 @@ use crate::{
     node::{Node, NodeError},
     systemd,
 };
+use docker_api::Listener;
 use futures::future::{LocalBoxFuture, join_all};
 use manager::recovery::autolock::VaultError;
 use nix::sys::prctl;
@@ -18,8 +19,13 @@ use proto::{
     aligned_timer::{self, nap},
     error_chain::full_chain,
 };
-use std::{fs::Permissions, io, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration};
-use tokio::time::{Instant, timeout};
+use std::{
+    fs::Permissions, io, net::SocketAddr, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration,
+};
+use tokio::{
+    net::TcpListener,
+    time::{Instant, timeout},
+};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use worker_images::{ImageStore, StoreError};
@@ -110,7 +116,8 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     let store = ImageStore::open(&config.image_dir)
         .await
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
-    let node = Node::new(config.clone());
+    let node = Node::new(config.clone())
+        .with_api_listeners(tcp_addresses(&docker_listeners, metrics_listener.as_ref()));
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
@@ -146,6 +153,15 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     node.stop().await;
     info!("daemon stopped; containers keep running");
     served.map_err(DaemonError::Serve)
+}
+
+/// Returns the addresses that the TCP listeners are bound to. Unlike the configured ones, they never have port 0.
+fn tcp_addresses(docker: &[Listener], metrics: Option<&TcpListener>) -> Vec<SocketAddr> {
+    let docker = docker.iter().filter_map(|listener| match listener {
+        Listener::Tcp(tcp) | Listener::Tls(tcp, _) => Some(tcp),
+        Listener::Unix(_) => None,
+    });
+    docker.chain(metrics).filter_map(|tcp| tcp.local_addr().ok()).collect()
 }
 
 /// Takes up the membership, and takes it up anew whenever the node's address has changed or its agent has failed.

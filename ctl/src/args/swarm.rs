@@ -84,6 +84,13 @@ pub struct ClusterArgs {
     /// replaced.
     #[arg(long, value_name = "PRIVILEGE", value_delimiter = ',')]
     pub allow: Vec<String>,
+    /// Let containers connect to their own node's LAN addresses [default: true]
+    ///
+    /// Loopback and link-local addresses and the daemon's own ports stay closed. A change applies to running
+    /// containers. In a cluster created before feature level 8, the setting is false until you enable it.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    #[arg(hide_possible_values = true, value_name = "BOOL")]
+    pub node_access: Option<bool>,
     /// Require an unlock key when a manager restarts, so that its data on disk is unusable without the key
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
     #[arg(hide_possible_values = true, value_name = "BOOL")]

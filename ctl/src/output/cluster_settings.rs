@@ -33,6 +33,7 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
         ("Managers Replaced", replaced),
         ("Strategy", settings.strategy.clone()),
         ("Rebalance", rebalance),
+        ("Node Access", settings.node_access.map(|is_on| is_on.to_string())),
     ];
     let length = settings.default_addr_pool_mask_length.unwrap_or_default();
     let allowed = if settings.allowed.is_empty() { "none".into() } else { settings.allowed.join(",") };
@@ -70,6 +71,7 @@ mod tests {
             external_cas: Some(ExternalCas { list: vec![authority] }),
             strategy: Some("spread".into()),
             rebalance: Some(Rebalance::default()),
+            node_access: Some(false),
             ..Default::default()
         };
         let expected = "\
@@ -86,6 +88,7 @@ Backups: every 12h0m0s, 5 kept
 Managers Replaced: never
 Strategy: spread
 Rebalance: off
+Node Access: false
 External CA: https://ca.example/sign";
         assert_eq!(lines(&settings).join("\n"), expected);
     }

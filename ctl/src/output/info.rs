@@ -50,6 +50,7 @@ struct Cluster {
     default_addr_pool: Vec<String>,
     subnet_size: u32,
     allowed: Vec<String>,
+    node_access: bool,
     spec: Settings,
 }
 
@@ -90,6 +91,7 @@ impl Info {
                     default_addr_pool: settings.default_addr_pools,
                     subnet_size: settings.default_addr_pool_mask_length.unwrap_or_default(),
                     allowed: settings.allowed,
+                    node_access: settings.node_access.unwrap_or_default(),
                 },
             },
             warnings: info.warnings,

@@ -43,6 +43,7 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
     {
         spec.allowed = allowed.iter().map(ToString::to_string).collect();
     }
+    spec.node_access = args.node_access.or(spec.node_access);
     spec.autolock = args.autolock.or(spec.autolock);
     if let Some(ms) = given(problems, "--backup-interval", &args.backup_interval, duration::parse_ms) {
         spec.backup_interval_ms = Some(ms);

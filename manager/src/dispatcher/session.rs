@@ -297,12 +297,13 @@ impl Session {
     }
 }
 
-/// Who the managers are, if these are others than the agent was told before.
+/// Returns the managers, the node's role and the cluster settings that it applies, if any changed since the last message.
 fn managers_to_tell(state: &State, role: Role, sent: &mut Sent) -> Option<Kind> {
     let managers = wire::ManagerList {
         managers: managers_of(state),
         role: wire::Role::from(role).into(),
         roots_pem: state.cluster().map(|cluster| cluster.trusted_roots()).unwrap_or_default(),
+        node_access: state.cluster().is_some_and(|cluster| cluster.spec.node_access),
     };
     (sent.managers.as_ref() != Some(&managers)).then(|| {
         sent.managers = Some(managers.clone());

@@ -38,6 +38,7 @@ impl From<&ClusterSpec> for wire::ClusterSpec {
             replace_managers_after_ms: Some(millis(spec.replace_managers_after)),
             strategy: Some(spec.strategy.to_string()),
             rebalance: Some((&spec.rebalance).into()),
+            node_access: Some(spec.node_access),
         }
     }
 }
@@ -50,6 +51,7 @@ impl wire::ClusterSpec {
         self.replace_managers_after_ms = self.replace_managers_after_ms.or(present.replace_managers_after_ms);
         self.strategy = self.strategy.or(present.strategy);
         self.rebalance = self.rebalance.or(present.rebalance);
+        self.node_access = self.node_access.or(present.node_access);
         self.try_into()
     }
 }
@@ -121,6 +123,7 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
                 }
             },
             rebalance: rebalance::read(wire.rebalance, &mut problems),
+            node_access: wire.node_access.unwrap_or(defaults.node_access),
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
@@ -185,6 +188,18 @@ mod tests {
         assert_eq!(sent.read_over(&present), Ok(expected));
         let none = wire::ClusterSpec::from(&ClusterSpec::default());
         assert_eq!(none.read_over(&present), Ok(ClusterSpec::default()));
+    }
+
+    #[test]
+    fn node_access_is_on_in_a_new_cluster_and_changes_only_when_an_update_sets_it() {
+        assert!(ClusterSpec::try_from(wire::ClusterSpec::default()).unwrap().node_access);
+        for present in [false, true] {
+            let spec = ClusterSpec { node_access: present, ..ClusterSpec::default() };
+            for sent in [None, Some(false), Some(true)] {
+                let update = wire::ClusterSpec { node_access: sent, ..Default::default() };
+                assert_eq!(update.read_over(&spec).unwrap().node_access, sent.unwrap_or(present));
+            }
+        }
     }
 
     #[test]

@@ -24,13 +24,17 @@ use std::{
 /// | 5 | aliases with dots, services that another runtime runs |
 /// | 6 | managers that the group has let go, backups, generations of a cluster, trust in several roots, people and their roles, locked managers |
 /// | 7 | updates of services without what the state has already, changes that are put into bytes once for all logs and messages, with a short form for those of most tasks, certificates that others sign, managers that are replaced, where managers were before a founding, where slots have the data of their volumes, how nodes' disks are, limits of tasks on swap and disks, volumes of plugins, single containers in networks, logins of registries for all services, log drivers that send output elsewhere, affinities of services, taints of nodes, strategies of placement, jobs on a schedule, services whose number of tasks follows their load, down to none while nobody connects, services that read standard input, services that follow their image's tag, priorities of services and tasks that made room, tasks that are moved to nodes with fewer, devices by name, decisions that rest on what services can spare, which certificates of a node still count after their end |
-pub const FEATURE_LEVEL: u32 = 7;
+/// | 8 | the node access setting, tmpfs mount options, more permissive names |
+pub const FEATURE_LEVEL: u32 = 8;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
 
 /// First level at which the state records the volume bindings of slots. Replay of older logs depends on it.
 pub const HOMES_LEVEL: u32 = 7;
+
+/// First level at which [`ClusterSpec::node_access`] can be enabled.
+pub const NODE_ACCESS_LEVEL: u32 = 8;
 
 pub use unreleased_levels::*;
 
@@ -183,6 +187,9 @@ pub struct ClusterSpec {
     /// Whether tasks are moved to nodes that have fewer, such as new ones.
     #[serde(default)]
     pub rebalance: Rebalance,
+    /// Whether containers can connect to their own node's addresses. On in a new cluster, off in data stored without it.
+    #[serde(default)]
+    pub node_access: bool,
 }
 
 fn audit_bytes() -> u64 {
@@ -215,7 +222,22 @@ impl Default for ClusterSpec {
             replace_managers_after: Duration::ZERO,
             strategy: PlacementStrategy::default(),
             rebalance: Rebalance::default(),
+            node_access: true,
         }
+    }
+}
+
+/// Error for enabling node access in a cluster whose feature level is too low to store it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("needs feature level {NODE_ACCESS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
+pub struct NodeAccessUnsupported(pub u32);
+
+/// Checks that a cluster at `feature_level` can store this value of [`ClusterSpec::node_access`].
+pub fn check_node_access(enabled: bool, feature_level: u32) -> Result<(), NodeAccessUnsupported> {
+    if enabled && feature_level < NODE_ACCESS_LEVEL {
+        Err(NodeAccessUnsupported(feature_level))
+    } else {
+        Ok(())
     }
 }
 
@@ -248,5 +270,20 @@ impl fmt::Debug for JoinTokens {
     /// Leaves the secrets out, so that they can't get into a log.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("JoinTokens").finish_non_exhaustive()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn node_access_cannot_be_enabled_below_its_feature_level() {
+        assert_eq!(check_node_access(true, 8), Ok(()));
+        assert_eq!(check_node_access(false, 7), Ok(()));
+        assert_eq!(
+            check_node_access(true, 7).unwrap_err().to_string(),
+            "needs feature level 8, but the cluster has level 7: upgrade all managers first"
+        );
     }
 }

@@ -157,7 +157,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
             backups,
             managers,
             external_cas,
-            (strategy, rebalance()),
+            (strategy, rebalance(), any::<bool>()),
         ),
     )
         .prop_map(
@@ -173,7 +173,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                     (backup_interval, backups_kept),
                     (autolock, replace_managers_after),
                     external_cas,
-                    (strategy, rebalance),
+                    (strategy, rebalance, node_access),
                 ),
             )| ClusterSpec {
                 task_history_limit,
@@ -190,6 +190,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                 replace_managers_after,
                 strategy,
                 rebalance,
+                node_access,
             },
         )
 }

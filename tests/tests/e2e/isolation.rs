@@ -16,8 +16,8 @@ fn prepare(cluster: TestCluster) -> Result<TestCluster> {
     Ok(cluster)
 }
 
-/// Has a node answer to HTTP with its name at every address of its own.
-fn serve(cluster: &TestCluster, node: &'static str) -> Result<()> {
+/// Serves the node's name over HTTP at all of its addresses.
+pub(crate) fn serve(cluster: &TestCluster, node: &'static str) -> Result<()> {
     let bind = move || TcpListener::bind(("::", PORT));
     let listener = cluster.on(cluster.node(node).exec_in_netns(bind))??;
     thread::spawn(move || {
@@ -30,20 +30,21 @@ fn serve(cluster: &TestCluster, node: &'static str) -> Result<()> {
     Ok(())
 }
 
-/// The addresses of a node with the port, IPv4 first.
-fn urls(cluster: &TestCluster, node: &str) -> [String; 2] {
+/// Returns the URLs of the server that [`serve`] starts on a node, IPv4 first.
+pub(crate) fn urls(cluster: &TestCluster, node: &str) -> [String; 2] {
     let node = cluster.node(node);
     [format!("http://{}:{PORT}/", node.addr()), format!("http://[{}]:{PORT}/", node.addr_v6())]
 }
 
-fn run(cluster: &TestCluster, name: &str, args: &[&str]) -> Result<Container> {
+/// Starts a service on w1 and returns its container.
+pub(crate) fn run(cluster: &TestCluster, name: &str, args: &[&str]) -> Result<Container> {
     let on_w1 = ["service", "create", "-q", "--name", name, "--constraint", "node.hostname==w1"];
     cluster.shoal(&[&on_w1[..], args].concat())?;
     cluster.container(name)
 }
 
-/// Whether a container reaches a server that answers those who do at once.
-fn reaches(container: &Container, url: &str) -> bool {
+/// Returns whether a container gets a response from a URL within a second.
+pub(crate) fn reaches(container: &Container, url: &str) -> bool {
     container.sh(&format!("curl --globoff --silent --fail --max-time 1 '{url}'")).is_ok()
 }
 
@@ -55,8 +56,9 @@ fn addresses(container: &Container) -> Result<Vec<String>> {
 }
 
 #[test]
-fn a_container_reaches_its_node_only_if_its_service_asks_for_it() -> Result<()> {
+fn without_node_access_a_container_reaches_its_node_only_through_host_gateway() -> Result<()> {
     let cluster = prepare(TestCluster::start(1, 1)?)?;
+    cluster.shoal(&["swarm", "update", "--node-access=false"])?;
     cluster.shoal(&["network", "create", "--ipv6", "front"])?;
     serve(&cluster, "w1")?;
     let host = ["--host", "host.docker.internal:host-gateway", "test:1"];

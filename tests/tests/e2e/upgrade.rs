@@ -1,8 +1,9 @@
 //! Upgrades from the released binary, which `SHOAL_BIN_BEFORE` names (`deploy/check upgrade` builds it), to the current one.
 //!
-//! The current feature level may be the released one or higher. While it is the same, a released binary can be a manager at any
-//! time; once it is higher, only until the cluster's level has risen.
+//! The current feature level is higher than the released one, so the released binary can be a manager only until the cluster's
+//! level has risen.
 
+use crate::isolation::{reaches, serve, urls};
 use anyhow::{Context, Result, anyhow, ensure};
 use proto::{model::cluster::FEATURE_LEVEL, wire::GetClusterRequest};
 use std::{
@@ -19,8 +20,6 @@ use tests::{
 
 /// The feature level of the released binary.
 const RELEASED_LEVEL: u32 = 7;
-/// Whether the current binary raises a cluster's feature level beyond what the released one supports.
-const LEVEL_RISES: bool = FEATURE_LEVEL > RELEASED_LEVEL;
 
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
 const WORKERS: [&str; 2] = ["w1", "w2"];
@@ -192,6 +191,8 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     ];
     for (turn, (name, binary)) in steps.into_iter().enumerate() {
         ensure!(level(cluster)? == RELEASED_LEVEL, "the feature level rose before m3 was upgraded");
+        let error = cluster.refused(&["swarm", "update", "--node-access"])?;
+        ensure!(error.contains("upgrade all managers first"), "{error}");
         restart(cluster, name, binary)?;
         all_ready(cluster)?;
         work(cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
@@ -217,21 +218,36 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     cluster.check_agreement(&MANAGERS)
 }
 
-/// Rolls m2 back after the upgrade and upgrades it again. The released binary keeps up unless the feature level has risen.
+/// Returns the node access setting.
+fn node_access(cluster: &TestCluster) -> Result<bool> {
+    let client = cluster.on(cluster.node("m1").client())?;
+    cluster.call(async move {
+        let spec = client.control().get_cluster(GetClusterRequest {}).await?.into_inner().spec;
+        spec.and_then(|spec| spec.node_access).context("the leader does not report node access")
+    })
+}
+
+/// Checks that the upgrade left node access off, and that enabling it applies to a container of the released binary.
+fn enable_node_access(cluster: &TestCluster, released: &Path) -> Result<()> {
+    serve(cluster, "w1")?;
+    let (client, [url, _]) = (cluster.container("client")?, urls(cluster, "w1"));
+    cli(cluster, released, "swarm update --task-history-limit 6")?;
+    ensure!(!node_access(cluster)? && !reaches(&client, &url), "the upgrade enabled node access");
+    cluster.shoal(&["swarm", "update", "--node-access"])?;
+    cli(cluster, released, "swarm update --task-history-limit 5")?;
+    ensure!(node_access(cluster)?, "the released CLI reset node access");
+    cluster.wait_until("the client reaches its node", SOON, || Ok(reaches(&client, &url)))
+}
+
+/// Rolls m2 back after the upgrade, which the released binary rejects, and upgrades it again.
 fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
     restart(cluster, "m2", released)?;
-    if LEVEL_RISES {
-        // It may fail to decode a newer log entry before it checks the level.
-        let reasons = [format!("features of level {FEATURE_LEVEL}"), "from a newer version".to_owned()];
-        cluster.wait_until("the released binary logs that it is too old", SOON, || {
-            let log = fs::read_to_string(cluster.node("m2").log())?;
-            Ok(reasons.iter().any(|reason| log.contains(reason)))
-        })?;
-    } else {
-        all_ready(cluster)?;
-        cluster.shoal_on("m2", &["network", "create", "rolled-back"])?;
-        cluster.check_agreement(&MANAGERS)?;
-    }
+    // It may fail to decode a newer log entry before it checks the level.
+    let reasons = [format!("features of level {FEATURE_LEVEL}"), "from a newer version".to_owned()];
+    cluster.wait_until("the released binary logs that it is too old", SOON, || {
+        let log = fs::read_to_string(cluster.node("m2").log())?;
+        Ok(reasons.iter().any(|reason| log.contains(reason)))
+    })?;
     restart(cluster, "m2", current)?;
     all_ready(cluster)?;
     cluster.check_agreement(&MANAGERS)
@@ -305,6 +321,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     cli(&cluster, &released, "swarm backup create released.backup")?;
 
     upgrade_under_load(&cluster, &released, &current)?;
+    enable_node_access(&cluster, &released)?;
     roll_back_after_upgrade(&cluster, &released, &current)?;
 
     cli(&cluster, &current, "service update -q --force --update-parallelism 0 --update-monitor 100ms store")?;
@@ -320,6 +337,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     restore(&cluster, &current)?;
     let restored = objects(&cluster)?;
     ensure!(restored == backed_up, "the backup had {backed_up:#?}, but {restored:#?} was restored");
+    ensure!(!node_access(&cluster)?, "restoring the released backup enabled node access");
     check_new_stores(&cluster, &WORKERS, &old_stores)?;
     cluster.wait_until("the restored service serves", SOON, || {
         Ok(cluster.http("w2", "w1", 8080)?.starts_with("shoal example 1"))
@@ -327,14 +345,10 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     cluster.finish()
 }
 
-/// Runs a command that makes a node with the released binary a manager: it succeeds unless the feature level has risen.
-fn make_manager(cluster: &TestCluster, via: &str, args: &[&str]) -> Result<()> {
-    if LEVEL_RISES {
-        let error = cluster.refused_on(via, args)?;
-        ensure!(error.contains("too old to be a manager here"), "{error}");
-    } else {
-        cluster.shoal_on(via, args)?;
-    }
+/// Runs a command that would make a node with the released binary a manager, and checks that it is rejected.
+fn check_too_old(cluster: &TestCluster, via: &str, args: &[&str]) -> Result<()> {
+    let error = cluster.refused_on(via, args)?;
+    ensure!(error.contains("too old to be a manager here"), "{error}");
     Ok(())
 }
 
@@ -351,7 +365,7 @@ fn check_managers(cluster: &TestCluster, expected: &[&str]) -> Result<()> {
 }
 
 #[test]
-fn a_released_node_runs_tasks_in_a_new_cluster_and_manages_only_at_the_same_level() -> Result<()> {
+fn a_released_node_runs_tasks_in_a_new_cluster_but_cannot_be_a_manager() -> Result<()> {
     let Some(released) = program_before() else { return Ok(()) };
     let current = program()?;
     let cluster = TestCluster::start(1, 2)?;
@@ -367,17 +381,14 @@ fn a_released_node_runs_tasks_in_a_new_cluster_and_manages_only_at_the_same_leve
     cli(&cluster, &current, "service create -q --name app --constraint node.hostname==w1 test:1")?;
     let container = cluster.container("app")?;
 
-    make_manager(&cluster, "w2", &["swarm", "join", "--token", token("manager")?.trim(), &addr])?;
-    make_manager(&cluster, "m1", &["node", "promote", "w1"])?;
-    check_managers(&cluster, if LEVEL_RISES { &["m1"] } else { &["m1", "w1", "w2"] })?;
+    check_too_old(&cluster, "w2", &["swarm", "join", "--token", token("manager")?.trim(), &addr])?;
+    check_too_old(&cluster, "m1", &["node", "promote", "w1"])?;
+    check_managers(&cluster, &["m1"])?;
 
     restart(&cluster, "w1", &current)?;
-    if LEVEL_RISES {
-        // The promotion is rejected until the node has reported its new feature level.
-        cluster
-            .wait_until("w1 is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
-    }
-    check_managers(&cluster, if LEVEL_RISES { &["m1", "w1"] } else { &["m1", "w1", "w2"] })?;
+    // The promotion is rejected until the node has reported its new feature level.
+    cluster.wait_until("w1 is promoted", SOON, || Ok(cluster.shoal(&["node", "promote", "w1"]).is_ok()))?;
+    check_managers(&cluster, &["m1", "w1"])?;
     let now = cluster.container("app")?;
     ensure!(now.task == container.task && now.pid == container.pid, "{container:?} became {now:?}");
     cluster.finish()

@@ -4,7 +4,7 @@ use std::path::{Path, PathBuf};
 
 use proto::model::NetworkId;
 use worker_core::network::names::SANDBOX_FILE;
-use worker_core::network::{Ipv4Subnet, Ipv6Subnet, NameError, NodeShort, TaskShort};
+use worker_core::network::{Ipv4Subnet, Ipv6Subnet, NameError, NodeAccess, NodeShort, TaskShort};
 use worker_core::overlay::names::sandbox_file;
 
 /// The settings of one daemon's network.
@@ -20,6 +20,8 @@ pub struct NetworkConfig {
     pub ipv4: Ipv4Subnet,
     /// Where containers' IPv6 addresses come from, on kernels that have IPv6.
     pub ipv6: Ipv6Subnet,
+    /// The containers' access to the host, until [`Network::set_node_access`](crate::Network::set_node_access) changes it.
+    pub node_access: NodeAccess,
     /// The nft program, looked up in `PATH` when it is a bare name.
     pub nft: PathBuf,
 }
@@ -33,6 +35,7 @@ impl NetworkConfig {
             host_netns: None,
             ipv4: Ipv4Subnet::default(),
             ipv6: Ipv6Subnet::default(),
+            node_access: NodeAccess::default(),
             nft: PathBuf::from("nft"),
         }
     }

@@ -8,7 +8,7 @@
 //!
 //! # Layout
 //!
-//! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `destroy`
+//! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `node_access`, `destroy`
 //! - its parts: `sandbox`, `uplink`, `container`, `forwarding`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - [`macvlan`]: networks on a link of the node, without a sandbox
@@ -55,6 +55,7 @@ mod nft_counters;
 mod nft_dump;
 mod nft_loaded;
 mod nft_messages;
+mod node_access;
 mod open;
 pub mod overlay;
 mod own;
@@ -88,5 +89,5 @@ pub use repairs::{Inspection, Repairs};
 pub use sock_diag::{SocketsError, tcp_sockets};
 pub use sysctl::SysctlError;
 pub use traffic::Traffic;
-pub use worker_core::network::{Access, Attachment, HostPort, InterfaceAddress, Protocol};
+pub use worker_core::network::{Access, Attachment, HostPort, InterfaceAddress, NodeAccess, Protocol};
 pub use worker_core::overlay::{Container, Interface, Mac};

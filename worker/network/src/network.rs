@@ -66,6 +66,8 @@ pub struct Network {
     pub(crate) ledger: Mutex<Ledger>,
     pub(crate) containers: HeldNamespaces,
     pub(crate) spare: Spare,
+    /// The desired node access setting; `tables` has the one that is loaded.
+    pub(crate) node_access: tokio::sync::watch::Sender<bool>,
     /// Held while a change of ports is planned and loaded: the plan is true until it is carried out.
     pub(crate) tables: tokio::sync::Mutex<NodeTables>,
     /// Read by those who make or remove a container's link, written by those who look for lost ones.
@@ -96,6 +98,8 @@ impl Network {
     /// Does so with other neighbours on the node; what a task may reach stays as it was first.
     pub async fn attach_with(&self, task: &str, access: Access) -> Result<Attachment, NetworkError> {
         let short = TaskShort::of(task)?;
+        // A container's first connection must not race with a pending change of the setting.
+        self.apply_node_access().await?;
         let mtu = self.tables.lock().await.mtu;
         let changing = self.links_change.read().await;
         let attachment = self.ledger().attach(task, &self.config.netns_dir(), access)?;

@@ -66,7 +66,8 @@ impl Network {
         };
         let uplink = place.ensure().await?;
 
-        let rules = Ruleset { node, uplink: uplink.addresses, subnets, guard };
+        let node_access = config.node_access.clone();
+        let rules = Ruleset { node, uplink: uplink.addresses, subnets, node_access, guard };
         let node = rules.node.clone();
         let forwards: Vec<_> = ledger.forwards().into_iter().cloned().collect();
         let tables = load_tables(&nft, rules, uplink.mtu, &forwards, (&sandbox, &host)).await?;
@@ -93,6 +94,7 @@ impl Network {
         let overlays = Overlays::open(&config, host_side, nft.clone(), &held, joined_by(&kept)).await?;
         info!(%node, adopted = kept.len(), lost = lost.len(), "network open");
         let network = Self {
+            node_access: tokio::sync::watch::Sender::new(config.node_access.enabled),
             config,
             host,
             sandbox,

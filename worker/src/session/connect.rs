@@ -66,6 +66,11 @@ pub trait Connector: Send + Sync + 'static {
         let _ = roots_pem;
     }
 
+    /// Receives the cluster's node access setting, to persist it for the next start.
+    fn on_node_access(&self, enabled: bool) {
+        let _ = enabled;
+    }
+
     /// Takes the managers as they are now, and what people decided this node is to be.
     fn on_managers(&self, managers: Vec<ManagerPeer>, role: Role);
 }

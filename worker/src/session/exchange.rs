@@ -4,7 +4,7 @@ use super::{End, Incoming, SessionError, Sessions, convert, message, usage::Mete
 use crate::{
     board::Board,
     containers::Containers,
-    executor::{credentials::CredentialStore, secrets::SecretStore},
+    executor::{Node, credentials::CredentialStore, secrets::SecretStore},
     logs::Demands,
     network::networks::Networks,
     session::{connect::Connector, network_checks::NetworkChecks},
@@ -51,6 +51,7 @@ pub(super) struct Exchange {
     disk: watch::Receiver<DiskCondition>,
     volume_plugins: watch::Receiver<Option<BTreeSet<String>>>,
     generic: watch::Receiver<GenericResources>,
+    node: Arc<Node>,
     networks: Arc<Networks>,
     payloads: Arc<SecretStore>,
     registry_logins: Arc<CredentialStore>,
@@ -85,6 +86,7 @@ impl Exchange {
             disk: sessions.disk.clone(),
             volume_plugins: sessions.volume_plugins.clone(),
             generic: sessions.generic.clone(),
+            node: sessions.node.clone(),
             networks: sessions.networks.clone(),
             payloads: sessions.payloads.clone(),
             registry_logins: sessions.registry_logins.clone(),
@@ -171,6 +173,8 @@ impl Exchange {
                 if !roots.is_empty() {
                     self.connector.on_roots(roots);
                 }
+                self.connector.on_node_access(list.node_access);
+                self.node.network.set_node_access(list.node_access);
                 let (managers, role) = convert::managers(list).map_err(SessionError::Malformed)?;
                 self.connector.on_managers(managers, role);
                 return Ok(());

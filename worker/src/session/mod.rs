@@ -19,7 +19,7 @@ mod usage;
 use crate::{
     board::Board,
     containers::Containers,
-    executor::{credentials::CredentialStore, secrets::SecretStore},
+    executor::{Node, credentials::CredentialStore, secrets::SecretStore},
     network::networks::Networks,
     standalone::{StandaloneContainers, uplink::Uplink},
 };
@@ -156,6 +156,8 @@ pub(crate) struct Sessions {
     pub volume_plugins: watch::Receiver<Option<BTreeSet<String>>>,
     /// What it has for tasks besides processors and memory.
     pub generic: watch::Receiver<GenericResources>,
+    /// The node whose network applies the node access setting.
+    pub node: Arc<Node>,
     /// Takes what they say of networks.
     pub networks: Arc<Networks>,
     /// Takes what they say of secrets and configs.

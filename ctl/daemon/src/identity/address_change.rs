@@ -144,6 +144,7 @@ mod tests {
             following: Default::default(),
             given: given.map(|given| Given::new(given, setting)),
             former: Vec::new(),
+            node_access: false,
         }
     }
 

@@ -55,6 +55,9 @@ pub struct Membership {
     /// Where managers were that are none any more, or have moved; the last ones first.
     #[serde(default)]
     pub former: Vec<String>,
+    /// The cluster's node access setting as last received. It applies until a manager is reachable.
+    #[serde(default)]
+    pub node_access: bool,
 }
 
 /// The folder in which a node keeps its identity.
@@ -246,6 +249,7 @@ pub(crate) mod tests {
             following: ClusterGeneration { generation: 1, ..ClusterGeneration::default() },
             given: Some(Given::new(["", "eth0", ""], "")),
             former: vec!["10.0.0.2:2377".into()],
+            node_access: true,
         }
     }
 

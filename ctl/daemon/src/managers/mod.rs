@@ -337,6 +337,12 @@ impl Connector for Managers {
         });
     }
 
+    fn on_node_access(&self, enabled: bool) {
+        if let Err(error) = self.change(|membership| membership.node_access = enabled) {
+            warn!(%error, "cannot save the node access setting");
+        }
+    }
+
     fn on_managers(&self, managers: Vec<ManagerPeer>, role: Role) {
         let node = self.membership().node;
         self.inner.silence.send_modify(ContactFailures::end);
@@ -386,6 +392,7 @@ mod tests {
             following: Default::default(),
             given: None,
             former: Vec::new(),
+            node_access: false,
         }
     }
 

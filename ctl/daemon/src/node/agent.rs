@@ -7,6 +7,7 @@ use proto::{
 };
 use std::{
     collections::BTreeMap,
+    net::SocketAddr,
     path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
@@ -50,9 +51,11 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Starts the agent, which takes over what an earlier one has left running.
+    /// Starts the agent, which takes over what an earlier one has left running. `api_listeners` are the daemon's TCP
+    /// addresses other than the cluster port.
     pub async fn start(
         config: &DaemonConfig,
+        api_listeners: &[SocketAddr],
         data_key: DataKey,
         managers: Managers,
     ) -> Result<Self, AgentError> {
@@ -65,6 +68,12 @@ impl Agent {
         description.runtimes = runtimes.keys().cloned().collect();
         let users = config.userns_remap.as_ref().map(|remapping| users_in(Path::new("/etc"), remapping));
         let users = users.transpose().map_err(AgentError::Users)?;
+        let mut network = own_network(membership.node.to_string(), &config.run_dir);
+        network.node_access.enabled = membership.node_access;
+        // Also closed on a worker, which listens there after a promotion or when it has lost its managers.
+        let cluster_listener = membership.listen_addr.parse::<SocketAddr>().ok();
+        network.node_access.daemon_listeners =
+            api_listeners.iter().copied().chain(cluster_listener).collect();
         let worker_config = WorkerConfig {
             data_dir: config.data_dir.clone(),
             data_key,
@@ -77,7 +86,7 @@ impl Agent {
             users,
             disk_marks: config.disk_marks,
             log: config.log.clone(),
-            network: own_network(membership.node.to_string(), &config.run_dir),
+            network,
         };
         let facilities = Facilities {
             images: images.clone(),

@@ -77,6 +77,7 @@ mod tests {
             following: Default::default(),
             given: None,
             former: vec![former.clone(), own],
+            node_access: false,
         };
         assert_eq!(others(&membership), [other, former]);
     }

@@ -62,7 +62,8 @@ impl Node {
         let availability =
             problems.take("--availability", availability_or_active("availability", request.availability));
         let (addresses, availability) = finish(addresses.zip(availability), problems)?;
-        let membership = new_membership(addresses, Given::new(given, &self.config.advertise_addr));
+        let given = Given::new(given, &self.config.advertise_addr);
+        let membership = Membership { node_access: spec.node_access, ..new_membership(addresses, given) };
         let listener = listen(&membership.listen_addr).await?;
         let root_ca = Authority::create(SystemTime::now())?;
         let (cluster, mut node) = first_objects(&membership, spec, root_ca, availability);
@@ -128,6 +129,7 @@ pub(super) fn new_membership(addresses: Addresses, given: Given) -> Membership {
         following: Default::default(),
         given: Some(given),
         former: Vec::new(),
+        node_access: false,
     }
 }
 

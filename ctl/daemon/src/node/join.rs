@@ -52,6 +52,7 @@ impl Node {
             following: Default::default(),
             given: Some(Given::new(given, &self.config.advertise_addr)),
             former: Vec::new(),
+            node_access: false,
         };
         let credentials = Credentials::new(enrolled.material.clone())?;
         match self.take_part(&membership, &enrolled.material, &credentials).await {

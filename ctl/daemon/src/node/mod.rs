@@ -44,6 +44,7 @@ use proto::{
 use refound::keep_number;
 use std::{
     io,
+    net::SocketAddr,
     sync::{Arc, MutexGuard, PoisonError},
     time::Duration,
 };
@@ -67,6 +68,8 @@ const LOOK: Duration = Duration::from_millis(20);
 #[derive(Clone)]
 pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
+    /// The TCP addresses of the Docker API and the metrics endpoint.
+    api_listeners: Arc<[SocketAddr]>,
     identity: IdentityStore,
     /// Has the key that the node's files are encrypted with.
     vault: Vault,
@@ -147,12 +150,18 @@ impl Node {
         let identity = IdentityStore::new(config.identity_dir(), vault.clone());
         Self {
             config: Arc::new(config),
+            api_listeners: Arc::default(),
             identity,
             vault,
             turn: Arc::default(),
             active: Arc::default(),
             trouble: Arc::default(),
         }
+    }
+
+    /// Sets the TCP addresses at which the daemon serves its APIs, which are closed to containers.
+    pub(crate) fn with_api_listeners(self, addresses: Vec<SocketAddr>) -> Self {
+        Self { api_listeners: addresses.into(), ..self }
     }
 
     /// Takes up the membership that the data folder holds, if it holds one.
@@ -368,7 +377,8 @@ impl Node {
             self.identity.clone(),
             self.config.manager_addrs.clone(),
         );
-        let agent = Agent::start(&self.config, self.vault.open()?, managers.clone()).await?;
+        let agent =
+            Agent::start(&self.config, &self.api_listeners, self.vault.open()?, managers.clone()).await?;
         Ok(Parts { managers, credentials, agent })
     }
 

@@ -102,7 +102,11 @@ impl Node {
         let (header, state) = opened.map_err(|error| NodeError::Needed(error.to_string()))??;
         let before = state.cluster().cloned().ok_or(NodeError::NothingLeft)?;
 
-        let membership = Membership { cluster: before.id, ..new_membership(addresses, given) };
+        let membership = Membership {
+            cluster: before.id,
+            node_access: before.spec.node_access,
+            ..new_membership(addresses, given)
+        };
         let material = certificate(&membership, &before, SystemTime::now()).await?;
         let credentials = Credentials::new(material.clone())?;
         let managers = state.nodes().filter_map(|node| Some(node.manager.as_ref()?.addr.clone())).collect();

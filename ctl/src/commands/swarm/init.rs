@@ -1,10 +1,10 @@
 //! `swarm init`.
 
-use super::{Session, availability, instructions, unlock_key};
+use super::{Session, availability, instructions, unlock_key, update::check_feature_level};
 use crate::{args::swarm::InitArgs, error::CliError, spec};
 use proto::{
     model::Problems,
-    wire::{ClusterSpec, InitRequest},
+    wire::{ClusterSpec, GetClusterRequest, InitRequest},
 };
 
 /// Makes a cluster.
@@ -26,7 +26,7 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
         listen_addr: args.member.listen_addr.unwrap_or_default(),
         data_path_addr: args.member.data_path_addr.unwrap_or_default(),
         availability: availability.into(),
-        spec: Some(spec),
+        spec: Some(spec.clone()),
         force_new_cluster: args.force_new_cluster,
     })?;
     let client = session.client().await?;
@@ -47,6 +47,11 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
             "shoal: the managers sign certificates until the cluster uses the external CA's root certificate: shoal \
              swarm ca --rotate --ca-cert FILE",
         );
+    }
+    // An older daemon creates the cluster without the setting.
+    if spec.node_access == Some(true) {
+        let cluster = client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?;
+        check_feature_level(&spec, cluster.into_inner().feature_level)?;
     }
     Ok(())
 }

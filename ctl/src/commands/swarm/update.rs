@@ -9,7 +9,7 @@ use crate::{
     spec,
 };
 use proto::{
-    model::Problems,
+    model::{Problems, cluster::check_node_access},
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
 
@@ -46,9 +46,18 @@ pub async fn change(client: &Client, changed: impl Fn(&Cluster) -> ClusterSpec) 
         let mut control = control.clone();
         let cluster =
             control.get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?.into_inner();
-        let request = UpdateClusterRequest { version: cluster.version, spec: Some(changed(&cluster)) };
+        let spec = changed(&cluster);
+        check_feature_level(&spec, cluster.feature_level)?;
+        let request = UpdateClusterRequest { version: cluster.version, spec: Some(spec) };
         control.update_cluster(request).await.map_err(CliError::cluster)
     })
     .await?;
     Ok(())
+}
+
+/// Rejects settings that the cluster cannot store yet. A leader that predates them would ignore them silently.
+pub fn check_feature_level(spec: &ClusterSpec, feature_level: u32) -> Result<(), Problems> {
+    let mut problems = Problems::default();
+    problems.take("--node-access", check_node_access(spec.node_access.unwrap_or_default(), feature_level));
+    problems.finish(())
 }

@@ -11,7 +11,10 @@ use crate::{
     requests::{connection, network, payload, stack as stacks},
     testing::{TestHarness, network_in, node, service, stack},
 };
-use proto::model::{NetworkSpec, NodeState, NodeStatus, Roll, cluster::FEATURE_LEVEL};
+use proto::model::{
+    NetworkSpec, NodeState, NodeStatus, Roll,
+    cluster::{FEATURE_LEVEL, NODE_ACCESS_LEVEL},
+};
 use serde::{
     Deserialize, Serialize,
     de::value::{self, StrDeserializer},
@@ -26,13 +29,15 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39)];
+const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
     let mut harness = TestHarness::new();
+    harness.edit_cluster(|cluster| cluster.spec.node_access = false);
     let before = harness.state.to_image();
     harness.journal = Some(Vec::new());
+    harness.edit_cluster(|cluster| cluster.spec.node_access = true);
     harness.edit_cluster(|cluster| cluster.spec.task_history_limit = 1);
     // Ids with a letter: a slot made of digits only is read back as a replica number.
     let ids = [11, 12, 13].map(|number| harness.add(node(number).label("disk", "ssd").generic(&["gpu=2"])));
@@ -135,6 +140,7 @@ fn what_earlier_programs_have_written_makes_the_state_that_they_had() {
             replayed.apply(transaction).unwrap();
         }
         assert_eq!(replayed.cluster().unwrap().feature_level, level);
+        assert_eq!(replayed.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
         let replayed = State::from_image(replayed.to_image()).unwrap();
         assert_eq!(replayed, State::from_image(after).unwrap(), "level {level}");
     }

@@ -6,7 +6,7 @@ use super::{AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sampl
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
-    cluster::FEATURE_LEVEL,
+    cluster::{FEATURE_LEVEL, NODE_ACCESS_LEVEL},
 };
 use proto::testing::StoredValue;
 use serde::{Deserialize, Serialize};
@@ -165,6 +165,7 @@ fn states_of_earlier_programs_are_read_whole() {
         let bytes = golden("level", level);
         let state = read(&bytes);
         assert_eq!(state.cluster().unwrap().feature_level, level);
+        assert_eq!(state.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
         let names: Vec<String> = state.services().map(|service| service.spec.name.to_string()).collect();
         for name in ["web", "agent", "report", "db"] {
             assert!(names.iter().any(|known| known == name), "level {level}: {name} is missing in {names:?}");

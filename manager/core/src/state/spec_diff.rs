@@ -252,6 +252,7 @@ difference! {
             replace_managers_after: Duration,
             strategy: PlacementStrategy,
             rebalance: Rebalance,
+            node_access: bool,
         }
         parts {}
         rest {}

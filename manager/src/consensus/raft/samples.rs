@@ -3,7 +3,10 @@
 //! `SHOAL_WRITE=1` writes the file of the current level if it is missing. Existing files never change.
 
 use super::{Entry, Member, RaftId, TypeConfig, Written};
-use manager_core::state::{Change, Expect, NewTask, ObjectId, Transaction};
+use manager_core::{
+    state::{Change, Expect, NewTask, ObjectId, Transaction},
+    testing::cluster,
+};
 use openraft::{
     CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
     error::{InstallSnapshotError, RaftError},
@@ -86,6 +89,15 @@ fn encoded_entries() -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }
 
+/// An entry that enables node access at level 8.
+fn node_access_entries() -> AppendEntriesRequest<TypeConfig> {
+    let mut cluster = cluster();
+    (cluster.feature_level, cluster.spec.node_access) = (8, true);
+    let batch = vec![Written::from(Transaction::of(vec![Change::PutCluster(Box::new(cluster))]))];
+    let payload = EntryPayload::Normal(Entry { batches: vec![batch].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -137,6 +149,9 @@ impl Samples {
         samples.message(&Ok::<_, RaftError<RaftId, InstallSnapshotError>>(answer));
         if level >= 7 {
             samples.message(&encoded_entries());
+        }
+        if level >= 8 {
+            samples.message(&node_access_entries());
         }
         samples.written
     }

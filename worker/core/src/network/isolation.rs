@@ -6,8 +6,8 @@ use super::ruleset::Ruleset;
 use crate::macvlan::VLAN_GROUP;
 
 impl Ruleset {
-    /// Containers come to the host itself at one address only, and the sandbox decides who gets as far as that. Published
-    /// ports lead elsewhere by now, and neighbour discovery is not tracked.
+    /// Renders the host's input chain. The sandbox filters access to the `host-gateway` address, and the node access setting
+    /// governs all others. Published ports are translated before this chain, and neighbor discovery is not tracked.
     pub(super) fn input_rules(&self) -> Vec<String> {
         let uplink = self.node.uplink();
         let mut rules = vec![
@@ -21,9 +21,11 @@ impl Ruleset {
         if self.subnets.ipv6.is_some() {
             rules.push(format!("ip6 daddr {} accept", self.uplink.host_ipv6()));
         }
-        // As if nobody listened: a port that is withdrawn is refused like any other.
-        rules.push("ct state new meta l4proto tcp reject with tcp reset".to_owned());
-        rules.push("ct state new reject with icmpx port-unreachable".to_owned());
+        rules.extend(self.node_access.jump());
+        // Rejected like a closed port. Matching the direction instead of the state also ends the connections that were
+        // opened while node access was enabled.
+        rules.push("ct direction original meta l4proto tcp reject with tcp reset".to_owned());
+        rules.push("ct direction original reject with icmpx port-unreachable".to_owned());
         rules
     }
 

@@ -17,6 +17,7 @@
 //! | [`flow`] | which connections are to be forgotten as ports change |
 //! | [`wiring`] | which links, addresses and routes are missing |
 //! | `isolation` | which rules keep containers from what is not theirs |
+//! | [`node_access`] | which of the node's addresses and ports containers can connect to |
 //! | [`ruleset`] | the nft text for all of it, and for one change |
 
 pub mod addressing;
@@ -30,6 +31,7 @@ pub mod lease;
 pub mod ledger;
 pub mod names;
 pub(crate) mod nft_table;
+pub mod node_access;
 pub(crate) mod port_dnat;
 pub mod ports;
 pub mod refusal;
@@ -46,6 +48,7 @@ pub use flow::Flow;
 pub use guard::Guard;
 pub use ledger::Ledger;
 pub use names::{NameError, NodeShort, TaskShort};
+pub use node_access::NodeAccess;
 pub use ports::{Forward, HostPort, Opening, PortChange, PortKey, Protocol};
 pub use refusal::LedgerError;
 pub use ruleset::Ruleset;

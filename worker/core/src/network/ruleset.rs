@@ -9,6 +9,7 @@ use super::addressing::Subnets;
 use super::guard::Guard;
 use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK, VXLAN_PORT};
 use super::nft_table::Table;
+use super::node_access::NodeAccess;
 use super::port_dnat::PortDnat;
 use super::ports::{Forward, Opening, PortChange};
 
@@ -24,13 +25,15 @@ pub struct Ruleset {
     pub uplink: UplinkAddresses,
     /// The subnets of the containers.
     pub subnets: Subnets,
+    /// The containers' access to the host's own addresses.
+    pub node_access: NodeAccess,
     /// Which foreign forwards the host drops.
     pub guard: Guard,
 }
 
 impl Ruleset {
     /// Renders the host's table: hands published ports to the sandbox, hides the sandbox behind the host's addresses, and
-    /// keeps containers from the host itself.
+    /// filters connections from containers to the host itself.
     pub fn host_table(&self, forwards: &[&Forward]) -> String {
         let (name, uplink) = (self.node.table(), self.node.uplink());
         let mut table = Table::replacing(&name);
@@ -51,6 +54,7 @@ impl Ruleset {
                 format!("ct state new ct status & dnat == 0 oifname {uplink:?} drop"),
             ],
         );
+        self.node_access.add_chain(&mut table, self.subnets.ipv6.is_some());
         table.chain(
             "input",
             Some("type filter hook input priority filter; policy accept;"),

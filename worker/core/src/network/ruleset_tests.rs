@@ -12,7 +12,7 @@ fn ruleset(ipv6: bool, guard: Guard) -> Ruleset {
     let node = NodeShort::of("ab12cd34ef56gh78ij90kl12m").unwrap();
     let uplink = UplinkAddresses::candidates(&node).next().unwrap();
     let subnets = Subnets { ipv4: Ipv4Subnet::default(), ipv6: ipv6.then(Ipv6Subnet::default) };
-    Ruleset { node, uplink, subnets, guard }
+    Ruleset { node, uplink, subnets, node_access: NodeAccess::default(), guard }
 }
 
 fn port(protocol: Protocol, published: u16, target: u16) -> HostPort {
@@ -77,6 +77,16 @@ fn a_change_of_ports_touches_their_elements_only() {
     let change = ledger.plan_ports("web", &wanted).unwrap();
     assert_golden!("host_change.nft", &rules.host_change(&change));
     assert_golden!("sandbox_change.nft", &rules.sandbox_change(&change));
+}
+
+#[test]
+fn node_access_is_decided_before_the_input_chain_rejects() {
+    let mut rules = ruleset(true, Guard::default());
+    rules.node_access =
+        NodeAccess { enabled: true, daemon_listeners: ["0.0.0.0:2377".parse().unwrap()].into() };
+    let table = rules.host_table(&[]);
+    let chains = table.split("\n\n").filter(|block| block.contains("node_access"));
+    assert_golden!("host_node_access.nft", chains.collect::<Vec<_>>().join("\n\n") + "\n");
 }
 
 #[test]

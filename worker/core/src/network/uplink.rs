@@ -19,7 +19,8 @@ const SLOTS: u16 = 16_127;
 /// Third octets in use: 1 to 254 (RFC 3927 keeps 0 and 255 back) without the two that clouds serve metadata from.
 const OCTETS_KEPT_FREE: [u16; 2] = [169, 170];
 
-const IPV6_BASE: [u16; 3] = [0xfd73, 0x686f, 0x616c];
+/// The first 48 bits of every IPv6 link address.
+pub(super) const IPV6_BASE: [u16; 3] = [0xfd73, 0x686f, 0x616c];
 
 /// The addresses and routes a host already has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]

@@ -32,7 +32,7 @@ async fn bound(at: &Namespace, address: IpAddr) -> UdpSocket {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_container_reaches_none_of_its_hosts_own_services() {
+async fn without_node_access_a_container_reaches_none_of_its_hosts_own_services() {
     let world = World::new().await;
     let network = world.open("node1").await;
     let web = inside(&network.attach("web").await.unwrap());

@@ -1,0 +1,77 @@
+//! Rules for connections from containers to their own node's addresses.
+
+use std::collections::BTreeSet;
+use std::net::{IpAddr, SocketAddr};
+
+use super::nft_table::Table;
+use super::uplink::IPV6_BASE;
+
+/// The chain in the host's table that accepts these connections. It returns those that the input chain rejects.
+const CHAIN: &str = "node_access";
+
+/// The containers' access to their own node.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct NodeAccess {
+    /// The cluster setting: whether containers can connect to the node's addresses, as other machines can.
+    pub enabled: bool,
+    /// The daemon's TCP listen addresses, which stay closed. The sandbox drops VXLAN packets itself.
+    pub daemon_listeners: BTreeSet<SocketAddr>,
+}
+
+impl NodeAccess {
+    /// Adds the chain to the host's table, if access is enabled.
+    pub(super) fn add_chain(&self, table: &mut Table, ipv6: bool) {
+        if self.enabled {
+            table.chain(CHAIN, None, &self.rules(ipv6));
+        }
+    }
+
+    /// Returns the input rule that jumps to the chain, if access is enabled.
+    pub(super) fn jump(&self) -> Option<String> {
+        self.enabled.then(|| format!("ct direction original jump {CHAIN}"))
+    }
+
+    fn rules(&self, ipv6: bool) -> Vec<String> {
+        // These are private to the node: loopback, link-local addresses, and the host's side of every sandbox link.
+        let mut rules = vec!["ip daddr { 127.0.0.0/8, 169.254.0.0/16 } return".to_owned()];
+        if ipv6 {
+            let [a, b, c] = IPV6_BASE;
+            rules.push(format!("ip6 daddr {{ ::1, fe80::/10, {a:x}:{b:x}:{c:x}::/48 }} return"));
+        }
+        rules.extend(self.daemon_listeners.iter().filter_map(listener_rule));
+        // Excludes broadcasts.
+        rules.push("fib daddr type local accept".to_owned());
+        rules
+    }
+}
+
+/// Renders the rule that closes one listener. The same port at another address may belong to another program.
+fn listener_rule(listener: &SocketAddr) -> Option<String> {
+    let port = listener.port();
+    match listener.ip().to_canonical() {
+        ip if ip.is_loopback() => None,
+        ip if ip.is_unspecified() => Some(format!("tcp dport {port} return")),
+        IpAddr::V4(ip) => Some(format!("ip daddr {ip} tcp dport {port} return")),
+        IpAddr::V6(ip) => Some(format!("ip6 daddr {ip} tcp dport {port} return")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_listener_is_closed_at_the_addresses_that_it_is_bound_to() {
+        for (listener, expected) in [
+            ("0.0.0.0:2377", Some("tcp dport 2377 return")),
+            ("[::]:2377", Some("tcp dport 2377 return")),
+            ("192.0.2.1:9323", Some("ip daddr 192.0.2.1 tcp dport 9323 return")),
+            ("[::ffff:192.0.2.1]:9323", Some("ip daddr 192.0.2.1 tcp dport 9323 return")),
+            ("[2001:db8::1]:2376", Some("ip6 daddr 2001:db8::1 tcp dport 2376 return")),
+            ("127.0.0.1:2375", None),
+            ("[::1]:2375", None),
+        ] {
+            assert_eq!(listener_rule(&listener.parse().unwrap()).as_deref(), expected, "{listener}");
+        }
+    }
+}
