@@ -9,7 +9,7 @@ pub struct TmpfsOptions<'a> {
     pub mode: Option<u32>,
     /// Whether it can't be written to.
     pub read_only: bool,
-    /// Names of options that it can't have.
+    /// Names of the remaining options; [`mount_options`] returns them with their values.
     pub others: Vec<&'a str>,
 }
 
@@ -39,6 +39,14 @@ impl<'a> TmpfsOptions<'a> {
         }
         Ok(options)
     }
+}
+
+/// Returns the options that belong in [`TmpfsMountOptions`](crate::model::TmpfsMountOptions): all except `ro`, `rw`, the
+/// mode and a size in bytes.
+pub fn mount_options(text: &str) -> impl Iterator<Item = &str> {
+    let percentage = text.rsplit(',').find(|option| option.starts_with("size=")).filter(|size| size.ends_with('%'));
+    let is_other = |option: &&str| !matches!(option.split('=').next(), Some("" | "size" | "mode" | "ro" | "rw"));
+    text.split(',').filter(is_other).chain(percentage)
 }
 
 #[cfg(test)]

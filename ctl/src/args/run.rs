@@ -48,7 +48,10 @@ pub struct RunArgs {
     /// Mount a volume or bind-mount a path of the node ([SOURCE:]TARGET[:ro])
     #[arg(short, long = "volume", value_name = "VOLUME")]
     pub volumes: Vec<String>,
-    /// Mount a tmpfs (PATH[:size=SIZE,mode=MODE,ro])
+    /// Mount a tmpfs (PATH[:OPTIONS], such as /run:exec,size=64m,uid=1000)
+    ///
+    /// Options are size=SIZE, size=PERCENT%, mode=MODE, ro, exec, suid, dev, noatime, nodiratime, strictatime, uid=ID,
+    /// gid=ID, nr_inodes=COUNT, nr_blocks=COUNT and mpol=POLICY.
     #[arg(long = "tmpfs", value_name = "PATH")]
     pub tmpfs: Vec<String>,
     /// Publish a container port on this node ([HOST-IP:][PUBLISHED:]TARGET[/PROTOCOL]); a free port is

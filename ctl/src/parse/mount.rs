@@ -17,7 +17,7 @@ pub enum MountTextError {
     Quotes(String),
     /// No such option.
     #[error(
-        "unknown mount option `{0}`: expected type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size or tmpfs-mode"
+        "unknown mount option `{0}`: expected type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size, tmpfs-mode or tmpfs-opt"
     )]
     Unknown(String),
     /// An option that needs a value.
@@ -84,6 +84,7 @@ fn option(field: &str, mount: &mut wire::Mount) -> Result<(), MountTextError> {
             let mode = u32::from_str_radix(text, 8).map_err(|_| MountTextError::Mode(text.to_owned()))?;
             mount.tmpfs_mode = Some(mode);
         }
+        "tmpfs-opt" => mount.tmpfs_options.extend(needed()?.split(',').map(str::to_owned)),
         name if name.starts_with("bind-") => bind(name, value, mount.bind.get_or_insert_default())?,
         name if name.starts_with("volume-") => volume(name, value, mount.volume.get_or_insert_default())?,
         _ => return Err(MountTextError::Unknown(key.to_owned())),
@@ -156,6 +157,8 @@ mod tests {
         assert_eq!((volume.kind(), volume.read_only), (Kind::Volume, false));
         let tmpfs = parse("type=tmpfs,destination=/t,tmpfs-size=64m,tmpfs-mode=0700").unwrap();
         assert_eq!((tmpfs.tmpfs_size_bytes, tmpfs.tmpfs_mode), (Some(64 << 20), Some(0o700)));
+        let tmpfs = parse("type=tmpfs,dst=/t,tmpfs-opt=uid=5,\"tmpfs-opt=exec,nodev\"").unwrap();
+        assert_eq!(tmpfs.tmpfs_options, ["exec", "uid=5"]);
     }
 
     #[test]
@@ -201,6 +204,7 @@ mod tests {
             ("type=nfs,dst=/b", "use bind, volume or tmpfs"),
             ("type=tmpfs,src=x,dst=/b", "`source` is not valid for a tmpfs mount"),
             ("src=v,dst=/b,tmpfs-size=1m", "`tmpfs-size` is not valid for a volume mount"),
+            ("src=v,dst=/b,tmpfs-opt=exec", "`tmpfs-opt` is not valid for a volume mount"),
             ("src=v,dst=/b,bind-propagation=shared", "`bind-...` is not valid for a volume mount"),
             ("type=bind,src=/a,dst=/b,volume-nocopy", "`volume-...` is not valid for a bind mount"),
             ("type=bind,src=/a,dst=/b,bind-propagation=up", "use rprivate, private, rslave"),

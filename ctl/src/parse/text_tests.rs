@@ -89,7 +89,7 @@ proptest! {
     #[test]
     fn any_mount_is_survived(text in near(&[
         "type=bind,source=/a,target=/b,readonly", "source=data,target=/data", "type=tmpfs,target=/t,tmpfs-size=64m,tmpfs-mode=1777",
-        "\"source=/a,b\",dst=/x,type=bind", "target=/only",
+        "\"source=/a,b\",dst=/x,type=bind", "target=/only", "type=tmpfs,dst=/t,tmpfs-opt=exec,tmpfs-opt=uid=5",
     ])) {
         survives(&text, mount::parse, |mount| line([
             Some(format!("type={}", match mount.kind() {
@@ -101,16 +101,13 @@ proptest! {
             Some("readonly".into()).filter(|_| mount.read_only),
             mount.tmpfs_size_bytes.map(|size| format!("tmpfs-size={size}")),
             mount.tmpfs_mode.map(|mode| format!("tmpfs-mode={mode:o}")),
+            given("tmpfs-opt", mount.tmpfs_options.join(",")),
         ]))?;
     }
 
     #[test]
-    fn any_folder_in_memory_is_survived(text in near(&["/run:rw,noexec,size=65536k,mode=700", "/tmp", "/x:ro,size=1.5g"])) {
-        survives(&text, tmpfs::parse, |mount| format!("{}:{}", mount.target, line([
-            Some("ro".into()).filter(|_| mount.read_only),
-            mount.tmpfs_size_bytes.map(|size| format!("size={size}")),
-            mount.tmpfs_mode.map(|mode| format!("mode={mode:o}")),
-        ])))?;
+    fn any_folder_in_memory_is_survived(text in near(&["/run:rw,noexec,size=65536k,mode=700", "/tmp", "/x:ro,size=1.5g", "/x:exec,uid=5,size=9%"])) {
+        survives(&text, tmpfs::parse, |mount| format!("{}:{}", mount.target, tmpfs::options(mount)))?;
     }
 
     #[test]

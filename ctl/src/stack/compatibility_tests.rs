@@ -39,6 +39,7 @@ fn lenient_forms_equal_their_strict_forms() {
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
         ("ports: ['9000-9005:90']", "ports: ['9000:90']", 1),
         ("hostname: a_b", "", 1),
+        ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
         ("entrypoint: [''], command: ls", "entrypoint: [ls]", 0),
@@ -47,6 +48,18 @@ fn lenient_forms_equal_their_strict_forms() {
     ] {
         let (spec, warned) = service(lenient);
         assert_eq!((spec, warned.len()), (service(strict).0, warnings), "{lenient}: {warned:?}");
+    }
+}
+
+#[test]
+fn tmpfs_options_are_kept_in_both_syntaxes() {
+    for keys in [
+        "tmpfs: '/run:rw,uid=1000,size=1k,exec'",
+        "volumes: [{type: tmpfs, target: /run, tmpfs: {size: 1k, x-options: [exec, uid=1000]}}]",
+    ] {
+        let (spec, warnings) = service(keys);
+        let options = crate::parse::tmpfs::options(&container(spec).mounts[0]);
+        assert_eq!((options.as_str(), warnings), ("size=1024,exec,uid=1000", vec![]), "{keys}");
     }
 }
 

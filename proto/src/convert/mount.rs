@@ -5,7 +5,7 @@ use super::{
     mount_options,
 };
 use crate::{
-    model::{Mount, MountKind, Problems, mount::MountError},
+    model::{Mount, MountKind, Problems, TmpfsMountOptions, mount::MountError},
     wire,
 };
 use std::collections::BTreeSet;
@@ -30,10 +30,11 @@ impl From<&Mount> for wire::Mount {
                 volume: mount_options::volume(options),
                 ..wire
             },
-            MountKind::Tmpfs { size_bytes, mode } => wire::Mount {
+            MountKind::Tmpfs { size_bytes, mode, options } => wire::Mount {
                 kind: Kind::Tmpfs.into(),
                 tmpfs_size_bytes: *size_bytes,
                 tmpfs_mode: *mode,
+ tmpfs_options: options.as_slice().to_vec(),
                 ..wire
             },
         }
@@ -57,7 +58,10 @@ impl TryFrom<wire::Mount> for Mount {
                 let options = mount_options::read_volume(mount.volume.unwrap_or_default())?;
                 MountKind::Volume { name: Some(mount.source).filter(|name| !name.is_empty()), options }
             }
-            Kind::Tmpfs => MountKind::Tmpfs { size_bytes: mount.tmpfs_size_bytes, mode: mount.tmpfs_mode },
+            Kind::Tmpfs => {
+ let options = TmpfsMountOptions::parse(mount.tmpfs_options.iter().map(String::as_str))?;
+ MountKind::Tmpfs { size_bytes: mount.tmpfs_size_bytes, mode: mount.tmpfs_mode, options }
+}
         };
         Mount { target: mount.target, read_only: mount.read_only, kind }.check()
     }
@@ -75,6 +79,7 @@ fn refuse_foreign(mount: &wire::Mount, kind: wire::mount::Kind) -> Result<(), Mo
         ("source", kind == Kind::Tmpfs && !mount.source.is_empty()),
         ("tmpfs-size", kind != Kind::Tmpfs && mount.tmpfs_size_bytes.is_some()),
         ("tmpfs-mode", kind != Kind::Tmpfs && mount.tmpfs_mode.is_some()),
+        ("tmpfs-opt", kind != Kind::Tmpfs && !mount.tmpfs_options.is_empty()),
         ("bind-...", kind != Kind::Bind && mount.bind.is_some()),
         ("volume-...", !matches!(kind, Kind::Volume | Kind::Unspecified) && mount.volume.is_some()),
     ];

@@ -66,6 +66,7 @@ pub mod taint;
 pub mod task;
 pub mod task_state;
 pub mod template;
+pub mod tmpfs_options;
 pub mod time;
 pub mod ulimit;
 pub mod user;
@@ -109,6 +110,7 @@ pub use min_available::{MinAvailable, MinAvailableError};
 pub use mount::{Mount, MountKind};
 pub use mount_options::{BindOptions, Propagation, Recursion, VolumeDevice, VolumeOptions, VolumePlugin};
 pub use name::Name;
+pub use tmpfs_options::{TmpfsMountOptions, TmpfsOptionError};
 pub use network::{
     BLOCK_SIZE, EndpointMode, EndpointState, EndpointsUpdate, IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS,
     Network, NetworkAddress, NetworkAttachment, NetworkEndpoint, NetworkInfo, NetworkPeer, NetworkService,

@@ -3,6 +3,7 @@
 use super::{
     mount_options::{BindOptions, MountOptionError, SHARED_LABEL, VolumeOptions},
     template::{Template, TemplateError},
+    tmpfs_options::{TmpfsMountOptions, TmpfsOptionError},
 };
 use serde::{Deserialize, Serialize};
 
@@ -42,6 +43,9 @@ pub enum MountKind {
         size_bytes: Option<u64>,
         /// Permission bits of its root, 1777 by default.
         mode: Option<u32>,
+        /// Other mount options; needs feature level 8.
+        #[serde(default, skip_serializing_if = "TmpfsMountOptions::is_empty")]
+        options: TmpfsMountOptions,
     },
 }
 
@@ -70,6 +74,9 @@ pub enum MountError {
     /// Options that can't be carried out.
     #[error(transparent)]
     Options(#[from] MountOptionError),
+    /// An invalid tmpfs option.
+    #[error(transparent)]
+    Tmpfs(#[from] TmpfsOptionError),
     /// An option of another kind of mount.
     #[error("option `{option}` is not valid for a {kind} mount")]
     Option {

@@ -130,6 +130,6 @@ fn mount_kind() -> impl Strategy<Value = MountKind> {
             .prop_map(|(name, options)| MountKind::Volume { name: Some(name), options }),
         Just(MountKind::Volume { name: None, options: VolumeOptions::default() }),
         (option::of(any::<u64>()), option::of(0..=0o7777u32))
-            .prop_map(|(size_bytes, mode)| MountKind::Tmpfs { size_bytes, mode }),
+            .prop_map(|(size_bytes, mode)| MountKind::Tmpfs { size_bytes, mode, options: Default::default() }),
     ]
 }

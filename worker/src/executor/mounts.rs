@@ -85,8 +85,8 @@ pub(super) fn resolve(
                     Err(folder) => ResolvedSource::Path(folder),
                 }
             }
-            MountKind::Tmpfs { size_bytes, mode } => {
-                ResolvedSource::Tmpfs { size_bytes: *size_bytes, mode: *mode }
+            MountKind::Tmpfs { size_bytes, mode, options } => {
+                ResolvedSource::Tmpfs { size_bytes: *size_bytes, mode: *mode, options: options.clone() }
             }
         };
         let (target, read_only) = (mount.target.clone(), mount.read_only);

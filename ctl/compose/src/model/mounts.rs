@@ -1,7 +1,10 @@
 //! `volumes` and `tmpfs` of a service.
 
 use crate::{fields::Fields, place::At};
-use proto::tmpfs::TmpfsOptions;
+use proto::{
+ model::{TmpfsMountOptions, TmpfsOptionError},
+ tmpfs::{TmpfsOptions, mount_options},
+};
 
 /// What is seen at a path of the container.
 #[derive(Debug, Clone, PartialEq)]
@@ -46,25 +49,31 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
     for text in service.texts("tmpfs").into_iter().filter(|text| !text.is_empty()) {
         let (target, options) = text.split_once(':').unwrap_or((&text, ""));
         let read = service.report.take(&text.place, &text.path, TmpfsOptions::read(options));
-        let Some(TmpfsOptions { size, mode, read_only, others }) = read else { continue };
-        for other in others {
-            service.report.warn(
-                &text.place,
-                &text.path,
-                format!("ignored: tmpfs option {other} is not supported"),
-            );
-        }
+        let Some(TmpfsOptions { size, mode, read_only, .. }) = read else { continue };
+        let options = mount_options(options).filter_map(|option| tmpfs_option(service, text.with(option.to_owned())));
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),
             source: None,
             target: text.with(target.to_owned()),
             read_only,
-            tmpfs_size: size.map(|size| text.with(size.to_owned())),
+            tmpfs_size: size.filter(|size| !size.ends_with('%')).map(|size| text.with(size.to_owned())),
             tmpfs_mode: mode.map(|mode| text.with(mode)),
-            options: Vec::new(),
+            options: options.collect(),
         });
     }
     mounts
+}
+
+/// Converts a tmpfs option to a field of `--mount`. An unsupported option is a warning, and a malformed one an error.
+fn tmpfs_option(fields: &Fields, option: At<String>) -> Option<(&'static str, At<String>)> {
+    match TmpfsMountOptions::parse([option.as_str()]) {
+        Ok(_) => return Some(("tmpfs-opt", option)),
+        Err(error @ TmpfsOptionError::Unsupported(_)) => {
+            fields.report.warn(&option.place, &option.path, format!("ignored: {error}"));
+        }
+        Err(error) => fields.report.error(&option.place, &option.path, error),
+    }
+    None
 }
 
 fn mount(fields: Fields) -> Option<Mount> {
@@ -100,12 +109,13 @@ fn mount(fields: Fields) -> Option<Mount> {
     let (source, target) = (fields.text("source"), fields.text("target"));
     let read_only = fields.truth("read_only").is_some_and(|read_only| read_only.value);
     let (mut tmpfs_size, mut tmpfs_mode) = (None, None);
+    let mut options = Vec::new();
     if let Some(tmpfs) = fields.fields("tmpfs") {
         tmpfs_size = tmpfs.text_or_number("size");
         tmpfs_mode = tmpfs.count("mode");
+        options.extend(tmpfs.texts("x-options").into_iter().filter_map(|option| tmpfs_option(&tmpfs, option)));
         tmpfs.finish();
     }
-    let mut options = Vec::new();
     if let Some(bind) = fields.fields("bind") {
         let made = bind.truth("create_host_path").filter(|made| made.value);
         options.extend(made.map(|made| ("bind-create-src", made.with("true".to_owned()))));

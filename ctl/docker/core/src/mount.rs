@@ -67,11 +67,16 @@ struct TmpfsOptions {
     size_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     mode: Option<u32>,
+    /// Each is `[FLAG]` or `[NAME, VALUE]`.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    options: Vec<Vec<String>>,
 }
 
 impl From<wire::Mount> for Mount {
     fn from(mount: wire::Mount) -> Self {
         let (size_bytes, mode) = (mount.tmpfs_size_bytes, mount.tmpfs_mode);
+ let split = |option: &String| option.splitn(2, '=').map(str::to_owned).collect();
+ let options: Vec<Vec<String>> = mount.tmpfs_options.iter().map(split).collect();
         Mount {
             r#type: words::mount(mount.kind()).into(),
             source: mount.source,
@@ -79,8 +84,8 @@ impl From<wire::Mount> for Mount {
             read_only: mount.read_only,
             bind_options: mount.bind.map(Into::into),
             volume_options: mount.volume.map(Into::into),
-            tmpfs_options: (size_bytes.is_some() || mode.is_some())
-                .then_some(TmpfsOptions { size_bytes, mode }),
+            tmpfs_options: (size_bytes.is_some() || mode.is_some() || !options.is_empty())
+                .then_some(TmpfsOptions { size_bytes, mode, options }),
         }
     }
 }
@@ -111,5 +116,19 @@ impl From<wire::mount::VolumeOptions> for VolumeOptions {
                 options: told,
             }),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::json;
+
+    #[test]
+    fn tmpfs_options_are_read_and_written_as_lists() {
+        let sent = json!({ "Type": "tmpfs", "Target": "/run", "TmpfsOptions": { "Options": [["exec"], ["uid", "5"]] } });
+        let mount = serde_json::from_value::<Mount>(sent.clone()).unwrap().into_wire(&mut Default::default());
+        assert_eq!(mount.tmpfs_options, ["exec", "uid=5"]);
+        assert_eq!(serde_json::to_value(Mount::from(mount)).unwrap(), sent);
     }
 }

@@ -26,10 +26,6 @@ const UNSUPPORTED: &[(&str, &str)] = &[
         "TaskTemplate/ContainerSpec/Configs/*/Runtime",
         "configs can only be mounted as files: specify a file name",
     ),
-    (
-        "TaskTemplate/ContainerSpec/Mounts/*/TmpfsOptions/Options",
-        "only the size and mode tmpfs options are supported",
-    ),
 ];
 
 /// Words that must be these if they are given.

@@ -88,8 +88,8 @@ pub struct ContainerLists {
     /// bind-recursive=enabled|disabled|writable|readonly and bind-create-src. Volumes accept volume-nocopy,
     /// volume-subpath=PATH, volume-label=KEY=VALUE, and either volume-opt=type=..., volume-opt=device=... and
     /// volume-opt=o=... as in mount(8), or volume-driver=PLUGIN with the plugin's own volume-opt=NAME=VALUE.
-    /// Tmpfs mounts accept tmpfs-size=SIZE and tmpfs-mode=MODE. Enclose a field that contains a comma in
-    /// double quotes.
+    /// Tmpfs mounts accept tmpfs-size=SIZE, tmpfs-mode=MODE and tmpfs-opt=OPTION, such as tmpfs-opt=exec or
+    /// tmpfs-opt=uid=1000. Enclose a field that contains a comma in double quotes.
     #[arg(long = "mount", value_name = "MOUNT")]
     pub mounts: Vec<String>,
     /// Security options.

@@ -226,6 +226,7 @@ fn mount_options(mount: &Mount) -> String {
             options.extend(sorted.iter().map(|(name, value)| (option, format!("{name}={value}"))));
         }
     }
+    options.extend(mount.tmpfs_options.iter().map(|option| ("tmpfs-opt", option.clone())));
     let given = options.iter().filter(|(_, value)| !value.is_empty());
     given.map(|(option, value)| format!("  {option}:\t{}\n", escaped(value))).collect()
 }

@@ -112,6 +112,8 @@ fn reaching_mount(mount: &Mount) -> Option<String> {
                 })
             }
         },
+        // `exec`, `suid` and `dev` allow nothing that the container's root file system does not: the device cgroup and
+        // the capability bounding set still apply.
         MountKind::Tmpfs { .. } => None,
     }
 }

@@ -138,6 +138,8 @@ pub enum ResolvedSource {
         size_bytes: Option<u64>,
         /// Permission bits of its root; `None` is 1777.
         mode: Option<u32>,
+        /// Other mount options.
+        options: proto::model::TmpfsMountOptions,
     },
 }
 

@@ -144,10 +144,11 @@ fn task_mount(mount: &ResolvedMount) -> Mount {
             bind_with(&mount.target, path, options.collect())
         }
         ResolvedSource::Described { path, options } => bind_with(&mount.target, path, options.clone()),
-        ResolvedSource::Tmpfs { size_bytes, mode } => {
+        ResolvedSource::Tmpfs { size_bytes, mode, options } => {
             let mode = format!("mode={:o}", mode.unwrap_or(0o1777));
             let size = size_bytes.map(|bytes| format!("size={bytes}"));
-            let mut options = vec!["nosuid", "noexec", "nodev", &mode];
+            let mut options: Vec<&str> = options.with_defaults().collect();
+ options.push(&mode);
             options.extend(size.as_deref());
             if mount.read_only {
                 options.push("ro");
@@ -186,6 +187,14 @@ mod tests {
 
     fn targets(mounts: &[Mount]) -> Vec<&str> {
         mounts.iter().filter_map(|mount| mount.destination().to_str()).collect()
+    }
+
+    #[test]
+    fn tmpfs_options_replace_the_restrictions_that_they_lift() {
+        let options = proto::model::TmpfsMountOptions::parse(["uid=1000", "exec"]).unwrap();
+        let source = ResolvedSource::Tmpfs { size_bytes: Some(4096), mode: None, options };
+        let made = task_mount(&ResolvedMount { target: "/run".into(), read_only: false, source });
+        assert_eq!(made.options().as_ref().unwrap().join(","), "nosuid,nodev,exec,uid=1000,mode=1777,size=4096");
     }
 
     #[test]

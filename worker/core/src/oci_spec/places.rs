@@ -61,7 +61,7 @@ mod tests {
             propagation: Propagation::default(),
             recursion: Recursion::Enabled,
         };
-        let memory = ResolvedSource::Tmpfs { size_bytes: None, mode: None };
+        let memory = ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() };
         for source in [&ResolvedSource::Path("/a".into()), &bind, &memory] {
             for target in [
                 "/dev/null",

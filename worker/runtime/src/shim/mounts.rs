@@ -27,6 +27,7 @@ use std::{
 };
 
 pub(super) mod of_runtimes;
+pub(super) mod tmpfs_owner;
 
 /// What the runtime makes for each container.
 const SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
@@ -124,19 +125,25 @@ pub(super) fn show(mount: &Mount, owner: Owner) -> io::Result<OwnedFd> {
     Ok(shown)
 }
 
-/// Makes one of memory that is attached nowhere yet.
+/// Creates a detached tmpfs. It belongs to `owner` unless the options have a `uid` or `gid`, which are IDs of the node.
 pub(super) fn memory(options: &[String], owner: Owner) -> rustix::io::Result<OwnedFd> {
     let made = fsopen("tmpfs", FsOpenFlags::FSOPEN_CLOEXEC)?;
     fsconfig_set_string(&made, "source", "tmpfs")?;
-    for (key, value) in options.iter().filter_map(|option| option.split_once('=')) {
-        fsconfig_set_string(&made, key, value)?;
-    }
     if let Some((user, group)) = owner {
         fsconfig_set_string(&made, "uid", user.to_string())?;
         fsconfig_set_string(&made, "gid", group.to_string())?;
     }
+    for (key, value) in options.iter().filter_map(|option| option.split_once('=')) {
+        fsconfig_set_string(&made, key, value)?;
+    }
     fsconfig_create(&made)?;
-    fsmount(&made, FsMountFlags::FSMOUNT_CLOEXEC, MountAttrFlags::empty())
+    let atime = options.iter().filter_map(|option| match option.as_str() {
+        "noatime" => Some(MountAttrFlags::MOUNT_ATTR_NOATIME),
+        "nodiratime" => Some(MountAttrFlags::MOUNT_ATTR_NODIRATIME),
+        "strictatime" => Some(MountAttrFlags::MOUNT_ATTR_STRICTATIME),
+        _ => None,
+    });
+    fsmount(&made, FsMountFlags::FSMOUNT_CLOEXEC, atime.collect())
 }
 
 fn attach(shown: &OwnedFd, root: &Rootfs, way: &Path, owner: Owner) -> nix::Result<()> {

@@ -50,7 +50,10 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
     }
     of_runtimes::suit_the_kernel(systems)?;
     match config.runtime {
-        None => mounts::put(&rootfs, &config.mounts, systems, owner),
+        None => {
+ let own = mounts::tmpfs_owner::remapped(&config.mounts, config.users.as_ref())?;
+ mounts::put(&rootfs, &own, systems, owner)
+}
         // It makes all mounts by itself.
         Some(_) => of_runtimes::lead_nowhere_else(&rootfs, systems),
     }

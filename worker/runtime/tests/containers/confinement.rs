@@ -125,7 +125,7 @@ fn the_daemons_program_can_not_be_written_through_the_shim() {
 fn a_read_only_root_can_not_be_written_but_its_mounts_can() {
     let mut request = Request::script("touch /x 2>&1; touch /dev/shm/x /run/x && echo made");
     request.container.read_only = true;
-    let source = ResolvedSource::Tmpfs { size_bytes: Some(1 << 20), mode: None };
+    let source = ResolvedSource::Tmpfs { size_bytes: Some(1 << 20), mode: None, options: Default::default() };
     request.mounts = vec![ResolvedMount { target: "/run".into(), read_only: false, source }];
     let (_, text) = Node::new().run(&request);
     assert_eq!(text, "touch: /x: Read-only file system\nmade");

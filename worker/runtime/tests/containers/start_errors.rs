@@ -71,7 +71,7 @@ fn a_working_directory_that_is_none_is_named_and_a_missing_one_is_made() {
 fn a_working_directory_missing_in_a_mount_is_named() {
     let mut request = Request::command(&["pwd"]);
     request.container.workdir = Some("/data/sub".into());
-    let source = ResolvedSource::Tmpfs { size_bytes: None, mode: None };
+    let source = ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() };
     request.mounts = vec![ResolvedMount { target: "/data".into(), read_only: false, source }];
     let said = refusal(request);
     assert!(said.starts_with("cannot enter working directory `/data/sub`"), "{said}");

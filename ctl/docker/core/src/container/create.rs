@@ -508,7 +508,7 @@ mod tests {
         assert_eq!(confinement.security_opts, ["systempaths=unconfined"]);
         assert_eq!(confinement.mac_address, "02:42:ac:11:00:02");
         let host = json!({
-            "StorageOpt": { "size": "1g" }, "OomKillDisable": true, "MaskedPaths": ["/proc/keys"], "Tmpfs": { "/x": "exec" }
+            "StorageOpt": { "size": "1g" }, "OomKillDisable": true, "MaskedPaths": ["/proc/keys"], "Tmpfs": { "/x": "rbind" }
         });
         let problems = read(json!({ "Image": "x", "HostConfig": host })).unwrap_err();
         let fields: Vec<_> = problems.0.iter().map(|problem| problem.field.as_str()).collect();

@@ -3,6 +3,7 @@
 use crate::{
     container::{Ulimit, capabilities, parts::port_name, setting, ulimit},
     io_limits::IoLimits,
+    options::tmpfs,
     task_template::log_options,
     words,
 };
@@ -32,6 +33,8 @@ pub struct HostConfig {
     ulimits: Vec<Ulimit>,
     oom_score_adj: i32,
     shm_size: u64,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    tmpfs: BTreeMap<String, String>,
     cap_add: Vec<String>,
     cap_drop: Vec<String>,
     group_add: Vec<String>,
@@ -94,6 +97,7 @@ impl HostConfig {
         let container = task.container.unwrap_or_default();
         let confinement = container.confinement.unwrap_or_default();
         let dns = container.dns.unwrap_or_default();
+        let tmpfs_mounts = container.mounts.iter().filter(|mount| mount.kind() == wire::mount::Kind::Tmpfs);
         HostConfig {
             network_mode: "default",
             log_config: LogConfig::from(&task.log.unwrap_or_default()),
@@ -115,6 +119,7 @@ impl HostConfig {
             ulimits: container.ulimits.iter().filter_map(|text| text.parse().ok()).map(ulimit).collect(),
             oom_score_adj: container.oom_score_adj,
             shm_size: confinement.shm_size_bytes.unwrap_or(SHM_SIZE),
+ tmpfs: tmpfs_mounts.map(|mount| (mount.target.clone(), tmpfs::options(mount))).collect(),
             cap_add: capabilities(&container.cap_add),
             cap_drop: capabilities(&container.cap_drop),
             group_add: container.groups,

@@ -76,7 +76,7 @@ fn what_holds_no_data_of_its_own_goes_anywhere() {
     let device = VolumeDevice { kind: "nfs".into(), source: ":/data".into(), options: String::new() };
     let free = [
         MountKind::Volume { name: None, options: VolumeOptions::default() },
-        MountKind::Tmpfs { size_bytes: None, mode: None },
+        MountKind::Tmpfs { size_bytes: None, mode: None, options: Default::default() },
         volume("nas", VolumeOptions { device: Some(device), ..VolumeOptions::default() }),
         volume("scratch-{{.Task.ID}}", VolumeOptions::default()),
         volume("cache", labelled("true")),
