@@ -68,7 +68,7 @@ pub async fn by(client: &Client, name: &str) -> Result<ResolvedTarget, CliError>
 /// The container that was run on this node by itself and has exactly this name, if no service has it. The managers know nothing
 /// of it, and would take the name for the beginning of another one's id.
 pub async fn called_so_here(client: &Client, name: &str) -> Option<Task> {
-    // Tasks of services have a dot in their names.
+    // Managers cannot mistake these for an ID prefix, so they are asked first.
     if name.contains('.') || name.parse::<TaskId>().is_ok() {
         return None;
     }

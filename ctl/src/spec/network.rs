@@ -152,11 +152,11 @@ mod tests {
     fn every_problem_is_said_at_once() {
         let problems = created(
             "--subnet 10.5.0.0/24,10.6.0.1/24 --gateway 10.7.0.1 --gateway first --ip-range 10.5.0.0/16 \
-             -d macvlan --scope local --ipv4=false -o encrypted -o mtu=big -o mtu=60 --label =x front_",
+             -d macvlan --scope local --ipv4=false -o encrypted -o mtu=big -o mtu=60 --label =x front.",
         )
         .unwrap_err();
         let expected = "\
-NETWORK: `front_` is not a valid name: use letters, digits, `-` and `_`, beginning and ending with a letter or digit, at most 63 characters
+NETWORK: `front.` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 63 characters
 --scope: `macvlan` networks span all nodes: omit --scope, or use the bridge driver for a node-local network
 --ipv4: IPv4 cannot be disabled: add --ipv6 for a dual-stack network
 --gateway: invalid address `first`: expected an IP address such as 10.0.9.1 or fd00:9::1

@@ -38,7 +38,6 @@ fn lenient_forms_equal_their_strict_forms() {
         ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
         ("ports: ['9000-9005:90']", "ports: ['9000:90']", 1),
-        ("hostname: a_b", "", 1),
         ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
@@ -60,6 +59,22 @@ fn tmpfs_options_are_kept_in_both_syntaxes() {
         let (spec, warnings) = service(keys);
         let options = crate::parse::tmpfs::options(&container(spec).mounts[0]);
         assert_eq!((options.as_str(), warnings), ("size=1024,exec,uid=1000", vec![]), "{keys}");
+    }
+}
+
+#[test]
+fn every_kind_of_key_can_have_dots_and_outer_punctuation() {
+    for key in ["shop.api", "_api", "api_", "-api-", "php7.4", ".base"] {
+        let text = format!(
+            "services: {{'{key}': {{image: x, hostname: my_host, networks: ['{key}'], volumes: [{{type: volume, \
+             source: '{key}', target: /v}}], configs: ['{key}']}}}}\n\
+             networks: {{'{key}': {{}}}}\nvolumes: {{'{key}': {{}}}}\nconfigs: {{'{key}': {{content: x}}}}"
+        );
+        let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &text)]);
+        assert_eq!((errors, warnings), (vec![], vec![]), "{key}");
+        let (name, own) = (format!("shop_{key}"), container(first(&spec)));
+        let names = [&first(&spec).name, &spec.networks[0].name, &spec.payloads[0].name, &own.mounts[0].source];
+        assert_eq!((names, own.hostname.as_str()), ([&name; 4], "my_host"));
     }
 }
 

@@ -69,8 +69,9 @@ impl Networks {
         if OWN.contains(&name.as_str()) {
             return Connected { at: key.clone(), option: name };
         }
-        let aliases: BTreeSet<&str> =
-            aliases.iter().map(|alias| alias.value.as_str()).chain([service]).collect();
+        // A key such as `.base` is no DNS name. The service still has its full name.
+        let service = Some(service).filter(|key| !key.starts_with('.'));
+        let aliases: BTreeSet<&str> = aliases.iter().map(|alias| alias.value.as_str()).chain(service).collect();
         let mut fields = vec![format!("name={name}")];
         fields.extend(aliases.into_iter().map(|alias| format!("alias={alias}")));
         let option = fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",");

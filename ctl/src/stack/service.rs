@@ -42,7 +42,6 @@ pub fn service_spec(
     devices::set(&service.deploy.reservations.devices, &mut options, report);
     rules::set(&service.deploy.placement, stack, project, &mut options);
     container(service, &mut options);
-    hostname(service, &mut options, report);
     options.set_own("--label", format!("{IMAGE}={}", image.value));
     options.set_own("--label", format!("{NAMESPACE}={stack}"));
     options.set_own("--container-label", format!("{NAMESPACE}={stack}"));
@@ -71,16 +70,6 @@ pub fn service_spec(
         report.warn(&at.place, &at.path, "ignored: clearing the image's entrypoint requires a command");
     }
     Some(spec)
-}
-
-/// Sets the hostname. Docker allows underscores in it, but a service's hostname must conform to RFC 1123.
-fn hostname(service: &Service, options: &mut Options, report: &Report) {
-    match &service.hostname {
-        Some(name) if name.contains('_') && !name.contains("{{") => {
-            report.warn(&name.place, &name.path, "ignored: a hostname cannot contain `_`; use `-` instead");
-        }
-        name => options.set_text("--hostname", name.as_ref()),
-    }
 }
 
 /// Drops a zero duration, which selects the default in a health check.
@@ -123,6 +112,7 @@ fn container(service: &Service, options: &mut Options) {
     for (key, value) in &service.labels {
         options.set("--container-label", format!("{key}={}", value.value), value);
     }
+    options.set_text("--hostname", service.hostname.as_ref());
     options.set_text("--user", service.user.as_ref());
     options.set_text("--workdir", service.working_dir.as_ref());
     options.set_each("--group", &service.group_add);

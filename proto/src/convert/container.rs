@@ -171,13 +171,13 @@ fn hostname(hostname: String, problems: &mut Problems) -> Option<String> {
         (1..=HOSTNAME_LABEL_CHARS_MAX).contains(&label.len())
             && !label.starts_with('-')
             && !label.ends_with('-')
-            && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-')
+            && label.chars().all(|c| c.is_ascii_alphanumeric() || c == '-' || c == '_')
     };
     if sample.len() > HOSTNAME_CHARS_MAX || !sample.split('.').all(is_label) {
         problems.add(
             "--hostname",
             format!(
-                "`{}` is not a valid hostname (RFC 1123): use letters, digits and `-`, with `.` between labels, at most {HOSTNAME_CHARS_MAX} characters",
+                "`{}` is not a valid hostname: use letters, digits, `_` and inner `-`, with `.` between labels, at most {HOSTNAME_CHARS_MAX} characters",
                 shown(&hostname)
             ),
         );
@@ -219,7 +219,7 @@ mod tests {
     fn a_host_name_may_be_different_for_each_task() {
         let hostname = |text: &str| wire::ContainerSpec { hostname: text.into(), ..Default::default() };
         assert_eq!(problems_of(hostname("{{.Node.Hostname}}-{{.Task.Slot}}")), "");
-        assert!(problems_of(hostname("{{.Node.Hostname}}_")).contains("is not a valid hostname"));
+        assert!(problems_of(hostname("{{.Node.Hostname}}-")).contains("is not a valid hostname"));
     }
 
     #[test]
@@ -240,8 +240,8 @@ mod tests {
                 "--group: `a b` is not a group",
             ),
             (
-                wire::ContainerSpec { hostname: text("a_b"), ..Default::default() },
-                "--hostname: `a_b` is not a valid hostname",
+                wire::ContainerSpec { hostname: text("a+b"), ..Default::default() },
+                "--hostname: `a+b` is not a valid hostname",
             ),
             (
                 wire::ContainerSpec { hosts: vec![text("db")], ..Default::default() },

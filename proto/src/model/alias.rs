@@ -1,13 +1,13 @@
 //! Further names of a service or task in a network.
 
-use super::{Name, name::NAME_CHARS_MAX};
+use super::name::{NAME_CHARS_MAX, is_extended_label, is_label};
 use serde::{Deserialize, Serialize};
 use std::{fmt, str::FromStr};
 
 /// The longest one, in characters: the length of a name in the DNS as people write it (RFC 1035, 2.3.4).
 pub const ALIAS_CHARS_MAX: usize = 253;
 
-/// One or several [names](Name) with dots in between, as in the DNS: `www`, `static.example.com`.
+/// A DNS name of one or more labels: `www`, `static.example.com`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
 pub struct Alias(String);
@@ -16,7 +16,7 @@ pub struct Alias(String);
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
     "`{0}` is not a valid alias: use names such as www or static.example.com, each part of letters, digits, `-` and `_`, \
-     beginning and ending with a letter or digit, at most {NAME_CHARS_MAX} characters, and {ALIAS_CHARS_MAX} in all"
+     at most {NAME_CHARS_MAX} characters, and {ALIAS_CHARS_MAX} in all"
 )]
 pub struct AliasTextError(String);
 
@@ -30,13 +30,18 @@ impl Alias {
     pub fn has_dots(&self) -> bool {
         self.0.contains('.')
     }
+
+    /// Whether versions before feature level 8 reject the alias: a label begins or ends with `-` or `_`.
+    pub fn is_extended(&self) -> bool {
+        self.0.split('.').any(is_extended_label)
+    }
 }
 
 impl TryFrom<String> for Alias {
     type Error = AliasTextError;
 
     fn try_from(text: String) -> Result<Self, AliasTextError> {
-        let good = text.len() <= ALIAS_CHARS_MAX && text.split('.').all(|part| part.parse::<Name>().is_ok());
+        let good = text.len() <= ALIAS_CHARS_MAX && text.split('.').all(is_label);
         if good { Ok(Alias(text)) } else { Err(AliasTextError(text.chars().take(80).collect())) }
     }
 }
@@ -69,12 +74,12 @@ mod tests {
     fn aliases_are_as_long_as_the_dns_lets_them() {
         let label = "x".repeat(63);
         let longest = format!("{label}.{label}.{label}.{}", "x".repeat(61));
-        for good in ["www", "static.example.com", "a_b.c-d.1", &longest] {
+        for good in ["www", "static.example.com", "a_b.c-d.1", "_a.b-", &longest] {
             assert!(good.parse::<Alias>().is_ok(), "{good}");
         }
         let too_long = format!("{longest}x");
         let long_label = format!("{label}x.com");
-        for bad in ["", ".", "a.", ".a", "a..b", "a b.c", "-a.b", "*.b", &long_label, &too_long] {
+        for bad in ["", ".", "a.", ".a", "a..b", "a b.c", "*.b", &long_label, &too_long] {
             assert!(bad.parse::<Alias>().is_err(), "{bad}");
         }
     }

@@ -2,17 +2,26 @@
 
 use super::Session;
 use crate::{args::service::LeaveDataArgs, error::CliError};
-use proto::wire::LeaveDataRequest;
+use proto::wire::{GetServiceRequest, LeaveDataRequest};
 
 /// Lets tasks start elsewhere whose data is on a node that they can't return to.
 pub async fn run(session: &Session, args: LeaveDataArgs) -> Result<(), CliError> {
-    let (service, slot) = split(&args.target);
+    let mut control = session.client().await?.control();
+    let (mut service, mut slot) = split(&args.target);
+    // A service's own name can end with a dot and a number.
+    if slot.is_some() {
+        match control.get_service(GetServiceRequest { service: args.target.clone() }).await {
+            Ok(_) => (service, slot) = (&args.target, None),
+            Err(status) if status.code() == tonic::Code::NotFound => {}
+            Err(status) => return Err(CliError::cluster(status)),
+        }
+    }
     let request = LeaveDataRequest { service: service.to_owned(), slot };
-    session.client().await?.control().leave_data(request).await.map_err(CliError::cluster)?;
+    control.leave_data(request).await.map_err(CliError::cluster)?;
     Ok(session.printer.line(&args.target)?)
 }
 
-/// A service, and the slot behind a dot, if there is one. Names have no dots.
+/// Splits `SERVICE[.SLOT]`.
 fn split(target: &str) -> (&str, Option<u32>) {
     let parts = target.rsplit_once('.').and_then(|(service, slot)| Some((service, Some(slot.parse().ok()?))));
     parts.unwrap_or((target, None))

@@ -67,8 +67,12 @@ pub(super) fn check(state: &State, name: &Name, attachments: &[NetworkAttachment
     for attachment in attachments {
         let Some(network) = state.network(attachment.network) else { continue };
         check_aliases(state, network, name, &attachment.aliases)?;
+        // A name with dots can collide with task names and `SERVICE.NETWORK`, as an alias can.
+        check_aliases(state, network, name, &dotted(name).into_iter().collect())?;
         let is_name = |alias: &Alias| is_name_of(name, alias, network);
-        let has_alias = |service: &&Arc<Service>| aliases_in(service, network.id).any(is_name);
+        let has_alias = |service: &&Arc<Service>| {
+            aliases_in(service, network.id).any(is_name) || dotted(&service.spec.name).as_ref().is_some_and(is_name)
+        };
         let by_service = services(state, network).filter(|other| other.spec.name != *name).find(has_alias);
         let by_task = || {
             let mut tasks = connected(state, network.id);
@@ -134,16 +138,20 @@ pub(super) fn check_container(
     Ok(())
 }
 
-/// An alias without the name of its network, with which every name of the network is found as well.
+/// Returns a name that has dots as an alias.
+fn dotted(name: &Name) -> Option<Alias> {
+    Some(name.as_str()).filter(|name| name.contains('.'))?.parse().ok()
+}
+
+/// Strips the suffix `.NETWORK`, with which every name in the network also resolves.
 fn within<'a>(alias: &'a Alias, network: &Network) -> &'a str {
-    match alias.as_str().rsplit_once('.') {
-        Some((rest, last)) if last.eq_ignore_ascii_case(network.spec.name.as_str()) => rest,
-        Some(_) | None => alias.as_str(),
-    }
+    let (alias, network) = (alias.as_str(), network.spec.name.as_str());
+    let (rest, last) = alias.split_at(alias.len().saturating_sub(network.len()));
+    rest.strip_suffix('.').filter(|_| last.eq_ignore_ascii_case(network)).unwrap_or(alias)
 }
 
 fn is_name_of(service: &Name, alias: &Alias, network: &Network) -> bool {
-    within(alias, network).eq_ignore_ascii_case(service.as_str())
+    [alias.as_str(), within(alias, network)].iter().any(|name| name.eq_ignore_ascii_case(service.as_str()))
 }
 
 /// Which form of names that tasks have by themselves this one has.
@@ -240,5 +248,17 @@ mod tests {
         harness.update(web, |spec| spec.task.attachments = vec![attachment(front, "www.front")]);
         let refused = said(&harness, "www", attachment(front, "x"));
         assert!(refused.starts_with("name `www` conflicts with an alias of service `web`"), "{refused}");
+    }
+
+    #[test]
+    fn names_with_dots_cannot_shadow_other_names() {
+        let mut harness = TestHarness::new();
+        let network = harness.add_network(network_spec("front.net"));
+        harness.create(service("web").network(network));
+        harness.create(service("db.front.net").network(network));
+        let attachments = [NetworkAttachment { network, aliases: BTreeSet::new() }];
+        let is_free = |name: &str| check(&harness.state, &name.parse().unwrap(), &attachments).is_ok();
+        assert_eq!(["shop.api", "php7.4", "web.net"].map(is_free), [true; 3]);
+        assert_eq!(["web.front.net", "db", "tasks.web", "1.web"].map(is_free), [false; 4]);
     }
 }

@@ -6,7 +6,7 @@ use std::{fmt, str::FromStr};
 /// The longest name in characters, as in docker.
 const CHARS_MAX: usize = 64;
 
-/// A name of a secret or config: letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit, at most
+/// A name of a secret or config: letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most
 /// 64 characters.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(try_from = "String", into = "String")]
@@ -15,7 +15,7 @@ pub struct PayloadName(String);
 /// Says why a text is no such name.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "`{0}` is not a valid name: use letters, digits, `-`, `_` and `.`, beginning and ending with a letter or digit, at most {CHARS_MAX} characters"
+    "`{0}` is not a valid name: use letters, digits, `-`, `_` and `.`, beginning with a letter or digit, at most {CHARS_MAX} characters"
 )]
 pub struct PayloadNameError(String);
 
@@ -24,16 +24,19 @@ impl PayloadName {
     pub fn as_str(&self) -> &str {
         &self.0
     }
+
+    /// Whether versions before feature level 8 reject the name: it does not end with a letter or digit.
+    pub fn is_extended(&self) -> bool {
+        self.0.ends_with(['-', '_', '.'])
+    }
 }
 
 impl TryFrom<String> for PayloadName {
     type Error = PayloadNameError;
 
     fn try_from(text: String) -> Result<Self, PayloadNameError> {
-        let outer = |c: Option<char>| c.is_some_and(|c| c.is_ascii_alphanumeric());
         let good = text.len() <= CHARS_MAX
-            && outer(text.chars().next())
-            && outer(text.chars().next_back())
+            && text.starts_with(|c: char| c.is_ascii_alphanumeric())
             && text.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.'));
         match good {
             true => Ok(PayloadName(text)),
@@ -68,10 +71,10 @@ mod tests {
 
     #[test]
     fn names_are_those_of_docker() {
-        for good in ["a", "db_password", "site.conf", "A-1.b_c", &"x".repeat(64)] {
+        for good in ["a", "db_password", "site.conf", "key_", "A-1.b_c", &"x".repeat(64)] {
             assert!(good.parse::<PayloadName>().is_ok(), "{good}");
         }
-        for bad in ["", ".conf", "conf.", "-a", "a b", "a/b", "é", &"x".repeat(65)] {
+        for bad in ["", ".conf", "-a", "a b", "a/b", "é", &"x".repeat(65)] {
             assert!(bad.parse::<PayloadName>().is_err(), "{bad}");
         }
     }
