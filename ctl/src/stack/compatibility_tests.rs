@@ -43,7 +43,6 @@ fn lenient_forms_equal_their_strict_forms() {
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
         ("entrypoint: [''], command: ls", "entrypoint: [ls]", 0),
         ("entrypoint: null, command: ls", "command: ls", 0),
-        ("entrypoint: []", "", 1),
     ] {
         let (spec, warned) = service(lenient);
         assert_eq!((spec, warned.len()), (service(strict).0, warnings), "{lenient}: {warned:?}");
@@ -76,6 +75,12 @@ fn every_kind_of_key_can_have_dots_and_outer_punctuation() {
         let names = [&first(&spec).name, &spec.networks[0].name, &spec.payloads[0].name, &own.mounts[0].source];
         assert_eq!((names, own.hostname.as_str()), ([&name; 4], "my_host"));
     }
+}
+
+#[test]
+fn an_empty_entrypoint_without_a_command_runs_the_images_command() {
+    let (spec, warnings) = service("entrypoint: []");
+    assert_eq!((container(spec).entrypoint, warnings), (vec![String::new()], vec![]));
 }
 
 #[test]

@@ -64,10 +64,8 @@ pub fn service_spec(
         let container = spec.task.get_or_insert_default().container.get_or_insert_default();
         container.health.get_or_insert_default().kind = Some(Kind::Exec(Exec { args }));
     }
-    if let Some(at) = &service.empty_entrypoint
-        && entrypoint::leave_out(spec.task.get_or_insert_default().container.get_or_insert_default()).is_err()
-    {
-        report.warn(&at.place, &at.path, "ignored: clearing the image's entrypoint requires a command");
+    if service.clears_entrypoint {
+        entrypoint::clear(spec.task.get_or_insert_default().container.get_or_insert_default());
     }
     Some(spec)
 }

@@ -18,7 +18,8 @@ pub const OOM_SCORES: RangeInclusive<i32> = -1000..=1000;
 pub struct ContainerSpec {
     /// The image, as the user named it; resolved on the node.
     pub image: String,
-    /// Replaces the image's entrypoint, and its command with it, if not empty.
+    /// Replaces the image's entrypoint, and its command with it, if not empty. A single empty string removes the
+    /// entrypoint and keeps the command.
     pub entrypoint: Vec<String>,
     /// Replaces the image's command if not empty.
     pub args: Vec<String>,

@@ -22,8 +22,8 @@ pub struct Service {
     pub platform: Option<At<String>>,
     /// Replaces the image's entrypoint.
     pub entrypoint: Vec<At<String>>,
-    /// Set if `entrypoint` is present but empty, which clears the image's entrypoint.
-    pub empty_entrypoint: Option<At<()>>,
+    /// Whether `entrypoint` is present but empty, which clears the image's entrypoint.
+    pub clears_entrypoint: bool,
     /// Replaces the image's command.
     pub command: Vec<At<String>>,
     /// Variables.
@@ -177,17 +177,12 @@ impl Service {
         if matches!(&entrypoint[..], [only] if only.is_empty()) {
             entrypoint.clear();
         }
-        let empty_entrypoint = fields.get("entrypoint").filter(|_| entrypoint.is_empty());
-        let empty_entrypoint = empty_entrypoint.map(|node| At {
-            value: (),
-            place: node.place.clone(),
-            path: fields.at("entrypoint"),
-        });
+        let clears_entrypoint = fields.get("entrypoint").is_some() && entrypoint.is_empty();
         let service = Service {
             image: fields.text("image"),
             platform: fields.text("platform"),
             entrypoint,
-            empty_entrypoint,
+            clears_entrypoint,
             command: command(&fields, "command"),
             environment: fields.pairs("environment"),
             labels: fields.pairs("labels"),

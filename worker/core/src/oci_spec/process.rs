@@ -107,8 +107,10 @@ fn rlimit(limit: &Ulimit) -> Option<PosixRlimit> {
 }
 
 fn args(container: &ContainerSpec, image: &ImageConfig) -> Result<Vec<String>, SpecError> {
-    // A new entrypoint makes the image's command, meant for the old one, void.
-    let args = if !container.entrypoint.is_empty() {
+    let args = if container.entrypoint == [""] {
+        if container.args.is_empty() { image.cmd.clone() } else { container.args.clone() }
+    } else if !container.entrypoint.is_empty() {
+        // The image's command holds arguments for the image's own entrypoint.
         [&container.entrypoint[..], &container.args[..]].concat()
     } else if !container.args.is_empty() {
         [&image.entrypoint[..], &container.args[..]].concat()
@@ -207,6 +209,8 @@ mod tests {
         assert_eq!(args_of(&[], &["check"]), ["/entry", "check"]);
         assert_eq!(args_of(&["/mine"], &[]), ["/mine"]);
         assert_eq!(args_of(&["/mine"], &["check"]), ["/mine", "check"]);
+        assert_eq!(args_of(&[""], &[]), ["serve"]);
+        assert_eq!(args_of(&[""], &["check"]), ["check"]);
     }
 
     #[test]

@@ -39,7 +39,7 @@ struct Body {
     user: String,
     env: Vec<String>,
     cmd: OneOrMany,
-    entrypoint: OneOrMany,
+    entrypoint: Option<OneOrMany>,
     image: String,
     tty: bool,
     open_stdin: bool,
@@ -237,6 +237,7 @@ fn refuse_missing(host: &HostConfig, problems: &mut Problems) {
 }
 
 fn spec(body: Body, problems: &mut Problems) -> ServiceSpec {
+    let has_entrypoint = body.entrypoint.is_some();
     let host = body.host_config;
     let binds = host.binds.iter().map(|text| bind::parse(text));
     let mut mounts: Vec<wire::Mount> = problems.take_all("HostConfig.Binds", binds);
@@ -277,7 +278,7 @@ fn spec(body: Body, problems: &mut Problems) -> ServiceSpec {
     let health = body.healthcheck.and_then(|check| problems.take("Healthcheck", check.into_wire()).flatten());
     let mut container = wire::ContainerSpec {
         image: body.image,
-        entrypoint: body.entrypoint.into(),
+        entrypoint: body.entrypoint.unwrap_or_default().into(),
         args: body.cmd.into(),
         env: body.env,
         labels: body.labels.into_iter().collect(),
@@ -305,7 +306,9 @@ fn spec(body: Body, problems: &mut Problems) -> ServiceSpec {
     // What docker's client makes of `--entrypoint ""`.
     if container.entrypoint == [""] {
         problems.take("Entrypoint", entrypoint::leave_out(&mut container));
-    }
+    } else if has_entrypoint && container.entrypoint.is_empty() {
+ entrypoint::clear(&mut container);
+ }
     let network = match host.network_mode.as_str() {
         "host" => TaskNetwork::Host,
         "none" => TaskNetwork::None,
@@ -472,6 +475,8 @@ mod tests {
         };
         assert_eq!(made(&["sh", "-c"]), Ok(("sh -c".to_owned(), 0)));
         assert!(made(&[]).unwrap_err().to_string().starts_with("Entrypoint: "));
+        let cleared = read(json!({ "Image": "x", "Entrypoint": [] })).unwrap();
+        assert_eq!(cleared.spec.task.unwrap().container.unwrap().entrypoint, [""]);
     }
 
     #[test]

@@ -8,6 +8,13 @@ use std::mem;
 #[error("clearing the entrypoint also clears the image's command: specify a command after the image")]
 pub struct NothingToRun;
 
+/// Removes the image's entrypoint but not its command, as an empty list does in Compose files and the Docker API.
+pub fn clear(container: &mut ContainerSpec) {
+    if leave_out(container).is_err() {
+        container.entrypoint = vec![String::new()];
+    }
+}
+
 /// Has a container run what was written behind the image, and nothing before it.
 pub fn leave_out(container: &mut ContainerSpec) -> Result<(), NothingToRun> {
     if container.args.is_empty() {
