@@ -16,6 +16,7 @@ mod metric_login;
 mod needs;
 pub mod network;
 pub mod node;
+pub mod node_support;
 pub mod payload;
 pub mod person;
 mod policy;

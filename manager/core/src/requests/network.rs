@@ -1,5 +1,6 @@
 //! Creating and removing networks.
 
+use super::node_support::{self, NeedsUpgrade};
 use crate::{
     ipam::{self, IpamError},
     networks,
@@ -10,6 +11,9 @@ use proto::model::{AttachedContainer, Network, NetworkId, NetworkSpec, ParentLin
 /// Says why a network can't be made or removed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum NetworkError {
+    /// Part of the cluster runs a version that does not support the request.
+    #[error(transparent)]
+    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Another network has the name.
     #[error("name `{0}` is already in use by another network: choose another one")]
     NameTaken(String),
@@ -119,6 +123,7 @@ pub fn create(
     {
         return Err(NetworkError::ParentTaken { parent: parent.clone(), name: other.spec.name.to_string() });
     }
+    node_support::check_names(state, [&spec.name], [])?;
     let network = ipam::new_network(state, id, spec, now)?;
     let expect = vec![Expect { object: ObjectId::Network(id), version: 0 }];
     Ok(Transaction { expect, changes: vec![Change::PutNetwork(Box::new(network))] })

@@ -1,5 +1,6 @@
 //! Adding and removing people.
 
+use super::node_support::{self, NeedsUpgrade};
 use crate::state::{State, Transaction};
 use proto::model::{Cluster, PersonId, Timestamp, User};
 
@@ -9,6 +10,9 @@ pub const PEOPLE_MAX: usize = 1_000;
 /// Says why a person can't be added or removed.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum PersonError {
+    /// Part of the cluster runs a version that does not support the request.
+    #[error(transparent)]
+    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Someone has the name.
     #[error("user `{0}` already exists: choose another name, or remove that user first")]
     NameTaken(String),
@@ -32,6 +36,7 @@ pub fn add(state: &State, person: User, now: Timestamp) -> Result<Transaction, P
     if cluster.people.len() >= PEOPLE_MAX {
         return Err(PersonError::TooMany);
     }
+    node_support::check_names(state, person.stacks.iter().chain([&person.name]), [])?;
     let mut changed = Cluster::clone(cluster);
     changed.people.insert(person.id, person);
     Ok(Transaction::of_cluster(changed, now))

@@ -4,6 +4,7 @@ use super::{
     aliases::{self, AliasError},
     autoscale,
     needs::{self, Leaving},
+    node_support::{self, NeedsUpgrade},
     policy::{self, NotAllowed},
     ports,
     reservations::{self, BeyondLimit},
@@ -27,6 +28,9 @@ use std::mem::discriminant;
 /// Says why a service can't be made or changed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ServiceError {
+    /// Part of the cluster runs a version that does not support the request.
+    #[error(transparent)]
+    NeedsUpgrade(#[from] NeedsUpgrade),
     /// Another service has the name.
     #[error("name `{0}` is already in use by another service: choose another one, or update that service")]
     NameTaken(String),
@@ -231,6 +235,7 @@ pub fn create(
     let spec = autoscale::settled(state, None, spec)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
+    node_support::check_service(state, None, &spec)?;
     policy::check(state, None, &spec)?;
     check_ingress(state, &spec)?;
     needs::check(state, None, &spec)?;
@@ -276,6 +281,7 @@ pub(super) fn update_to(
     volume_passwords::keep(&service.spec, &mut spec);
     check_budget(&spec)?;
     reservations::check(Some(&service.spec), &spec)?;
+    node_support::check_service(state, Some(&service.spec), &spec)?;
     policy::check(state, Some(service), &spec)?;
     if spec.ports != service.spec.ports {
         check_ingress(state, &spec)?;

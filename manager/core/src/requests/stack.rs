@@ -1,7 +1,7 @@
 //! Making and removing stacks: everything of one in one change, or nothing.
 
 use super::{
-    network,
+    network, node_support,
     service::{self, ServiceError},
     stack_kept, stack_payloads,
 };
@@ -125,6 +125,9 @@ pub fn apply(
         problems.add("STACK", format!("stack `{}` is being removed: try again in a moment", stack.spec.name));
         return Err(problems);
     }
+    if known.is_none() {
+ problems.take("STACK", node_support::check_names(state, [&spec.name], []));
+ }
     let mut work = Work {
         scratch: state.clone(),
         transaction: Transaction::default(),

@@ -1,0 +1,157 @@
+//! Rejects names and options that need feature level 8 on every node, not only on the managers.
+//!
+//! An older worker cannot parse a task or a network table that has an extended name or a hostname with `_`, fails a task
+//! that clears its entrypoint, and silently drops tmpfs options.
+
+use crate::state::State;
+use proto::model::{
+    Alias, MountKind, Name, ServiceSpec, Template,
+    affinity::{AffinityTo, TasksOf},
+};
+
+/// The feature level that added extended names, `_` in hostnames, cleared entrypoints and tmpfs options.
+pub const COMPOSE_PARITY_LEVEL: u32 = 8;
+
+/// A request uses a feature that part of the cluster does not support yet.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum NeedsUpgrade {
+    /// The cluster's feature level is too low.
+    #[error("{0} needs feature level {COMPOSE_PARITY_LEVEL}: upgrade all managers first")]
+    Managers(String),
+    /// A node runs an older version.
+    #[error("{feature} needs feature level {COMPOSE_PARITY_LEVEL} on every node: upgrade or remove node {node} first")]
+    Node {
+        /// The name or option.
+        feature: String,
+        /// The node's hostname.
+        node: String,
+    },
+}
+
+/// Rejects a feature, if there is one, unless all nodes support it. Nodes that are down count, because they can return.
+pub(super) fn require(state: &State, feature: Option<String>) -> Result<(), NeedsUpgrade> {
+    let Some(feature) = feature else { return Ok(()) };
+    if state.cluster().is_some_and(|cluster| cluster.feature_level < COMPOSE_PARITY_LEVEL) {
+        return Err(NeedsUpgrade::Managers(feature));
+    }
+    let mut nodes = state.nodes().filter_map(|node| node.description.as_ref());
+    match nodes.find(|node| node.feature_level < COMPOSE_PARITY_LEVEL) {
+        Some(node) => Err(NeedsUpgrade::Node { feature, node: node.hostname.clone() }),
+        None => Ok(()),
+    }
+}
+
+/// Checks names and aliases.
+pub(super) fn check_names<'a>(
+    state: &State,
+    names: impl IntoIterator<Item = &'a Name>,
+    aliases: impl IntoIterator<Item = &'a Alias>,
+) -> Result<(), NeedsUpgrade> {
+    require(state, extended(names, aliases).next())
+}
+
+/// Checks the features that a service's spec adds to its previous spec.
+pub(super) fn check_service(
+    state: &State,
+    previous: Option<&ServiceSpec>,
+    spec: &ServiceSpec,
+) -> Result<(), NeedsUpgrade> {
+    let used = previous.map(features).unwrap_or_default();
+    require(state, features(spec).into_iter().find(|feature| !used.contains(feature)))
+}
+
+fn extended<'a>(
+    names: impl IntoIterator<Item = &'a Name>,
+    aliases: impl IntoIterator<Item = &'a Alias>,
+) -> impl Iterator<Item = String> {
+    let names = names.into_iter().filter(|name| name.is_extended()).map(|name| format!("name `{name}`"));
+    names.chain(aliases.into_iter().filter(|alias| alias.is_extended()).map(|alias| format!("alias `{alias}`")))
+}
+
+fn features(spec: &ServiceSpec) -> Vec<String> {
+    let (container, rules) = (&spec.task.container, &spec.task.rules);
+    let peers = rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|affinity| match &affinity.to {
+        AffinityTo::Tasks(TasksOf::Service(name)) => Some(name),
+        AffinityTo::Tasks(TasksOf::Label(..)) | AffinityTo::Nodes(_) => None,
+    });
+    let aliases = spec.task.attachments.iter().flat_map(|attachment| &attachment.aliases);
+    let mut features: Vec<String> = extended(peers.chain([&spec.name]), aliases).collect();
+    let has_underscore = |hostname: &str| Template::sample(hostname).is_ok_and(|sample| sample.contains('_'));
+    if container.hostname.as_deref().is_some_and(has_underscore) {
+        features.push("a hostname with `_`".to_owned());
+    }
+    if container.entrypoint == [""] {
+        features.push("an empty entrypoint".to_owned());
+    }
+    for mount in &container.mounts {
+        if let MountKind::Tmpfs { options, .. } = &mount.kind {
+            features.extend(options.as_slice().iter().map(|option| format!("tmpfs option `{option}`")));
+        }
+    }
+    features
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::{
+        requests::{network, service::create},
+        testing::{TestHarness, network_spec, node, service, stack},
+    };
+    use proto::model::{Id, Mount, Timestamp, TmpfsMountOptions};
+
+    fn cluster(managers: u32, worker: u32) -> TestHarness {
+        let mut harness = TestHarness::new();
+        let id = harness.add(node(1));
+        harness.edit_node(id, |node| node.description.as_mut().unwrap().feature_level = worker);
+        harness.edit_cluster(|cluster| cluster.feature_level = managers);
+        harness
+    }
+
+    fn specs() -> Vec<ServiceSpec> {
+        let edits: [fn(&mut ServiceSpec); 5] = [
+            |spec| spec.name = "shop.api".parse().unwrap(),
+            |spec| spec.task.rules.affinities.push("service==db_".parse().unwrap()),
+            |spec| spec.task.container.hostname = Some("my_host".into()),
+            |spec| spec.task.container.entrypoint = vec![String::new()],
+            |spec| {
+                let options = TmpfsMountOptions::parse(["exec"]).unwrap();
+                let kind = MountKind::Tmpfs { size_bytes: None, mode: None, options };
+                spec.task.container.mounts.push(Mount { target: "/run".into(), read_only: false, kind });
+            },
+        ];
+        let edited = |edit: fn(&mut ServiceSpec)| {
+            let mut spec = service("web").build();
+            edit(&mut spec);
+            spec
+        };
+        edits.map(edited).into()
+    }
+
+    #[test]
+    fn new_names_and_options_wait_for_every_node() {
+        for (managers, worker, expected) in
+            [(7, 8, Some("upgrade all managers first")), (8, 7, Some("upgrade or remove node")), (8, 8, None)]
+        {
+            let mut harness = cluster(managers, worker);
+            let (state, now) = (&harness.state, Timestamp(1));
+            let service_error = |spec| create(state, Id::from_bits(9), spec, now).err().map(|it| it.to_string());
+            let mut errors: Vec<_> = specs().into_iter().map(service_error).collect();
+            assert_eq!(service_error(service("web").build()), None);
+            let created = network::create(state, Id::from_bits(9), network_spec("a.b"), now);
+            errors.push(created.err().map(|error| error.to_string()));
+            errors.push(harness.deploy(stack("a.b"), false).err().map(|error| error.to_string()));
+            for error in errors {
+                assert_eq!(error.is_some(), expected.is_some(), "{error:?}");
+                assert!(error.unwrap_or_default().contains(expected.unwrap_or_default()));
+            }
+        }
+    }
+
+    #[test]
+    fn a_service_keeps_its_features_when_an_older_node_joins() {
+        for spec in specs() {
+            assert_eq!(check_service(&cluster(8, 7).state, Some(&spec), &spec), Ok(()));
+        }
+    }
+}
