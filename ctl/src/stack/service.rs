@@ -15,10 +15,10 @@ use compose::{
         Volume,
     },
 };
-use proto::wire::{
+use proto::{model::network::NETWORKS_MAX, wire::{
     self,
     probe::{Exec, Kind},
-};
+}};
 
 /// The label that has the image as the file names it.
 const IMAGE: &str = "com.docker.stack.image";
@@ -50,6 +50,11 @@ pub fn service_spec(
     }
     for port in &service.ports {
         options.set("--publish", port_text(port, report), &port.at);
+    }
+    if let Some(extra) = service.networks.get(NETWORKS_MAX) {
+        let message = format!("a service can have at most {NETWORKS_MAX} networks: remove some");
+        report.error(&extra.network.place, &extra.network.path, message);
+        return None;
     }
     for Connected { at, option } in networks.of(service) {
         options.set("--network", option, &at);

@@ -2,7 +2,7 @@
 
 use super::{bounds, container, generic_resource, io_limits, log, placement_rules, resources, restart};
 use crate::{
-    model::{Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec},
+    model::{Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec, network::NETWORKS_MAX},
     wire,
 };
 
@@ -98,7 +98,9 @@ impl From<&NetworkAttachment> for wire::NetworkAttachment {
 
 /// Reads the networks of a service, which the managers have found by name before.
 fn attachments(wires: Vec<wire::NetworkAttachment>, problems: &mut Problems) -> Vec<NetworkAttachment> {
-    bounds::count("--network", wires.len(), problems);
+    if wires.len() > NETWORKS_MAX {
+ problems.add("--network", format!("specified {} times: the limit is {NETWORKS_MAX}", wires.len()));
+ }
     let mut attachments: Vec<NetworkAttachment> = Vec::new();
     for wire in wires {
         let aliases = problems.take_all("--network", wire.aliases.into_iter().map(Alias::try_from));
@@ -128,5 +130,18 @@ mod tests {
         task_spec(wire, &mut problems);
         let options: Vec<&str> = problems.0.iter().map(|problem| problem.field.as_str()).collect();
         assert_eq!(options, ["--constraint", "--constraint", "--placement-pref", "--network"]);
+    }
+
+    #[test]
+    fn a_spec_has_no_more_networks_than_a_container_can_join() {
+        let problems_of = |count: u128| {
+            let id = |bits| crate::model::NetworkId::from_bits(bits).to_string();
+            let wires = (1..=count).map(|bits| wire::NetworkAttachment { network: id(bits), ..Default::default() });
+            let mut problems = Problems::default();
+            attachments(wires.collect(), &mut problems);
+            problems.to_string()
+        };
+        assert_eq!(problems_of(255), "");
+        assert_eq!(problems_of(256), "--network: specified 256 times: the limit is 255");
     }
 }

@@ -16,6 +16,9 @@ use std::{
     ops::RangeInclusive,
 };
 
+/// The maximum number of networks of one container: interfaces are numbered up to 255, and `eth0` can be taken.
+pub const NETWORKS_MAX: usize = 255;
+
 /// How many numbers a block has. Block `n` holds the numbers from `n * BLOCK_SIZE` on.
 pub const BLOCK_SIZE: u32 = 16;
 /// The range of VXLAN network identifiers that are given out; 24 bits (RFC 7348, 5).

@@ -6,7 +6,7 @@ use crate::{
     network::{dns_servers::Client, networks::NetworkFault},
 };
 use futures::future::try_join_all;
-use proto::model::{NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork};
+use proto::model::{network::NETWORKS_MAX, NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork};
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use worker_core::tables::Tables;
 use worker_dns::ResolverError;
@@ -14,9 +14,6 @@ use worker_network::{
     Access, Attachment, Container, Interface, Mac, MacvlanError, NetworkError, OverlayError,
 };
 use worker_runtime::Running;
-
-/// In how many networks a container can be: interfaces are numbered up to 255, and `eth0` may be taken.
-const NETWORKS_MAX: usize = 255;
 
 /// How a container is connected.
 pub(super) struct Connection {
