@@ -44,8 +44,10 @@ impl<'a> TmpfsOptions<'a> {
 /// Returns the options that belong in [`TmpfsMountOptions`](crate::model::TmpfsMountOptions): all except `ro`, `rw`, the
 /// mode and a size in bytes.
 pub fn mount_options(text: &str) -> impl Iterator<Item = &str> {
-    let percentage = text.rsplit(',').find(|option| option.starts_with("size=")).filter(|size| size.ends_with('%'));
-    let is_other = |option: &&str| !matches!(option.split('=').next(), Some("" | "size" | "mode" | "ro" | "rw"));
+    let percentage =
+        text.rsplit(',').find(|option| option.starts_with("size=")).filter(|size| size.ends_with('%'));
+    let is_other =
+        |option: &&str| !matches!(option.split('=').next(), Some("" | "size" | "mode" | "ro" | "rw"));
     text.split(',').filter(is_other).chain(percentage)
 }
 

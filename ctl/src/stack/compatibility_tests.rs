@@ -72,7 +72,8 @@ fn every_kind_of_key_can_have_dots_and_outer_punctuation() {
         let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &text)]);
         assert_eq!((errors, warnings), (vec![], vec![]), "{key}");
         let (name, own) = (format!("shop_{key}"), container(first(&spec)));
-        let names = [&first(&spec).name, &spec.networks[0].name, &spec.payloads[0].name, &own.mounts[0].source];
+        let names =
+            [&first(&spec).name, &spec.networks[0].name, &spec.payloads[0].name, &own.mounts[0].source];
         assert_eq!((names, own.hostname.as_str()), ([&name; 4], "my_host"));
     }
 }

@@ -71,7 +71,8 @@ impl Networks {
         }
         // A key such as `.base` is no DNS name. The service still has its full name.
         let service = Some(service).filter(|key| !key.starts_with('.'));
-        let aliases: BTreeSet<&str> = aliases.iter().map(|alias| alias.value.as_str()).chain(service).collect();
+        let aliases: BTreeSet<&str> =
+            aliases.iter().map(|alias| alias.value.as_str()).chain(service).collect();
         let mut fields = vec![format!("name={name}")];
         fields.extend(aliases.into_iter().map(|alias| format!("alias={alias}")));
         let option = fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",");

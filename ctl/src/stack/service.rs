@@ -15,10 +15,13 @@ use compose::{
         Volume,
     },
 };
-use proto::{model::network::NETWORKS_MAX, wire::{
-    self,
-    probe::{Exec, Kind},
-}};
+use proto::{
+    model::network::NETWORKS_MAX,
+    wire::{
+        self,
+        probe::{Exec, Kind},
+    },
+};
 
 /// The label that has the image as the file names it.
 const IMAGE: &str = "com.docker.stack.image";

@@ -99,9 +99,10 @@ pub fn of_payload(error: PayloadError) -> Status {
     match error {
         PayloadError::NameTaken { .. } => Status::already_exists(error.to_string()),
         PayloadError::OutOfSequence { .. } => Status::aborted(error.to_string()),
-        PayloadError::InUse { .. } | PayloadError::Fixed { .. } | PayloadError::NeedsUpgrade(_) | PayloadError::NoCluster => {
-            Status::failed_precondition(error.to_string())
-        }
+        PayloadError::InUse { .. }
+        | PayloadError::Fixed { .. }
+        | PayloadError::NeedsUpgrade(_)
+        | PayloadError::NoCluster => Status::failed_precondition(error.to_string()),
     }
 }
 
@@ -125,7 +126,9 @@ pub fn of_person(error: PersonError) -> Status {
     match error {
         PersonError::NameTaken(_) => Status::already_exists(error.to_string()),
         PersonError::NotFound(_) => Status::not_found(error.to_string()),
-        PersonError::TooMany | PersonError::NeedsUpgrade(_) | PersonError::NoCluster => Status::failed_precondition(error.to_string()),
+        PersonError::TooMany | PersonError::NeedsUpgrade(_) | PersonError::NoCluster => {
+            Status::failed_precondition(error.to_string())
+        }
     }
 }
 

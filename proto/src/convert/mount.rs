@@ -34,7 +34,7 @@ impl From<&Mount> for wire::Mount {
                 kind: Kind::Tmpfs.into(),
                 tmpfs_size_bytes: *size_bytes,
                 tmpfs_mode: *mode,
- tmpfs_options: options.as_slice().to_vec(),
+                tmpfs_options: options.as_slice().to_vec(),
                 ..wire
             },
         }
@@ -59,9 +59,9 @@ impl TryFrom<wire::Mount> for Mount {
                 MountKind::Volume { name: Some(mount.source).filter(|name| !name.is_empty()), options }
             }
             Kind::Tmpfs => {
- let options = TmpfsMountOptions::parse(mount.tmpfs_options.iter().map(String::as_str))?;
- MountKind::Tmpfs { size_bytes: mount.tmpfs_size_bytes, mode: mount.tmpfs_mode, options }
-}
+                let options = TmpfsMountOptions::parse(mount.tmpfs_options.iter().map(String::as_str))?;
+                MountKind::Tmpfs { size_bytes: mount.tmpfs_size_bytes, mode: mount.tmpfs_mode, options }
+            }
         };
         Mount { target: mount.target, read_only: mount.read_only, kind }.check()
     }

@@ -289,7 +289,11 @@ mod tests {
         let mount = crate::model::Mount {
             target: "/run/secrets/./c".into(),
             read_only: false,
-            kind: crate::model::MountKind::Tmpfs { size_bytes: None, mode: None, options: Default::default() },
+            kind: crate::model::MountKind::Tmpfs {
+                size_bytes: None,
+                mode: None,
+                options: Default::default(),
+            },
         };
         let container = ContainerSpec {
             mounts: vec![mount],

@@ -63,20 +63,37 @@ pub fn check_stack_size(request: &wire::ApplyStackRequest) -> Result<(), Problem
     let mut problems = Problems::default();
     let bytes = request.encoded_len();
     if bytes > REQUEST_BYTES_MAX {
-        let payloads = request.spec.iter().flat_map(|spec| &spec.payloads);
-        let largest = payloads.zip(&request.contents).max_by_key(|(_, content)| content.data.len());
-        let largest = largest.map_or_else(String::new, |(spec, content)| {
-            format!("; the largest is {}, with {} KiB", spec.name, content.data.len() >> 10)
-        });
         let message = format!(
-            "the stack exceeds the limit of {} KiB per deployment: it has {} KiB including secrets and configs{largest}; \
-             create some of them separately with `shoal config create` and set external: true",
+            "the stack exceeds the limit of {} KiB per deployment: it has {} KiB including secrets and configs; {}",
             REQUEST_BYTES_MAX >> 10,
             bytes.div_ceil(1 << 10),
+            size_remedy(request, bytes - REQUEST_BYTES_MAX),
         );
         problems.add("STACK", message);
     }
     problems.finish(())
+}
+
+/// Suggests how to remove `excess` bytes. External secrets and configs only help if the rest of the stack fits.
+fn size_remedy(request: &wire::ApplyStackRequest, excess: usize) -> String {
+    let contents: usize = request.contents.iter().map(|content| content.data.len()).sum();
+    let payloads = request.spec.iter().flat_map(|spec| &spec.payloads).zip(&request.contents);
+    if let Some((spec, content)) = payloads.max_by_key(|(_, content)| content.data.len())
+        && contents >= excess
+    {
+        let kind = if spec.kind() == wire::PayloadKind::Config { "config" } else { "secret" };
+        return format!(
+            "the largest is {}, with {} KiB; create some of them separately with `shoal {kind} create` and set \
+             external: true",
+            spec.name,
+            content.data.len() >> 10,
+        );
+    }
+    let services = request.spec.iter().flat_map(|spec| &spec.services).filter_map(|one| one.spec.as_ref());
+    let largest = services.max_by_key(|spec| spec.encoded_len()).map_or_else(String::new, |spec| {
+        format!("the largest service is {}, with {} KiB; ", spec.name, spec.encoded_len() >> 10)
+    });
+    format!("{largest}split the stack, or shorten the services' environment, labels and commands")
 }
 
 #[cfg(test)]
@@ -150,5 +167,25 @@ mod tests {
         let expected = "STACK: the stack exceeds the limit of 4096 KiB per deployment: it has 4551 KiB including \
              secrets and configs; the largest is shop_c, with 950 KiB; create some";
         assert!(refused.starts_with(expected), "{refused}");
+    }
+
+    #[test]
+    fn the_remedy_for_an_oversized_stack_names_its_cause() {
+        let error = |secret_kib: usize, label_kib: usize| {
+            let labels = [("a".to_owned(), "x".repeat(label_kib << 10))].into();
+            let spec = Some(wire::ServiceSpec { name: "shop_web".into(), labels, ..Default::default() });
+            let request = wire::ApplyStackRequest {
+                spec: Some(wire::StackSpec {
+                    services: vec![wire::StackService { spec, ..Default::default() }],
+                    payloads: vec![payload(PayloadKind::Secret, "shop_key", "shop")],
+                    ..Default::default()
+                }),
+                contents: vec![wire::Content { data: vec![0; secret_kib << 10] }],
+                ..Default::default()
+            };
+            check_stack_size(&request).unwrap_err().to_string()
+        };
+        assert!(error(400, 4000).contains("`shoal secret create`"));
+        assert!(error(1, 4200).contains("the largest service is shop_web, with 4200 KiB; split the stack"));
     }
 }

@@ -99,8 +99,8 @@ impl From<&NetworkAttachment> for wire::NetworkAttachment {
 /// Reads the networks of a service, which the managers have found by name before.
 fn attachments(wires: Vec<wire::NetworkAttachment>, problems: &mut Problems) -> Vec<NetworkAttachment> {
     if wires.len() > NETWORKS_MAX {
- problems.add("--network", format!("specified {} times: the limit is {NETWORKS_MAX}", wires.len()));
- }
+        problems.add("--network", format!("specified {} times: the limit is {NETWORKS_MAX}", wires.len()));
+    }
     let mut attachments: Vec<NetworkAttachment> = Vec::new();
     for wire in wires {
         let aliases = problems.take_all("--network", wire.aliases.into_iter().map(Alias::try_from));
@@ -136,7 +136,8 @@ mod tests {
     fn a_spec_has_no_more_networks_than_a_container_can_join() {
         let problems_of = |count: u128| {
             let id = |bits| crate::model::NetworkId::from_bits(bits).to_string();
-            let wires = (1..=count).map(|bits| wire::NetworkAttachment { network: id(bits), ..Default::default() });
+            let wires =
+                (1..=count).map(|bits| wire::NetworkAttachment { network: id(bits), ..Default::default() });
             let mut problems = Problems::default();
             attachments(wires.collect(), &mut problems);
             problems.to_string()

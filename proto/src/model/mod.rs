@@ -66,8 +66,8 @@ pub mod taint;
 pub mod task;
 pub mod task_state;
 pub mod template;
-pub mod tmpfs_options;
 pub mod time;
+pub mod tmpfs_options;
 pub mod ulimit;
 pub mod user;
 
@@ -110,7 +110,6 @@ pub use min_available::{MinAvailable, MinAvailableError};
 pub use mount::{Mount, MountKind};
 pub use mount_options::{BindOptions, Propagation, Recursion, VolumeDevice, VolumeOptions, VolumePlugin};
 pub use name::Name;
-pub use tmpfs_options::{TmpfsMountOptions, TmpfsOptionError};
 pub use network::{
     BLOCK_SIZE, EndpointMode, EndpointState, EndpointsUpdate, IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS,
     Network, NetworkAddress, NetworkAttachment, NetworkEndpoint, NetworkInfo, NetworkPeer, NetworkService,
@@ -158,6 +157,7 @@ pub use task::{
 pub use task_state::TaskState;
 pub use template::{Template, TemplateField};
 pub use time::Timestamp;
+pub use tmpfs_options::{TmpfsMountOptions, TmpfsOptionError};
 pub use ulimit::Ulimit;
 pub use user::{TokenDigest, User, UserRole};
 

@@ -16,7 +16,17 @@ const FLAGS: [(&str, &str); 6] = [
 /// Flags that Docker accepts and that describe every tmpfs: it has no backing device and no peer mounts, and the kernel
 /// defaults to `relatime` even with `norelatime`.
 const IMPLIED: [&str; 11] = [
-    "defaults", "relatime", "norelatime", "sync", "async", "dirsync", "nomand", "private", "rprivate", "slave", "rslave",
+    "defaults",
+    "relatime",
+    "norelatime",
+    "sync",
+    "async",
+    "dirsync",
+    "nomand",
+    "private",
+    "rprivate",
+    "slave",
+    "rslave",
 ];
 
 const POLICIES: [&str; 5] = ["default", "local", "prefer", "bind", "interleave"];
@@ -98,7 +108,10 @@ fn canonical_value(option: &str, name: &str, value: &str) -> Result<String, Tmpf
         }
         "size" => {
             let percent = value.strip_suffix('%').and_then(|number| number.parse::<u16>().ok());
-            (percent.map(|percent| format!("{percent}%")), "a percentage of the node's memory, such as size=10%")
+            (
+                percent.map(|percent| format!("{percent}%")),
+                "a percentage of the node's memory, such as size=10%",
+            )
         }
         "mpol" => (is_policy(value).then(|| value.to_owned()), "a NUMA policy, such as mpol=interleave:0-3"),
         _ => return Err(TmpfsOptionError::Unsupported(shown())),
@@ -154,9 +167,17 @@ mod tests {
 
     #[test]
     fn invalid_options_are_named() {
-        for text in
-            ["bind", "exec=1", "uid", "uid=app", "gid=-1", "uid=4294967295", "nr_inodes=1x", "size=1m", "mpol=any"]
-        {
+        for text in [
+            "bind",
+            "exec=1",
+            "uid",
+            "uid=app",
+            "gid=-1",
+            "uid=4294967295",
+            "nr_inodes=1x",
+            "size=1m",
+            "mpol=any",
+        ] {
             assert!(canonical(text).unwrap_err().contains(&format!("`{text}`")), "{text}");
         }
     }

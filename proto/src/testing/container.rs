@@ -129,7 +129,8 @@ fn mount_kind() -> impl Strategy<Value = MountKind> {
         ("[a-z0-9][a-z0-9_.-]{0,10}", mount_options::volume())
             .prop_map(|(name, options)| MountKind::Volume { name: Some(name), options }),
         Just(MountKind::Volume { name: None, options: VolumeOptions::default() }),
-        (option::of(any::<u64>()), option::of(0..=0o7777u32))
-            .prop_map(|(size_bytes, mode)| MountKind::Tmpfs { size_bytes, mode, options: Default::default() }),
+        (option::of(any::<u64>()), option::of(0..=0o7777u32)).prop_map(|(size_bytes, mode)| {
+            MountKind::Tmpfs { size_bytes, mode, options: Default::default() }
+        }),
     ]
 }

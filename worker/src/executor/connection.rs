@@ -6,7 +6,10 @@ use crate::{
     network::{dns_servers::Client, networks::NetworkFault},
 };
 use futures::future::try_join_all;
-use proto::model::{network::NETWORKS_MAX, NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork};
+use proto::model::{
+    NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork,
+    network::NETWORKS_MAX,
+};
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use worker_core::tables::Tables;
 use worker_dns::ResolverError;

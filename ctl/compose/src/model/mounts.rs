@@ -2,8 +2,8 @@
 
 use crate::{fields::Fields, place::At};
 use proto::{
- model::{TmpfsMountOptions, TmpfsOptionError},
- tmpfs::{TmpfsOptions, mount_options},
+    model::{TmpfsMountOptions, TmpfsOptionError},
+    tmpfs::{TmpfsOptions, mount_options},
 };
 
 /// What is seen at a path of the container.
@@ -50,7 +50,8 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
         let (target, options) = text.split_once(':').unwrap_or((&text, ""));
         let read = service.report.take(&text.place, &text.path, TmpfsOptions::read(options));
         let Some(TmpfsOptions { size, mode, read_only, .. }) = read else { continue };
-        let options = mount_options(options).filter_map(|option| tmpfs_option(service, text.with(option.to_owned())));
+        let options =
+            mount_options(options).filter_map(|option| tmpfs_option(service, text.with(option.to_owned())));
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),
             source: None,
@@ -113,7 +114,8 @@ fn mount(fields: Fields) -> Option<Mount> {
     if let Some(tmpfs) = fields.fields("tmpfs") {
         tmpfs_size = tmpfs.text_or_number("size");
         tmpfs_mode = tmpfs.count("mode");
-        options.extend(tmpfs.texts("x-options").into_iter().filter_map(|option| tmpfs_option(&tmpfs, option)));
+        options
+            .extend(tmpfs.texts("x-options").into_iter().filter_map(|option| tmpfs_option(&tmpfs, option)));
         tmpfs.finish();
     }
     if let Some(bind) = fields.fields("bind") {

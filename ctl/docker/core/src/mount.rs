@@ -75,8 +75,8 @@ struct TmpfsOptions {
 impl From<wire::Mount> for Mount {
     fn from(mount: wire::Mount) -> Self {
         let (size_bytes, mode) = (mount.tmpfs_size_bytes, mount.tmpfs_mode);
- let split = |option: &String| option.splitn(2, '=').map(str::to_owned).collect();
- let options: Vec<Vec<String>> = mount.tmpfs_options.iter().map(split).collect();
+        let split = |option: &String| option.splitn(2, '=').map(str::to_owned).collect();
+        let options: Vec<Vec<String>> = mount.tmpfs_options.iter().map(split).collect();
         Mount {
             r#type: words::mount(mount.kind()).into(),
             source: mount.source,

@@ -71,7 +71,8 @@ pub(super) fn check(state: &State, name: &Name, attachments: &[NetworkAttachment
         check_aliases(state, network, name, &dotted(name).into_iter().collect())?;
         let is_name = |alias: &Alias| is_name_of(name, alias, network);
         let has_alias = |service: &&Arc<Service>| {
-            aliases_in(service, network.id).any(is_name) || dotted(&service.spec.name).as_ref().is_some_and(is_name)
+            aliases_in(service, network.id).any(is_name)
+                || dotted(&service.spec.name).as_ref().is_some_and(is_name)
         };
         let by_service = services(state, network).filter(|other| other.spec.name != *name).find(has_alias);
         let by_task = || {

@@ -117,8 +117,8 @@ pub fn attach(
     for wanted in wanted {
         let network = state.network(wanted.network).ok_or(AttachmentError::Gone("the network"))?;
         if wanted.number.is_none() || !network.containers.contains_key(&container) {
- node_support::check_names(state, [name], &wanted.aliases)?;
- }
+            node_support::check_names(state, [name], &wanted.aliases)?;
+        }
         let number = match network.containers.get(&container) {
             Some(known) if known.node != node.id => return Err(AttachmentError::OfOtherNode(container)),
             Some(known) => match wanted.number {

@@ -19,7 +19,9 @@ pub enum NeedsUpgrade {
     #[error("{0} needs feature level {COMPOSE_PARITY_LEVEL}: upgrade all managers first")]
     Managers(String),
     /// A node runs an older version.
-    #[error("{feature} needs feature level {COMPOSE_PARITY_LEVEL} on every node: upgrade or remove node {node} first")]
+    #[error(
+        "{feature} needs feature level {COMPOSE_PARITY_LEVEL} on every node: upgrade or remove node {node} first"
+    )]
     Node {
         /// The name or option.
         feature: String,
@@ -65,15 +67,18 @@ fn extended<'a>(
     aliases: impl IntoIterator<Item = &'a Alias>,
 ) -> impl Iterator<Item = String> {
     let names = names.into_iter().filter(|name| name.is_extended()).map(|name| format!("name `{name}`"));
-    names.chain(aliases.into_iter().filter(|alias| alias.is_extended()).map(|alias| format!("alias `{alias}`")))
+    names.chain(
+        aliases.into_iter().filter(|alias| alias.is_extended()).map(|alias| format!("alias `{alias}`")),
+    )
 }
 
 fn features(spec: &ServiceSpec) -> Vec<String> {
     let (container, rules) = (&spec.task.container, &spec.task.rules);
-    let peers = rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|affinity| match &affinity.to {
-        AffinityTo::Tasks(TasksOf::Service(name)) => Some(name),
-        AffinityTo::Tasks(TasksOf::Label(..)) | AffinityTo::Nodes(_) => None,
-    });
+    let peers =
+        rules.affinities.iter().chain(&rules.anti_affinities).filter_map(|affinity| match &affinity.to {
+            AffinityTo::Tasks(TasksOf::Service(name)) => Some(name),
+            AffinityTo::Tasks(TasksOf::Label(..)) | AffinityTo::Nodes(_) => None,
+        });
     let aliases = spec.task.attachments.iter().flat_map(|attachment| &attachment.aliases);
     let mut features: Vec<String> = extended(peers.chain([&spec.name]), aliases).collect();
     let has_underscore = |hostname: &str| Template::sample(hostname).is_ok_and(|sample| sample.contains('_'));
@@ -135,7 +140,8 @@ mod tests {
         {
             let mut harness = cluster(managers, worker);
             let (state, now) = (&harness.state, Timestamp(1));
-            let service_error = |spec| create(state, Id::from_bits(9), spec, now).err().map(|it| it.to_string());
+            let service_error =
+                |spec| create(state, Id::from_bits(9), spec, now).err().map(|it| it.to_string());
             let mut errors: Vec<_> = specs().into_iter().map(service_error).collect();
             assert_eq!(service_error(service("web").build()), None);
             let created = network::create(state, Id::from_bits(9), network_spec("a.b"), now);

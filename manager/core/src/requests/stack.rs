@@ -126,8 +126,8 @@ pub fn apply(
         return Err(problems);
     }
     if known.is_none() {
- problems.take("STACK", node_support::check_names(state, [&spec.name], []));
- }
+        problems.take("STACK", node_support::check_names(state, [&spec.name], []));
+    }
     let mut work = Work {
         scratch: state.clone(),
         transaction: Transaction::default(),

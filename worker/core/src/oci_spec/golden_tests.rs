@@ -138,7 +138,11 @@ fn everything_a_user_can_ask_for_is_in_the_spec() {
         ResolvedMount {
             target: "/run/cache".into(),
             read_only: false,
-            source: ResolvedSource::Tmpfs { size_bytes: Some(1 << 20), mode: Some(0o700), options: Default::default() },
+            source: ResolvedSource::Tmpfs {
+                size_bytes: Some(1 << 20),
+                mode: Some(0o700),
+                options: Default::default(),
+            },
         },
     ];
     all.network = NetworkNamespace::Path("/run/netns/t1".into());

@@ -148,7 +148,7 @@ fn task_mount(mount: &ResolvedMount) -> Mount {
             let mode = format!("mode={:o}", mode.unwrap_or(0o1777));
             let size = size_bytes.map(|bytes| format!("size={bytes}"));
             let mut options: Vec<&str> = options.with_defaults().collect();
- options.push(&mode);
+            options.push(&mode);
             options.extend(size.as_deref());
             if mount.read_only {
                 options.push("ro");
@@ -194,7 +194,10 @@ mod tests {
         let options = proto::model::TmpfsMountOptions::parse(["uid=1000", "exec"]).unwrap();
         let source = ResolvedSource::Tmpfs { size_bytes: Some(4096), mode: None, options };
         let made = task_mount(&ResolvedMount { target: "/run".into(), read_only: false, source });
-        assert_eq!(made.options().as_ref().unwrap().join(","), "nosuid,nodev,exec,uid=1000,mode=1777,size=4096");
+        assert_eq!(
+            made.options().as_ref().unwrap().join(","),
+            "nosuid,nodev,exec,uid=1000,mode=1777,size=4096"
+        );
     }
 
     #[test]

@@ -51,9 +51,9 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
     of_runtimes::suit_the_kernel(systems)?;
     match config.runtime {
         None => {
- let own = mounts::tmpfs_owner::remapped(&config.mounts, config.users.as_ref())?;
- mounts::put(&rootfs, &own, systems, owner)
-}
+            let own = mounts::tmpfs_owner::remapped(&config.mounts, config.users.as_ref())?;
+            mounts::put(&rootfs, &own, systems, owner)
+        }
         // It makes all mounts by itself.
         Some(_) => of_runtimes::lead_nowhere_else(&rootfs, systems),
     }

@@ -14,7 +14,10 @@ fn the_files_of_a_container_that_has_ended_are_seen_as_it_has_left_them() {
     let mut request = Request::script(script);
     request.mounts = vec![
         mount("/data", ResolvedSource::Path(volume.path().into())),
-        mount("/data/memory", ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() }),
+        mount(
+            "/data/memory",
+            ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() },
+        ),
     ];
     assert_eq!(node.run(&request), (0, String::new()));
     let read = |root: &Path, _| {

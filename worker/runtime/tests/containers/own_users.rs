@@ -92,7 +92,10 @@ fn places_that_are_made_in_a_volume_belong_to_its_root() {
     request.mounts = vec![
         mount("/data", ResolvedSource::Path(outer.path().into())),
         mount("/data/new/inner", ResolvedSource::Path(inner.path().into())),
-        mount("/data/new/memory", ResolvedSource::Tmpfs { size_bytes: None, mode: Some(0o700), options: Default::default() }),
+        mount(
+            "/data/new/memory",
+            ResolvedSource::Tmpfs { size_bytes: None, mode: Some(0o700), options: Default::default() },
+        ),
     ];
     let (code, text) = Node::new().run(&request);
     assert_eq!((code, text.as_str()), (0, "0 /data/new\n0 /data/new/inner\n0 /data/new/memory"));

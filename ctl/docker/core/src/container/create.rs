@@ -307,8 +307,8 @@ fn spec(body: Body, problems: &mut Problems) -> ServiceSpec {
     if container.entrypoint == [""] {
         problems.take("Entrypoint", entrypoint::leave_out(&mut container));
     } else if has_entrypoint && container.entrypoint.is_empty() {
- entrypoint::clear(&mut container);
- }
+        entrypoint::clear(&mut container);
+    }
     let network = match host.network_mode.as_str() {
         "host" => TaskNetwork::Host,
         "none" => TaskNetwork::None,

@@ -119,7 +119,7 @@ impl HostConfig {
             ulimits: container.ulimits.iter().filter_map(|text| text.parse().ok()).map(ulimit).collect(),
             oom_score_adj: container.oom_score_adj,
             shm_size: confinement.shm_size_bytes.unwrap_or(SHM_SIZE),
- tmpfs: tmpfs_mounts.map(|mount| (mount.target.clone(), tmpfs::options(mount))).collect(),
+            tmpfs: tmpfs_mounts.map(|mount| (mount.target.clone(), tmpfs::options(mount))).collect(),
             cap_add: capabilities(&container.cap_add),
             cap_drop: capabilities(&container.cap_drop),
             group_add: container.groups,

@@ -16,7 +16,7 @@ impl Mount {
             read_only: self.read_only,
             tmpfs_size_bytes: tmpfs.size_bytes,
             tmpfs_mode: tmpfs.mode,
- tmpfs_options: tmpfs.options.iter().map(|parts| parts.join("=")).collect(),
+            tmpfs_options: tmpfs.options.iter().map(|parts| parts.join("=")).collect(),
             bind: self.bind_options.map(Into::into),
             volume: self.volume_options.map(VolumeOptions::into_wire),
         }

@@ -36,7 +36,7 @@ pub fn mount(path: &str, options: &str) -> Result<Mount, TmpfsError> {
         read_only,
         tmpfs_size_bytes: size.filter(|size| !size.ends_with('%')).map(bytes::parse).transpose()?,
         tmpfs_mode: mode,
- tmpfs_options: TmpfsMountOptions::parse(mount_options(options))?.as_slice().to_vec(),
+        tmpfs_options: TmpfsMountOptions::parse(mount_options(options))?.as_slice().to_vec(),
         ..Default::default()
     })
 }
@@ -62,9 +62,11 @@ mod tests {
         assert_eq!(parse("/run").unwrap().tmpfs_size_bytes, None);
         assert_eq!(options(&parse("/run:uid=5,size=1m,exec,ro,size=10%").unwrap()), "ro,exec,size=10%,uid=5");
         assert_eq!(options(&parse("/run:size=10%,size=1k,mode=0700").unwrap()), "size=1024,mode=700");
-        for (text, says) in
-            [("/x:rbind", "option `rbind` is not supported"), ("/x:size=half", "`half`"), ("/x:mode=8", "`8`")]
-        {
+        for (text, says) in [
+            ("/x:rbind", "option `rbind` is not supported"),
+            ("/x:size=half", "`half`"),
+            ("/x:mode=8", "`8`"),
+        ] {
             let refused = parse(text).unwrap_err().to_string();
             assert!(refused.contains(says), "{text}: {refused}");
         }

@@ -5,7 +5,10 @@ use crate::user_namespace::UserNamespace;
 use oci_spec::runtime::Mount;
 
 /// Translates the `uid` and `gid` options of tmpfs mounts to IDs of the node.
-pub(in crate::shim) fn remapped(mounts: &[Mount], users: Option<&UserNamespace>) -> Result<Vec<Mount>, String> {
+pub(in crate::shim) fn remapped(
+    mounts: &[Mount],
+    users: Option<&UserNamespace>,
+) -> Result<Vec<Mount>, String> {
     let mut mounts = mounts.to_vec();
     let Some(users) = users else { return Ok(mounts) };
     for mount in mounts.iter_mut().filter(|mount| !is_bind(mount)) {
