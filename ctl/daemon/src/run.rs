@@ -14,7 +14,10 @@ use crate::{
 use docker_api::Listener;
 use futures::future::{LocalBoxFuture, join_all};
 use manager::recovery::autolock::VaultError;
-use nix::sys::prctl;
+use nix::sys::{
+    prctl,
+    stat::{Mode, umask},
+};
 use proto::{
     aligned_timer::{self, nap},
     error_chain::full_chain,
@@ -40,6 +43,10 @@ const LOOK_PERIOD: Duration = Duration::from_secs(5);
 
 /// The mode of the data folder.
 const DATA_DIR_MODE: u32 = 0o710;
+
+/// Replaces the inherited umask, as in dockerd: containers must be able to read the files that the daemon generates for
+/// them. Private files and directories are created with explicit modes.
+const UMASK: Mode = Mode::from_bits_truncate(0o022);
 
 /// How long calls under way may take to end when the daemon stops.
 const ANSWERING_TIME_MAX: Duration = Duration::from_secs(2);
@@ -95,6 +102,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     if !nix::unistd::geteuid().is_root() {
         return Err(DaemonError::NotRoot);
     }
+    umask(UMASK);
     // Keys and secrets are in its memory. Programs that it starts are dumped as before: this ends with an exec, other than a
     // limit of the size, which containers would inherit.
     if let Err(error) = prctl::set_dumpable(false) {
