@@ -46,9 +46,13 @@ pub fn plan(seen: Seen) -> Plan {
     }
 }
 
-/// Writes the profile for a node whose daemon runs under the given label: it and what the host runs unconfined may send
-/// signals to containers. Rules that deny go before those that allow.
-pub fn profile(daemon: &str) -> String {
+/// Renders the profile. The daemon, which runs under the label `daemon`, and unconfined host processes may signal
+/// containers. Deny rules take precedence over allow rules.
+///
+/// `has_abi` is whether the node has the policy ABI file `abi/3.0`. Without a declared ABI, `network` does not cover Unix
+/// sockets on some kernels.
+pub fn profile(daemon: &str, has_abi: bool) -> String {
+    let abi = if has_abi { "abi <abi/3.0>,\n\n" } else { "" };
     // As `/proc/self/attr/current` has it: a label may have its mode behind it.
     let daemon = daemon.trim_matches(|c: char| c.is_whitespace() || c == '\0');
     let daemon = daemon.rsplit_once(" (").map_or(daemon, |(name, _)| name);
@@ -58,7 +62,7 @@ pub fn profile(daemon: &str) -> String {
     };
     format!(
         "\
-profile {DEFAULT_PROFILE} flags=(attach_disconnected, mediate_deleted) {{
+{abi}profile {DEFAULT_PROFILE} flags=(attach_disconnected, mediate_deleted) {{
   capability,
   file,
   network,
@@ -110,12 +114,19 @@ mod tests {
     }
 
     #[test]
+    fn the_profile_declares_the_abi_only_if_the_node_has_it() {
+        assert!(profile("", true).starts_with("abi <abi/3.0>,\n\nprofile shoal-default "));
+        assert!(profile("", false).starts_with("profile shoal-default "));
+    }
+
+    #[test]
     fn a_daemon_that_is_confined_itself_may_still_end_containers() {
-        assert!(!profile("unconfined\n").contains("peer=\""));
+        assert!(!profile("unconfined\n", false).contains("peer=\""));
         assert!(
-            profile("/usr/bin/shoal (enforce)\n").contains("  signal receive peer=\"/usr/bin/shoal\",\n")
+            profile("/usr/bin/shoal (enforce)\n", false)
+                .contains("  signal receive peer=\"/usr/bin/shoal\",\n")
         );
-        let hostile = profile("a\"b\n}");
+        let hostile = profile("a\"b\n}", false);
         assert!(hostile.contains("peer=\"a?b?}\","), "{hostile}");
     }
 }

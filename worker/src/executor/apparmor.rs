@@ -13,6 +13,8 @@ const ENABLED: &str = "/sys/module/apparmor/parameters/enabled";
 const PROFILES: &str = "/sys/kernel/security/apparmor/profiles";
 /// What this process itself runs under.
 const OWN_LABEL: &str = "/proc/self/attr/current";
+/// The policy ABI that the profile is written for. AppArmor 2 does not have it.
+const ABI: &str = "/etc/apparmor.d/abi/3.0";
 /// Where distributions have the program that loads profiles.
 const PARSERS: [&str; 2] = ["/sbin/apparmor_parser", "/usr/sbin/apparmor_parser"];
 
@@ -69,7 +71,7 @@ fn load() -> Result<(), AppArmorError> {
     // Without one, whoever loaded the profile removed it meanwhile: it is still there.
     let Some(parser) = parser() else { return Ok(()) };
     let label = fs::read_to_string(OWN_LABEL).unwrap_or_default();
-    parse(parser, &["--replace", "--skip-cache"], &profile(&label))
+    parse(parser, &["--replace", "--skip-cache"], &profile(&label, Path::new(ABI).exists()))
 }
 
 /// Gives a profile to the program that loads them.
@@ -102,10 +104,11 @@ mod tests {
             eprintln!("not tested: there is no apparmor_parser; install the package apparmor");
             return;
         };
-        for label in ["unconfined", "/usr/bin/shoal (enforce)"] {
-            parse(parser, &["--skip-kernel-load", "--skip-cache"], &profile(label)).unwrap();
+        for (label, has_abi) in [("unconfined", Path::new(ABI).exists()), ("/usr/bin/shoal (enforce)", false)]
+        {
+            parse(parser, &["--skip-kernel-load", "--skip-cache"], &profile(label, has_abi)).unwrap();
         }
-        let wrong = profile("").replace("deny mount,", "deny mounts,");
+        let wrong = profile("", false).replace("deny mount,", "deny mounts,");
         let refused = parse(parser, &["--skip-kernel-load", "--skip-cache"], &wrong).unwrap_err().to_string();
         assert!(refused.contains("syntax error"), "{refused}");
     }
