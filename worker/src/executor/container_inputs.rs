@@ -41,6 +41,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     pub(super) async fn furnish(&self, image: Image) -> Result<ContainerInputs, PrepareError> {
         let (image, Hold { layers, .. }) = self.held(image).await?;
         let plan = self.probes(image.config.healthcheck.clone())?;
+        let plan = plan.map(|plan| plan.with_shell(&image.config.shell));
         let image_id = image.id.to_string();
         let config = image_config(image);
         let mut lower_dirs = layers.clone();

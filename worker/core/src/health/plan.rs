@@ -54,6 +54,18 @@ impl Plan {
             probes.into_iter().filter_map(|(role, probe)| Some((role, check(role, probe?)?))).collect();
         (!checks.is_empty()).then_some(Self { checks })
     }
+
+    /// Makes the image's `SHELL` run every probe in shell form. An empty `shell` leaves them to `/bin/sh -c`.
+    pub fn with_shell(mut self, shell: &[String]) -> Self {
+        for check in self.checks.values_mut() {
+            if let ProbeKind::Shell(command) = &check.kind
+                && !shell.is_empty()
+            {
+                check.kind = ProbeKind::Exec(shell.iter().chain([command]).cloned().collect());
+            }
+        }
+        self
+    }
 }
 
 /// What the service says of the health check, and the image where it says nothing.

@@ -141,3 +141,21 @@ fn the_image_says_what_the_service_does_not() {
     }
     assert!(image_health(json!({ "Test": 5 })).is_err());
 }
+
+#[test]
+fn the_images_shell_runs_every_probe_in_shell_form() {
+    let image = image_health(json!({ "Test": ["CMD-SHELL", "check --all"] })).unwrap();
+    let probe = |kind| Some(Probe { kind, ..Probe::default() });
+    let exec = |args: &[&str]| ProbeKind::Exec(args.iter().map(ToString::to_string).collect());
+    let container = ContainerSpec {
+        startup: probe(exec(&["started"])),
+        readiness: probe(ProbeKind::Shell("ready".into())),
+        ..Default::default()
+    };
+    let plan = Plan::of(&container, Some(&image)).unwrap();
+    assert_eq!(plan.clone().with_shell(&[]), plan);
+    let plan = plan.with_shell(&["bash".into(), "-ec".into()]);
+    assert_eq!(plan.checks[&ProbeRole::Startup].kind, exec(&["started"]));
+    assert_eq!(plan.checks[&ProbeRole::Health].kind, exec(&["bash", "-ec", "check --all"]));
+    assert_eq!(plan.checks[&ProbeRole::Readiness].kind, exec(&["bash", "-ec", "ready"]));
+}

@@ -40,6 +40,8 @@ pub struct ImageConfig {
     pub labels: BTreeMap<String, String>,
     /// The health check as Docker writes it (`Test`, `Interval` in nanoseconds and so on).
     pub healthcheck: Option<serde_json::Value>,
+    /// The Dockerfile's `SHELL`, which runs health checks in shell form; empty means `/bin/sh -c`.
+    pub shell: Vec<String>,
 }
 
 /// Is a config with the parts that only the store needs.
@@ -89,6 +91,7 @@ struct WireRun {
     #[serde(deserialize_with = "null_is_default")]
     labels: BTreeMap<String, String>,
     healthcheck: Option<serde_json::Value>,
+    shell: serde_json::Value,
 }
 
 #[derive(Deserialize)]
@@ -102,6 +105,15 @@ fn null_is_default<'de, D: Deserializer<'de>, T: Deserialize<'de> + Default>(
     input: D,
 ) -> Result<T, D::Error> {
     Ok(Option::deserialize(input)?.unwrap_or_default())
+}
+
+/// Reads `Shell`, a list of strings or a single string. Any other value means the default: earlier versions did not read
+/// the field, and the images that they stored must still open.
+fn shell(value: serde_json::Value) -> Vec<String> {
+    match value {
+        serde_json::Value::String(program) if !program.is_empty() => vec![program],
+        other => serde_json::from_value(other).unwrap_or_default(),
+    }
 }
 
 /// Reads the config of an image.
@@ -120,6 +132,7 @@ pub(crate) fn parse(bytes: &[u8]) -> Result<ParsedConfig, ConfigError> {
         stop_signal: run.stop_signal,
         labels: run.labels,
         healthcheck: run.healthcheck,
+        shell: shell(run.shell),
     };
     let platform = Platform {
         os: wire.os,
@@ -144,6 +157,18 @@ mod tests {
     }
 
     #[test]
+    fn a_shell_that_is_not_a_list_does_not_invalidate_the_image() {
+        let shell = |value: &str| {
+            let json = format!(r#"{{"rootfs": {{}}, "config": {{"Shell": {value}}}}}"#);
+            parse(json.as_bytes()).unwrap().config.shell
+        };
+        assert_eq!(shell(r#""/bin/run""#), ["/bin/run"]);
+        for value in ["null", "[]", r#""""#, "5", "[5]"] {
+            assert!(shell(value).is_empty(), "{value}");
+        }
+    }
+
+    #[test]
     fn everything_a_container_needs_is_read() {
         let diff_id = DiffId(Digest::of(b"layer"));
         let json = serde_json::json!({
@@ -153,6 +178,7 @@ mod tests {
                 "Env": ["A=1"], "Entrypoint": ["/e"], "Cmd": ["c"], "User": "1:2", "WorkingDir": "/w",
                 "ExposedPorts": { "80/tcp": {} }, "Volumes": { "/v": {} }, "StopSignal": "SIGQUIT",
                 "Labels": { "k": "v" }, "Healthcheck": { "Test": ["CMD", "x"], "Interval": 5 },
+                "Shell": ["/bin/bash", "-c"],
             },
         });
         let parsed = parse(json.to_string().as_bytes()).unwrap();
@@ -170,6 +196,7 @@ mod tests {
             stop_signal: Some("SIGQUIT".to_owned()),
             labels: [("k".to_owned(), "v".to_owned())].into(),
             healthcheck: Some(serde_json::json!({ "Test": ["CMD", "x"], "Interval": 5 })),
+            shell: vec!["/bin/bash".to_owned(), "-c".to_owned()],
         };
         assert_eq!(parsed.config, expected);
     }
