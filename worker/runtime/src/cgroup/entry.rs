@@ -4,13 +4,13 @@
 //! which takes 5 to 15 ms. It does not have to where a process of one thread moves itself, which version 1 allows, and where a
 //! process is born in its cgroup, as with version 2.
 
-use super::{CgroupError, Hierarchies, Hierarchy, device_filter, is_gone};
+use super::{CgroupError, Hierarchies, Hierarchy, device_filter, is_gone, texts};
 use oci_spec::runtime::LinuxResources;
 use std::{
     fs::{self, File},
     io::{self, Write},
     os::fd::{AsFd, BorrowedFd},
-    path::Path,
+    path::{Path, PathBuf},
 };
 use worker_core::oci_spec::{
     CgroupVersion,
@@ -60,8 +60,26 @@ impl Hierarchies {
         self.entry(path)
     }
 
-    /// Opens the way into a cgroup that is there.
-    pub(crate) fn entry(&self, path: &Path) -> Result<Entry, CgroupError> {
+    /// Opens the cgroup for an exec process of the container whose cgroup is `path` and whose main process is `main`.
+    ///
+    /// A v2 cgroup that enables controllers for its children, as systemd and dockerd do, cannot contain processes. The exec
+    /// process then joins the cgroup of the main process.
+    pub(crate) fn exec_entry(&self, path: &Path, main: u32) -> Result<Entry, CgroupError> {
+        let (CgroupVersion::V2, Some(unified)) = (self.version, self.all.first()) else {
+            return self.entry(path);
+        };
+        let read =
+            |path: PathBuf| fs::read_to_string(&path).map_err(|source| CgroupError::Read { path, source });
+        if read(unified.folder(path).join("cgroup.subtree_control"))?.trim().is_empty() {
+            return self.entry(path);
+        }
+        let cgroups = read(format!("/proc/{main}/cgroup").into())?;
+        // A cgroup outside the container's would lift its limits.
+        self.entry(texts::unified_path(&cgroups).filter(|nested| nested.starts_with(path)).unwrap_or(path))
+    }
+
+    /// Opens an existing cgroup.
+    fn entry(&self, path: &Path) -> Result<Entry, CgroupError> {
         if let (CgroupVersion::V2, Some(one)) = (self.version, self.all.first()) {
             let folder = one.folder(path);
             let opened = File::open(&folder).map(Entry::Birthplace);

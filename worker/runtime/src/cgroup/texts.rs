@@ -1,6 +1,7 @@
 //! Reads what the kernel says about cgroups.
 
 use super::Hierarchy;
+use std::path::Path;
 
 /// A hierarchy, if a line of `mountinfo` is one (proc(5)). Beside those of version 1 there may be one of version 2, in which runc
 /// puts containers too.
@@ -22,6 +23,11 @@ pub(super) fn v1_controllers(text: &str) -> Vec<String> {
     let lines = text.lines().map(|line| line.split_whitespace().collect::<Vec<_>>());
     let mounted = lines.filter(|fields| matches!(fields[..], [_, hierarchy, _, "1"] if hierarchy != "0"));
     mounted.map(|fields| fields[0].to_owned()).collect()
+}
+
+/// Returns the v2 cgroup of a process from its `/proc/PID/cgroup` (cgroups(7)).
+pub(super) fn unified_path(text: &str) -> Option<&Path> {
+    text.lines().find_map(|line| line.strip_prefix("0::")).map(Path::new)
 }
 
 /// The number after a name in lines `name number`; zero if it is not there.
@@ -52,6 +58,12 @@ mod tests {
         let text =
             "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpu\t1\t3\t1\nmemory\t4\t9\t0\npids\t0\t1\t1\n";
         assert_eq!(v1_controllers(text), ["cpu"]);
+    }
+
+    #[test]
+    fn the_v2_cgroup_of_a_process_is_that_of_hierarchy_zero() {
+        assert_eq!(unified_path("10:cpu:/a\n0::/b/c:d.scope\n"), Some(Path::new("/b/c:d.scope")));
+        assert_eq!(unified_path("10:cpu:/a\n"), None);
     }
 
     #[test]

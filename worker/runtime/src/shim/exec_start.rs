@@ -51,7 +51,7 @@ pub(super) fn start(
             let streams = pipes.map_or_else(Default::default, |pipes| pipes.map(Some));
             let spec = Rc::new(beside_main(spec, process, request.main));
             let cgroup = spec.linux().as_ref().and_then(|linux| linux.cgroups_path().as_deref());
-            let cgroup = cgroups.entry(cgroup.ok_or("config.json names no cgroup")?);
+            let cgroup = cgroups.exec_entry(cgroup.ok_or("config.json names no cgroup")?, request.main);
             let cgroup = cgroup.map_err(|error| compact_chain(&error))?;
             join_processes(&spec)?;
             let terminal = terminal.as_ref();

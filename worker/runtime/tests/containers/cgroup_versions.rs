@@ -3,9 +3,14 @@
 //! Controllers that the machine uses with version 1 are missing in version 2, so limits can't be tried this way;
 //! everything else can, the device filter above all. On a machine that has version 2 alone each test tries it.
 
-use std::{env, path::Path, process::Command};
+use crate::{
+    exec::{Sleeper, script},
+    support::{DEADLINE, Node, Request},
+};
+use std::{env, fs, path::Path, process::Command};
 
-const TESTS: [&str; 8] = [
+const TESTS: [&str; 9] = [
+    "cgroup_versions::exec_joins_the_main_process_in_a_nested_cgroup",
     "defaults::a_container_sees_and_may_do_what_is_written_down_and_nothing_else",
     "escapes::devices_that_come_with_an_image_stay_shut",
     "confinement::a_disk_can_not_be_read_through_a_node_of_its_own",
@@ -34,6 +39,26 @@ fn containers_run_with_version_1_cgroups() {
     if Path::new("/sys/fs/cgroup/unified/cgroup.controllers").exists() {
         again_after("umount /sys/fs/cgroup/unified", &[&TESTS[..], &OF_LIMITS].concat());
     }
+}
+
+#[test]
+fn exec_joins_the_main_process_in_a_nested_cgroup() {
+    let sleeper = Sleeper::of(Node::new(), &Request::command(&["sleep", "1000000"]));
+    let top = format!("/sys/fs/cgroup{}", sleeper.node.runtime.cgroup_path(sleeper.task));
+    let top = Path::new(&top);
+    let controllers = fs::read_to_string(top.join("cgroup.controllers")).unwrap_or_default();
+    let Some(controller) = controllers.split_whitespace().next() else {
+        return eprintln!("not tested: no cgroup v2 controller is available");
+    };
+    let cgroup_of_exec = || sleeper.run(script("grep ^0:: /proc/self/cgroup")).1;
+    // The same steps as systemd and the entrypoint of docker:dind.
+    fs::create_dir(top.join("init")).unwrap();
+    fs::write(top.join("init/cgroup.procs"), fs::read(top.join("cgroup.procs")).unwrap()).unwrap();
+    assert_eq!(cgroup_of_exec(), "0::/\n");
+    fs::write(top.join("cgroup.subtree_control"), format!("+{controller}")).unwrap();
+    assert_eq!(cgroup_of_exec(), "0::/init\n");
+    let probe = sleeper.node.runtime.probe(sleeper.task, vec!["true".into()], DEADLINE);
+    assert_eq!(sleeper.within(probe).unwrap().code, Some(0));
 }
 
 /// Runs tests with mounts of their own, which a command has changed.
