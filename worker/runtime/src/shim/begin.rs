@@ -84,8 +84,12 @@ impl Beginning<'_> {
             if let Some(hooks) = &mut hooks {
                 hooks.before_root(process, &mut shims)?;
             }
+            if self.terminal.is_some() || self.devices.is_some() {
+                shims.hears.wait_for_init_ready().map_err(|error| compact_chain(&error))?;
+            }
+            self.terminal.map(Terminal::receive).transpose()?;
             if let Some(mount) = self.devices {
-                dev::cover(mount, process, &mut shims)?;
+                dev::cover(mount, process)?;
             }
             // Most are told long before they look.
             let started = NotifySocket::new(&start).notify_container_start();

@@ -8,18 +8,19 @@ use super::{
     executor::ProgramExecutor,
     oci_runtime::Commands,
     outputs::Output,
+    stdio,
     terminal::{self, Terminal},
 };
 use crate::{attach::Stdin, logs::Stream, user_namespace::UserNamespace};
 use nix::{
     fcntl::{FcntlArg, OFlag, fcntl},
-    unistd::{Pid, Uid, fchown},
+    unistd::Pid,
 };
 use proto::error_chain::compact_chain;
 use std::{
     fs::File,
     io::{self, PipeReader, PipeWriter, Read},
-    os::fd::{AsFd, OwnedFd},
+    os::fd::OwnedFd,
 };
 
 /// A container whose program runs.
@@ -53,13 +54,13 @@ pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
     let user = assignment.config.on_node(process.map_or(0, |process| process.user().uid()))?;
     let terminal = process.and_then(|process| process.terminal()).unwrap_or(false);
     let terminal =
-        terminal.then(|| Terminal::await_in(&assignment.container, terminal::SOCKET)).transpose()?;
+        terminal.then(|| Terminal::await_in(&assignment.container, terminal::SOCKET, user)).transpose()?;
     let (stdout, container_stdout) = output_pipe(user)?;
     let (mut stderr, container_stderr) = output_pipe(user)?;
     let (stdin, container_stdin) = match assignment.config.stdin {
         Stdin::Once | Stdin::Kept if terminal.is_none() => {
             let (reader, writer) = io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
-            give_to(&reader, user)?;
+            stdio::share_pipe(&reader, user)?;
             (Some(OwnedFd::from(writer)), Some(reader))
         }
         _ => (None, None),
@@ -69,8 +70,10 @@ pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
         None => with_libcontainer(assignment, streams, terminal.as_ref())?,
         Some(runtime) => {
             let created = runtime.create(streams, &mut stderr, terminal.is_some());
-            let started = created.and_then(|pid| runtime.start().map(|()| pid));
-            started.map_err(|error| compact_chain(&error))?
+            let pid = created.map_err(|error| compact_chain(&error))?;
+            terminal.as_ref().map(Terminal::receive).transpose()?;
+            runtime.start().map_err(|error| compact_chain(&error))?;
+            pid
         }
     };
     let outputs = match terminal {
@@ -113,15 +116,8 @@ fn into_file(pipe: PipeReader) -> File {
 /// A pipe the container's user may also open by name, as `/dev/stdout`.
 fn output_pipe(user: u32) -> Result<(PipeReader, PipeWriter), String> {
     let (reader, writer) = io::pipe().map_err(|error| format!("cannot create a pipe: {error}"))?;
-    give_to(&writer, user)?;
+    stdio::share_pipe(&writer, user)?;
     Ok((reader, writer))
-}
-
-/// Has a user own a pipe, without which it can't be opened by name.
-pub(super) fn give_to(pipe: impl AsFd, user: u32) -> Result<(), String> {
-    fchown(pipe, Some(Uid::from_raw(user)), None).map_err(|errno| {
-        format!("cannot change the owner of the output pipe to user {user}: {}", errno.desc())
-    })
 }
 
 /// Waits until the program runs, or for the reason why it does not.

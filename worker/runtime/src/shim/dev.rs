@@ -5,7 +5,6 @@
 //! container's program begins. The container's process could not do so itself: by then it may not mount any more.
 
 use super::{
-    channels::ShimsEnds,
     mounts::{cannot, is_bind, show},
     os,
 };
@@ -16,7 +15,6 @@ use nix::{
     unistd::{ForkResult, Pid},
 };
 use oci_spec::runtime::Mount;
-use proto::error_chain::compact_chain;
 use rustix::{
     fs::CWD,
     mount::{MoveMountFlags, move_mount},
@@ -31,8 +29,7 @@ pub(super) fn is_covered_by(mount: &Mount) -> bool {
 }
 
 /// Waits until a container is made, and covers its devices.
-pub(super) fn cover(mount: &Mount, container: Pid, shims: &mut ShimsEnds) -> Result<(), String> {
-    shims.hears.wait_for_init_ready().map_err(|error| compact_chain(&error))?;
+pub(super) fn cover(mount: &Mount, container: Pid) -> Result<(), String> {
     let shown = show(mount, None).map_err(|error| cannot(mount, &error.to_string()))?;
     let namespace = File::open(format!("/proc/{container}/ns/mnt"))
         .map_err(|error| cannot(mount, &format!("cannot open the container's mount namespace: {error}")))?;

@@ -1,7 +1,7 @@
 //! Starts an exec process in a running container.
 
 use super::{
-    begin::Beginning, create::give_to, executor::ProgramExecutor, explain, oci_runtime::Commands, os,
+    begin::Beginning, executor::ProgramExecutor, explain, oci_runtime::Commands, os, stdio,
     terminal::Terminal, users::Beside,
 };
 use crate::{
@@ -39,11 +39,13 @@ pub(super) fn start(
     let mut process = describe(main, request)?;
     let on_node = config.on_node(process.user().uid())?;
     let (pipes, terminal) = match request.spec.terminal {
-        Some(_) => (None, Some(Terminal::await_in(container, format!("terminal-{}.sock", getpid()))?)),
+        Some(_) => {
+            (None, Some(Terminal::await_in(container, format!("terminal-{}.sock", getpid()), on_node)?))
+        }
         None => (Some(pipes(given, on_node)?), None),
     };
     let is_other = config.users.is_some();
-    let beside = is_other.then(|| Beside::take(&mut process, request.main, on_node)).transpose()?;
+    let beside = is_other.then(|| Beside::take(&mut process, request.main)).transpose()?;
     let cwd = process.cwd().clone();
     let started = match Commands::of(&config, container) {
         None => {
@@ -94,12 +96,11 @@ fn describe(main: &Process, request: &ExecRequest) -> Result<Process, String> {
     exec::process(main, &request.spec, &passwd, &group).map_err(|error| compact_chain(&error))
 }
 
-/// Standard input, output and error as they came. The container's user may also open them by name, as `/dev/stdout`.
+/// Takes the standard input, output and error that the daemon sent, and lets the process reopen them.
 fn pipes(given: Vec<OwnedFd>, user: u32) -> Result<[OwnedFd; 3], String> {
     let pipes: [OwnedFd; 3] =
         given.try_into().map_err(|_| "standard input, output and error were not received".to_owned())?;
-    give_to(&pipes[1], user)?;
-    give_to(&pipes[2], user)?;
+    pipes.iter().try_for_each(|pipe| stdio::share_pipe(pipe, user))?;
     Ok(pipes)
 }
 

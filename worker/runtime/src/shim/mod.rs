@@ -35,6 +35,7 @@ pub(crate) mod outputs;
 mod patience;
 mod prepare;
 mod stage;
+mod stdio;
 mod supervise;
 mod terminal;
 mod users;

@@ -109,6 +109,15 @@ pub(super) fn owner_of(namespace: &impl AsRawFd) -> Result<OwnedFd, Errno> {
     Ok(unsafe { OwnedFd::from_raw_fd(opened) })
 }
 
+/// Opens the container's side of a pseudoterminal from its master, without a path lookup (ioctl_tty(2)).
+pub(super) fn terminal_peer(master: BorrowedFd<'_>) -> Result<OwnedFd, Errno> {
+    let flags = libc::O_RDWR | libc::O_NOCTTY | libc::O_CLOEXEC;
+    // SAFETY: the request takes an integer and accesses no memory.
+    let opened = Errno::result(unsafe { libc::ioctl(master.as_raw_fd(), libc::TIOCGPTPEER, flags) })?;
+    // SAFETY: the descriptor is new and has no other owner.
+    Ok(unsafe { OwnedFd::from_raw_fd(opened) })
+}
+
 /// Goes on in a session of its own, so that nothing meant for the daemon's processes reaches it, and has the kernel collect
 /// its children.
 pub(super) fn stand_alone() -> Result<(), Errno> {

@@ -1,7 +1,9 @@
 //! The terminal of a container that has one: the runtime makes it, and gives the shim its other side.
 
+use super::stdio;
 use crate::{container_dir::ContainerDir, descriptors};
 use std::{
+    cell::OnceCell,
     fs::{self, File},
     io,
     os::unix::net::{UnixListener, UnixStream},
@@ -17,15 +19,18 @@ pub(super) struct Terminal {
     /// In the container's folder.
     name: String,
     path: PathBuf,
+    /// Host UID of the process that uses the terminal.
+    user: u32,
+    master: OnceCell<File>,
 }
 
 impl Terminal {
     /// Makes the socket by which it comes, with a name that no other one has.
-    pub fn await_in(container: &ContainerDir, name: impl Into<String>) -> Result<Self, String> {
+    pub fn await_in(container: &ContainerDir, name: impl Into<String>, user: u32) -> Result<Self, String> {
         let name = name.into();
         let listener = UnixListener::bind(&name)
             .map_err(|error| format!("cannot create the console socket: {error}"))?;
-        Ok(Self { listener, path: container.path().join(&name), name })
+        Ok(Self { listener, path: container.path().join(&name), name, user, master: OnceCell::new() })
     }
 
     /// The socket's name in the container's folder.
@@ -39,8 +44,19 @@ impl Terminal {
             .map_err(|error| format!("cannot connect to the console socket: {error}"))
     }
 
-    /// Takes it. To be called when the container runs: it was brought before.
-    pub fn take(self) -> Result<File, String> {
+    /// Receives the master, which the runtime must have sent already, and lets the process reopen its terminal.
+    pub fn receive(&self) -> Result<(), String> {
+        let master = self.accept()?;
+        self.master.get_or_init(|| master);
+        Ok(())
+    }
+
+    /// Returns the master, and receives it first if necessary.
+    pub fn take(mut self) -> Result<File, String> {
+        self.master.take().map_or_else(|| self.accept(), Ok)
+    }
+
+    fn accept(&self) -> Result<File, String> {
         let taken = || -> io::Result<Option<File>> {
             // Whoever did not bring it never will.
             self.listener.set_nonblocking(true)?;
@@ -51,7 +67,7 @@ impl Terminal {
             Ok(given.pop().map(File::from))
         };
         match taken() {
-            Ok(Some(terminal)) => Ok(terminal),
+            Ok(Some(master)) => stdio::share_terminal(&master, self.user).map(|()| master),
             Ok(None) => Err("the container's terminal was not received".to_owned()),
             Err(error) => Err(format!("cannot receive the container's terminal: {error}")),
         }

@@ -7,7 +7,7 @@ use nix::{
     mount::{MsFlags, mount},
     sched::{CloneFlags, setns, unshare},
     sys::resource::{Resource, getrlimit, setrlimit},
-    unistd::{Gid, Uid, chown, fchown, setgroups, setresgid, setresuid},
+    unistd::{Gid, Uid, chown, setgroups, setresgid, setresuid},
 };
 use oci_spec::runtime::{PosixRlimitType, Process, User};
 use rustix::{
@@ -16,7 +16,7 @@ use rustix::{
 };
 use std::{
     fs::{self, DirBuilder, File, Permissions},
-    io::{self, IsTerminal, Read, Write},
+    io::{self, Read, Write},
     os::{
         fd::{AsRawFd, OwnedFd},
         unix::fs::{DirBuilderExt, PermissionsExt},
@@ -152,26 +152,22 @@ pub(super) fn become_root(namespace: &File) -> nix::Result<()> {
 pub(super) struct Beside {
     namespace: File,
     user: User,
-    on_node: u32,
 }
 
 impl Beside {
     /// Takes the user out of a process that is to be run in the container of another one.
-    pub fn take(process: &mut Process, main: u32, on_node: u32) -> Result<Self, String> {
+    pub fn take(process: &mut Process, main: u32) -> Result<Self, String> {
         let path = format!("/proc/{main}/ns/user");
         let namespace = File::open(&path).map_err(|error| format!("cannot open `{path}`: {error}"))?;
         let user = process.user().clone();
         let mut root = user.clone();
         root.set_uid(0).set_gid(0).set_additional_gids(Some(vec![0]));
         process.set_user(root);
-        Ok(Self { namespace, user, on_node })
+        Ok(Self { namespace, user })
     }
 
     /// Comes among the container's users, as their root.
     pub fn come(&self) -> nix::Result<()> {
-        if io::stdin().is_terminal() {
-            fchown(io::stdin(), Some(Uid::from_raw(self.on_node)), None)?;
-        }
         setns(&self.namespace, CloneFlags::CLONE_NEWUSER)
     }
 

@@ -16,5 +16,6 @@ mod output;
 mod own_users;
 mod recovery;
 mod start_errors;
+mod stdio;
 mod support;
 mod system_calls;

@@ -24,7 +24,7 @@ fn users() -> UserMap {
     UserMap { users: ids.parse().unwrap(), groups: ids.parse().unwrap() }
 }
 
-fn remapped(script: &str) -> Request {
+pub fn remapped(script: &str) -> Request {
     Request { users: Some(users()), ..Request::script(script) }
 }
 
