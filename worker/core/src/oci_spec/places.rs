@@ -7,11 +7,11 @@
 use super::{ResolvedMount, ResolvedSource, SpecError};
 use std::path::Path;
 
-/// What is made in each container's `/dev`.
-const DEVICES: [&str; 13] = [
-    "console", "fd", "full", "null", "ptmx", "pts", "random", "stderr", "stdin", "stdout", "tty", "urandom",
-    "zero",
-];
+/// Default devices in `/dev` that a bind mount may replace. The shim checks the type of its source.
+const DEVICES: [&str; 8] = ["console", "full", "null", "pts", "random", "tty", "urandom", "zero"];
+
+/// Default symlinks in `/dev`, which a mount would follow.
+const SYMLINKS: [&str; 5] = ["fd", "ptmx", "stderr", "stdin", "stdout"];
 
 /// Files of `/proc` that only tell something. lxcfs has them for containers, and runc lets them be mounted, too.
 const TOLD: [&str; 10] = [
@@ -36,11 +36,13 @@ pub(super) fn check(mounts: &[ResolvedMount]) -> Result<(), SpecError> {
 }
 
 fn is_own(target: &Path, source: &ResolvedSource) -> bool {
+    let is_bind = matches!(source, ResolvedSource::Bind { .. });
     if let Ok(device) = target.strip_prefix("/dev") {
-        return DEVICES.iter().any(|own| device.starts_with(own));
+        let replaces_device = is_bind && DEVICES.iter().any(|own| device == Path::new(own));
+        return !replaces_device && DEVICES.iter().chain(&SYMLINKS).any(|own| device.starts_with(own));
     }
     // The node's own `/proc` may be there. Whether it is that can only be seen when it is mounted.
-    let may_be_proc = target == Path::new("/proc") && matches!(source, ResolvedSource::Bind { .. });
+    let may_be_proc = target == Path::new("/proc") && is_bind;
     target.starts_with("/proc") && !may_be_proc && !TOLD.iter().any(|told| target == Path::new(told))
 }
 
@@ -64,10 +66,10 @@ mod tests {
         let memory = ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() };
         for source in [&ResolvedSource::Path("/a".into()), &bind, &memory] {
             for target in [
-                "/dev/null",
-                "//dev/./pts/",
+                "/dev/null/x",
+                "//dev/./ptmx",
                 "/dev/pts/0",
-                "/dev/console",
+                "/dev/stdout",
                 "/proc/sys",
                 "/proc/self/attr",
                 "/proc/sys/net/ipv4",
@@ -88,8 +90,10 @@ mod tests {
                 assert_eq!(refusal(target, source), None, "{target}");
             }
         }
-        let of_proc =
-            [&ResolvedSource::Path("/a".into()), &memory, &bind].map(|source| refusal("/proc", source));
-        assert!(matches!(of_proc, [Some(_), Some(_), None]), "{of_proc:?}");
+        for target in ["/proc", "/dev/null", "/dev/random", "//dev/./pts/", "/dev/console"] {
+            let errors =
+                [&ResolvedSource::Path("/a".into()), &memory, &bind].map(|source| refusal(target, source));
+            assert!(matches!(errors, [Some(_), Some(_), None]), "{target}: {errors:?}");
+        }
     }
 }

@@ -50,8 +50,8 @@ pub(super) struct Beginning<'a> {
     pub streams: [Option<OwnedFd>; 3],
     /// What it has instead of them, if it is to have one.
     pub terminal: Option<&'a Terminal>,
-    /// What is to cover the container's devices, if anything is.
-    pub devices: Option<&'a Mount>,
+    /// Bind mounts over `/dev` or its default devices.
+    pub devices: Vec<&'a Mount>,
     /// What runs the program in the end.
     pub executor: ProgramExecutor,
 }
@@ -84,13 +84,11 @@ impl Beginning<'_> {
             if let Some(hooks) = &mut hooks {
                 hooks.before_root(process, &mut shims)?;
             }
-            if self.terminal.is_some() || self.devices.is_some() {
+            if self.terminal.is_some() || !self.devices.is_empty() {
                 shims.hears.wait_for_init_ready().map_err(|error| compact_chain(&error))?;
             }
             self.terminal.map(Terminal::receive).transpose()?;
-            if let Some(mount) = self.devices {
-                dev::cover(mount, process)?;
-            }
+            self.devices.iter().try_for_each(|mount| dev::cover(mount, process))?;
             // Most are told long before they look.
             let started = NotifySocket::new(&start).notify_container_start();
             started.map(|()| process).map_err(|error| compact_chain(&error))

@@ -103,7 +103,7 @@ fn with_libcontainer(
         cgroup: entry,
         streams: [stdin.map(Into::into), Some(stdout.into()), Some(stderr.into())],
         terminal,
-        devices: config.mounts.iter().find(|mount| dev::is_covered_by(mount)),
+        devices: config.mounts.iter().filter(|mount| dev::is_deferred(mount)).collect(),
         executor,
     }
     .begin()

@@ -57,7 +57,7 @@ pub(super) fn start(
             let cgroup = cgroup.map_err(|error| compact_chain(&error))?;
             join_processes(&spec)?;
             let terminal = terminal.as_ref();
-            Beginning { spec, rootfs: None, cgroup, streams, terminal, devices: None, executor }.begin()
+            Beginning { spec, rootfs: None, cgroup, streams, terminal, devices: Vec::new(), executor }.begin()
         }
         Some(runtime) => with_runtime(container, &runtime, &process, pipes, terminal.as_ref()),
     };

@@ -35,7 +35,7 @@ const SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 /// Takes out of a container's description what the shim is to mount.
 pub(crate) fn take_out(spec: &mut Spec) -> Vec<Mount> {
     let Some(mounts) = spec.mounts_mut() else { return Vec::new() };
-    let is_systems = |mount: &Mount| is_in_system(mount.destination()) && !dev::is_covered_by(mount);
+    let is_systems = |mount: &Mount| is_in_system(mount.destination()) && !dev::is_deferred(mount);
     let (systems, own) = mem::take(mounts).into_iter().partition(is_systems);
     *mounts = systems;
     own
@@ -48,7 +48,7 @@ fn is_in_system(path: &Path) -> bool {
 /// Mounts them, those first in which others lie. `systems` are left to the runtime, and what covers `/dev` to [`dev`].
 pub(crate) fn put(rootfs: &Rootfs, own: &[Mount], systems: &[Mount], owner: Owner) -> Result<(), String> {
     none_within_another(systems)?;
-    let own: Vec<&Mount> = own.iter().filter(|mount| !dev::is_covered_by(mount)).collect();
+    let own: Vec<&Mount> = own.iter().filter(|mount| !dev::is_deferred(mount)).collect();
     let mut places: Vec<PathBuf> = Vec::new();
     for mount in &own {
         let place = place(rootfs, mount.destination(), &places)?;

@@ -1,7 +1,7 @@
 //! Makes a container's root, and looks for what would make its creation fail without a word.
 
 use super::{
-    Assignment,
+    Assignment, dev,
     mounts::{self, of_runtimes},
     stage,
     users::{self, Users},
@@ -31,6 +31,7 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
         layers = users.enter(container, layers)?;
     }
     staged.put()?;
+    dev::check_sources(&config.mounts, systems)?;
     let changes = Changes { upper: &container.upper(), work: &container.work() };
     overlay::mount_opened(&layers, Some(changes), &container.rootfs())
         .map_err(|error| compact_chain(&error))?;

@@ -4,6 +4,7 @@
 mod attach;
 mod cgroup_versions;
 mod confinement;
+mod default_devices;
 mod defaults;
 mod escapes;
 mod exec;
