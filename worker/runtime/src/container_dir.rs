@@ -8,6 +8,7 @@
 //!     rootfs/       where its root is mounted, visible to the shim only
 //!     mounts/       what is mounted in it, where that takes the shim's help; visible to the shim only
 //!     cgroup/       what it sees of its cgroups, with version 1; visible to the shim only
+//!     workdir/      the tmpfs below /dev that contains its working directory, if any; visible to the shim only
 //!     users network its namespaces, if its users are others on the node; shown to the shim only
 //!     logs/         its output              oci/        the runtime's own state
 //!     shim.sock     commands to the shim    shim.pid    the shim's process, and when it began
@@ -109,6 +110,11 @@ impl ContainerDir {
     /// Where what it sees of its cgroups is put together.
     pub fn cgroups(&self) -> PathBuf {
         self.0.join("cgroup")
+    }
+
+    /// Mount point for a tmpfs below `/dev` that contains the working directory.
+    pub(crate) fn workdir_tmpfs(&self) -> PathBuf {
+        self.0.join("workdir")
     }
 
     /// Where its user namespace is shown, if it has one.

@@ -39,6 +39,7 @@ mod stdio;
 mod supervise;
 mod terminal;
 mod users;
+mod workdir;
 
 pub(crate) use explain::exit_code;
 
@@ -186,8 +187,8 @@ fn announce(container: &ContainerDir) -> Result<UnixListener, String> {
 }
 
 fn start(container: &ContainerDir, cgroups: Hierarchies) -> Result<(Assignment, create::Created), String> {
-    let assignment = Assignment::read(container, cgroups)?;
-    prepare::root(&assignment)?;
+    let mut assignment = Assignment::read(container, cgroups)?;
+    prepare::root(&mut assignment)?;
     match create::create(&assignment) {
         Ok(created) => Ok((assignment, created)),
         Err(reason) => {

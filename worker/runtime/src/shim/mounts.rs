@@ -30,7 +30,7 @@ pub(super) mod of_runtimes;
 pub(super) mod tmpfs_owner;
 
 /// What the runtime makes for each container.
-const SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
+pub(super) const SYSTEM: [&str; 3] = ["/dev", "/proc", "/sys"];
 
 /// Takes out of a container's description what the shim is to mount.
 pub(crate) fn take_out(spec: &mut Spec) -> Vec<Mount> {
@@ -41,7 +41,7 @@ pub(crate) fn take_out(spec: &mut Spec) -> Vec<Mount> {
     own
 }
 
-fn is_in_system(path: &Path) -> bool {
+pub(super) fn is_in_system(path: &Path) -> bool {
     SYSTEM.iter().any(|folder| path.starts_with(folder))
 }
 

@@ -5,6 +5,7 @@ use super::{
     mounts::{self, of_runtimes},
     stage,
     users::{self, Users},
+    workdir,
 };
 use crate::{
     overlay::{self, Changes},
@@ -12,14 +13,13 @@ use crate::{
     rootfs::{Owner, Rootfs},
     user_namespace::UserNamespace,
 };
-use nix::errno::Errno;
 use oci_spec::runtime::{Linux, LinuxNamespaceType, Mount};
 use proto::error_chain::compact_chain;
 use std::path::Path;
 
 /// Mounts the root where only the shim and its container see it, and readies it.
-pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
-    let Assignment { container, config, spec, .. } = assignment;
+pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
+    let Assignment { container, config, spec, .. } = &*assignment;
     let systems = spec.mounts().as_deref().unwrap_or_default();
     let users = config.users.as_ref().map(|users| Users::take(users, container)).transpose()?;
     let staged = stage::take(&config.staged, users.as_ref())?;
@@ -39,25 +39,22 @@ pub(super) fn root(assignment: &Assignment) -> Result<(), String> {
         .map_err(|errno| format!("cannot open the container's root: {}", errno.desc()))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     system_folders(&rootfs, owner)?;
-    if let Some(process) = spec.process() {
-        if users.is_some() {
-            users::raise_limits(process)?;
-        }
-        // What will be mounted over the image can't be looked into yet.
-        let mut mounts = config.mounts.iter().chain(systems);
-        if !mounts.any(|mount| process.cwd().starts_with(mount.destination())) {
-            working_directory(&rootfs, process.cwd(), owner)?;
-        }
+    if let (Some(process), Some(_)) = (spec.process(), &users) {
+        users::raise_limits(process)?;
     }
     of_runtimes::suit_the_kernel(systems)?;
     match config.runtime {
         None => {
             let own = mounts::tmpfs_owner::remapped(&config.mounts, config.users.as_ref())?;
-            mounts::put(&rootfs, &own, systems, owner)
+            mounts::put(&rootfs, &own, systems, owner)?;
         }
-        // It makes all mounts by itself.
-        Some(_) => of_runtimes::lead_nowhere_else(&rootfs, systems),
+        // An external runtime makes all mounts itself.
+        Some(_) => of_runtimes::lead_nowhere_else(&rootfs, systems)?,
     }
+    if let Some(spec) = workdir::create(assignment, &rootfs, owner)? {
+        assignment.spec = spec;
+    }
+    Ok(())
 }
 
 /// Refuses images that lead the runtime astray. It makes devices and links below `/dev` by paths of the node, where a link in
@@ -96,12 +93,4 @@ fn network_exists(linux: Option<&Linux>) -> Result<(), String> {
         Some(missing) => Err(format!("the container's network `{}` is gone", missing.display())),
         None => Ok(()),
     }
-}
-
-/// Makes the working directory if the image does not have it, as Docker does. It is root's.
-fn working_directory(rootfs: &Rootfs, path: &Path, owner: Owner) -> Result<(), String> {
-    rootfs.make_folders(path, owner).map_err(|errno| match errno {
-        Errno::ENOTDIR => format!("working directory `{}` is not a directory in the image", path.display()),
-        other => format!("cannot create working directory `{}`: {}", path.display(), other.desc()),
-    })
 }

@@ -20,3 +20,4 @@ mod start_errors;
 mod stdio;
 mod support;
 mod system_calls;
+mod workdir;

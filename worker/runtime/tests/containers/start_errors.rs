@@ -60,21 +60,11 @@ fn a_script_without_its_interpreter_is_explained() {
 fn a_working_directory_that_is_none_is_named_and_a_missing_one_is_made() {
     let mut request = Request::command(&["pwd"]);
     request.container.workdir = Some("/etc/passwd".into());
-    assert_eq!(refusal(request), "working directory `/etc/passwd` is not a directory in the image");
+    assert_eq!(refusal(request), "working directory `/etc/passwd` is not a directory in the container");
 
     let mut request = Request::command(&["pwd"]);
     request.container.workdir = Some("/srv/made/here".into());
     assert_eq!(Node::new().run(&request), (0, "/srv/made/here".into()));
-}
-
-#[test]
-fn a_working_directory_missing_in_a_mount_is_named() {
-    let mut request = Request::command(&["pwd"]);
-    request.container.workdir = Some("/data/sub".into());
-    let source = ResolvedSource::Tmpfs { size_bytes: None, mode: None, options: Default::default() };
-    request.mounts = vec![ResolvedMount { target: "/data".into(), read_only: false, source }];
-    let said = refusal(request);
-    assert!(said.starts_with("cannot enter working directory `/data/sub`"), "{said}");
 }
 
 #[test]
