@@ -5,6 +5,7 @@ use nix::{
     errno::Errno,
     fcntl::{OFlag, readlinkat},
     sys::stat::SFlag,
+    unistd::{UnlinkatFlags, unlinkat},
 };
 use std::path::{Component, Path, PathBuf};
 
@@ -45,6 +46,17 @@ impl Rootfs {
     /// Whether there is a link at a path.
     pub fn is_link(&self, path: &Path) -> bool {
         self.read_link(path).is_ok_and(|link| link.is_some())
+    }
+
+    /// Removes the symlink at a path, if there is one.
+    pub fn remove_link(&self, path: &Path) -> nix::Result<()> {
+        match (path.parent(), path.file_name()) {
+            (Some(parent), Some(name)) if self.is_link(path) => {
+                let parent = self.open_in(parent, OFlag::O_PATH | OFlag::O_DIRECTORY)?;
+                unlinkat(&parent, name, UnlinkatFlags::NoRemoveDir)
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Where a link leads, if there is one at a path.

@@ -55,7 +55,7 @@ pub(crate) fn put(rootfs: &Rootfs, own: &[Mount], systems: &[Mount], owner: Owne
         places.push(place);
     }
     let mut made: Vec<(&PathBuf, Rootfs)> = Vec::new();
-    for (mount, place) in own.iter().zip(&places) {
+    for (mount, place) in in_mount_order(own.iter().copied().zip(&places)) {
         let shown = show(mount, owner).map_err(|error| cannot(mount, &error.to_string()))?;
         let around =
             made.iter().rev().filter_map(|(other, root)| Some((root, place.strip_prefix(other).ok()?)));
@@ -65,6 +65,21 @@ pub(crate) fn put(rootfs: &Rootfs, own: &[Mount], systems: &[Mount], owner: Owne
         made.push((place, Rootfs::of_mount(shown)));
     }
     Ok(())
+}
+
+/// Orders mounts, given with their resolved targets, so that none hides an earlier one that a symlink in the image has
+/// redirected into it.
+fn in_mount_order<'a>(
+    mounts: impl Iterator<Item = (&'a Mount, &'a PathBuf)>,
+) -> Vec<(&'a Mount, &'a PathBuf)> {
+    let mut ordered: Vec<(&Mount, &PathBuf)> = Vec::new();
+    for (mount, target) in mounts {
+        let hidden = ordered.iter().position(|&(earlier, resolved)| {
+            resolved != earlier.destination() && resolved != target && resolved.starts_with(target)
+        });
+        ordered.insert(hidden.unwrap_or(ordered.len()), (mount, target));
+    }
+    ordered
 }
 
 /// The runtime mounts in this order and makes devices last, and follows links in a volume that is there by then. A later mount

@@ -17,6 +17,9 @@ use oci_spec::runtime::{Linux, LinuxNamespaceType, Mount};
 use proto::error_chain::compact_chain;
 use std::path::Path;
 
+/// Files that the daemon generates for every container.
+const GENERATED: [&str; 3] = ["/etc/hostname", "/etc/hosts", "/etc/resolv.conf"];
+
 /// Mounts the root where only the shim and its container see it, and readies it.
 pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
     let Assignment { container, config, spec, .. } = &*assignment;
@@ -39,6 +42,7 @@ pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
         .map_err(|errno| format!("cannot open the container's root: {}", errno.desc()))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     system_folders(&rootfs, owner)?;
+    unlink_generated(&rootfs, config.mounts.iter().chain(systems))?;
     if let (Some(process), Some(_)) = (spec.process(), &users) {
         users::raise_limits(process)?;
     }
@@ -73,6 +77,18 @@ fn system_folders(rootfs: &Rootfs, owner: Owner) -> Result<(), String> {
     rootfs
         .make_folders(devices, owner)
         .map_err(|errno| format!("cannot create the container's /dev: {}", errno.desc()))
+}
+
+/// Removes the image's symlinks at the paths of generated files, as Docker does. A mount would follow them, often into `/run`,
+/// where a tmpfs hides it.
+fn unlink_generated<'a>(rootfs: &Rootfs, mounts: impl Iterator<Item = &'a Mount>) -> Result<(), String> {
+    let targets = mounts.map(|mount| mount.destination().as_path());
+    targets.filter(|target| GENERATED.iter().any(|file| *target == Path::new(file))).try_for_each(|target| {
+        let removed = rootfs.remove_link(target);
+        removed.map_err(|errno| {
+            format!("cannot replace the image's symlink at {}: {}", target.display(), errno.desc())
+        })
+    })
 }
 
 fn sources_exist<'a>(mounts: impl Iterator<Item = &'a Mount>) -> Result<(), String> {

@@ -8,6 +8,7 @@ mod default_devices;
 mod defaults;
 mod escapes;
 mod exec;
+mod generated_files;
 mod hooks;
 mod left_files;
 mod life;
