@@ -1,7 +1,7 @@
 //! Bind mounts of and over the default devices.
 
 use crate::{
-    own_users::remapped,
+    own_users::user_modes,
     support::{Node, Request},
 };
 use proto::model::{Propagation, Recursion};
@@ -27,7 +27,7 @@ fn bind(node: &Node, request: &mut Request, source: &Path, target: &str) {
 #[test]
 fn a_bind_mount_replaces_a_default_device() {
     let node = Node::new();
-    for request in [Request::script, remapped] {
+    for request in user_modes() {
         let mut request = request(
             "stat -c %t:%T /dev/random /dev/null /dev/console /etc/group; head -c4 /dev/random | wc -c; \
              echo x >/dev/null && wc -c </proc/timer_list",

@@ -2,7 +2,7 @@
 
 use crate::{
     escapes::mount,
-    own_users::remapped,
+    own_users::user_modes,
     support::{Node, Request},
 };
 use std::{fs, os::unix::fs::symlink};
@@ -18,7 +18,7 @@ fn a_generated_file_replaces_a_symlink_in_the_image() {
     for (name, to) in links {
         symlink(to, node.layers()[0].join("etc").join(name)).unwrap();
     }
-    for request in [Request::script, remapped] {
+    for request in user_modes() {
         let mut request = request("cat /etc/resolv.conf /etc/hosts /etc/hostname; ls /run");
         request.mounts = links.map(|(name, _)| mount(&format!("/etc/{name}"), &file)).into();
         request.mounts.push(mount("/run", &run));

@@ -10,7 +10,7 @@ const RUNC: &str = "/usr/sbin/runc";
 
 /// Not among them: what is about libcontainer's own words, calls of many at once, which take runc long, and links that appear
 /// while it mounts: runc before 1.2.8 follows them to the node's files, and before 1.1.14 makes empty folders there (CVE-2024-45310).
-const TESTS: [&str; 29] = [
+const TESTS: [&str; 34] = [
     "confinement::a_bind_mount_shows_the_hosts_files_and_may_be_read_only",
     "confinement::a_container_holds_dockers_default_capabilities",
     "confinement::a_disk_can_not_be_read_through_a_node_of_its_own",
@@ -23,9 +23,11 @@ const TESTS: [&str; 29] = [
     "confinement::too_many_processes_are_refused",
     "confinement::using_more_memory_than_allowed_is_noticed",
     "confinement::what_tells_about_the_host_is_hidden",
+    "default_devices::a_directory_cannot_replace_a_default_device",
     "escapes::a_program_that_is_run_beside_does_not_follow_a_containers_devices",
     "escapes::devices_that_come_with_an_image_stay_shut",
     "escapes::no_working_directory_leads_to_the_host_by_what_the_runtime_has_open",
+    "generated_files::a_generated_file_replaces_a_symlink_in_the_image",
     "life::a_containers_variables_are_in_memory_only_and_gone_with_it",
     "life::a_killed_container_ends_with_137",
     "life::a_shim_that_is_asked_to_end_asks_its_container",
@@ -40,6 +42,9 @@ const TESTS: [&str; 29] = [
     "recovery::a_new_daemon_finds_the_container_and_learns_its_exit_code",
     "recovery::an_interrupted_start_is_cleaned_up",
     "recovery::everything_of_a_node_can_be_ended_at_once",
+    "stdio::other_users_cannot_read_a_terminal",
+    "stdio::the_main_process_reopens_its_streams_as_any_user",
+    "workdir::a_working_directory_is_created_in_the_mount_that_contains_it",
 ];
 
 #[test]

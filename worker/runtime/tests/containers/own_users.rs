@@ -2,11 +2,11 @@
 
 use crate::{
     exec::Sleeper,
-    support::{Node, Request},
+    support::{Node, RUNTIME, Request},
 };
 use proto::model::Propagation;
 use std::{
-    fs,
+    env, fs,
     os::unix::fs::{MetadataExt, PermissionsExt, chown},
 };
 use tempfile::TempDir;
@@ -24,8 +24,13 @@ fn users() -> UserMap {
     UserMap { users: ids.parse().unwrap(), groups: ids.parse().unwrap() }
 }
 
-pub fn remapped(script: &str) -> Request {
+fn remapped(script: &str) -> Request {
     Request { users: Some(users()), ..Request::script(script) }
+}
+
+/// Returns constructors of script requests without and with a user namespace. External runtimes support only the first.
+pub fn user_modes() -> Vec<fn(&str) -> Request> {
+    if env::var_os(RUNTIME).is_some() { vec![Request::script] } else { vec![Request::script, remapped] }
 }
 
 /// A folder of the node with a file that is user 33's, mounted at `/data`.

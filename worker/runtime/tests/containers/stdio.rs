@@ -2,7 +2,7 @@
 
 use crate::{
     exec::{Sleeper, script},
-    own_users::remapped,
+    own_users::user_modes,
     support::{Node, Request},
 };
 use worker_core::oci_spec::exec::{ExecSpec, TerminalSize};
@@ -25,7 +25,7 @@ fn sorted_words(text: &str) -> Vec<&str> {
 #[test]
 fn the_main_process_reopens_its_streams_as_any_user() {
     let node = Node::new();
-    for request in [Request::script, remapped] {
+    for request in user_modes() {
         for has_terminal in [false, true] {
             for (user, text) in cases(has_terminal) {
                 let mut request = request(&text);
@@ -39,7 +39,7 @@ fn the_main_process_reopens_its_streams_as_any_user() {
 
 #[test]
 fn an_exec_process_reopens_its_streams_as_any_user() {
-    for request in [Request::script, remapped] {
+    for request in user_modes() {
         let sleeper = Sleeper::of(Node::new(), &request("exec sleep 1000000"));
         for terminal in [None, Some(TerminalSize::default())] {
             for (user, text) in cases(terminal.is_some()) {

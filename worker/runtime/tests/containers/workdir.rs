@@ -2,7 +2,7 @@
 
 use crate::{
     escapes::mount,
-    own_users::remapped,
+    own_users::user_modes,
     support::{Node, RUNTIME, Request},
 };
 use std::{env, fs, os::unix::fs::symlink};
@@ -12,7 +12,7 @@ use worker_core::oci_spec::{ResolvedMount, ResolvedSource};
 fn a_working_directory_is_created_in_the_mount_that_contains_it() {
     let node = Node::new();
     symlink("/data", node.layers()[0].join("link")).unwrap();
-    for request in [Request::script, remapped] {
+    for request in user_modes() {
         let volume = tempfile::tempdir().unwrap();
         for (workdir, resolved) in
             [("/data/a/b", "/data/a/b"), ("/link/c", "/data/c"), ("/dev/shm/d/e", "/dev/shm/d/e")]
