@@ -14,8 +14,8 @@
 //! `PORT` is a number as the service publishes it or as it is in the container, or the registered name of one:
 //! `_8080._tcp.web`, `_http._tcp.web`. Targets are names of slots, so that an answer with many stays small.
 //!
-//! Everything else is forwarded. What has the form of a name above but nobody behind it is answered here as
-//! well: asked outside, it would tell strangers what runs here, and a stranger could own it.
+//! Everything else is forwarded, also an unknown `NAME.NETWORK`: a network may have the name of an outside domain. Only
+//! a missing slot, task or port of an existing service is answered here with NXDOMAIN.
 
 mod answer;
 mod names;

@@ -66,25 +66,15 @@ impl Names {
         if self.is_partial { DnsResponse::NotYet } else { DnsResponse::Forward }
     }
 
-    /// Who has a name: services in all networks come before containers of people on some node, who are to get nothing
-    /// that is meant for one.
+    /// Finds the owner of a name. Services in all networks come before standalone containers, which must not receive
+    /// traffic that is meant for a service.
     fn find(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let of_service = self.find_of(Owner::Service, labels);
-        if of_service.is_some() {
+        // A network whose table is missing may have a service of this name.
+        if of_service.is_some() || self.is_partial {
             return of_service;
         }
-        match self.find_of(Owner::Container, labels) {
-            // There may be a service called so in the network that is still to be told.
-            Some(_) if self.is_partial => None,
-            Some(found) => Some(found),
-            // `NAME.NETWORK` is not asked for outside even if there is no such service; longer names are, unless they
-            // have the form of one of a service: a network may be called `dev`, as a domain is.
-            None => {
-                let is_ours =
-                    |zone: &&Zone| without_network(zone, labels).is_some_and(|rest| rest.len() == 1);
-                self.zones().find(is_ours).map(|zone| (zone, ZoneLookup::Nobody))
-            }
-        }
+        self.find_of(Owner::Container, labels)
     }
 
     /// The first network that knows a name; else one that says it would be its own. What services and tasks are called
@@ -126,6 +116,9 @@ fn find_dotted(zone: &Zone, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
     zone.find_dotted(of, labels).or_else(|| zone.find_dotted(of, without_network(zone, labels)?))
 }
 
+/// Strips the network's name, which may have dots, from the end of a name.
 fn without_network<'a, 'b>(zone: &Zone, labels: &'a [&'b str]) -> Option<&'a [&'b str]> {
-    labels.split_last().filter(|(last, _)| **last == zone.label()).map(|(_, rest)| rest)
+    zone.label().rsplit('.').try_fold(labels, |rest, label| {
+        rest.split_last().filter(|(last, _)| **last == label).map(|(_, rest)| rest)
+    })
 }

@@ -19,7 +19,7 @@ async fn other_names_are_asked_for_outside_and_our_own_are_not() {
     let tcp = container.ask_tcp(vec![query("printer.", None)]).await;
     assert_eq!(addresses(&tcp[0]), ["192.0.2.1", "192.0.2.2"]);
     assert_eq!(server.asked(), 2);
-    for name in ["web.", "7.web.", "other.front.", "9.1.0.10.in-addr.arpa."] {
+    for name in ["web.", "7.web.", "7.web.front.", "9.1.0.10.in-addr.arpa."] {
         container.ask(query(name, None)).await;
     }
     assert_eq!(server.asked(), 2, "our own names stay here");

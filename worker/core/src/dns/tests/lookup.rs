@@ -48,7 +48,6 @@ fn what_would_be_ours_and_is_not_there_does_not_exist() {
         format!("{}.agent", NodeId::from_bits(u128::MAX / 5)),
         format!("web.1.{}", task(21)),
         format!("web.1.{}", task(99)),
-        "nothing.front".to_owned(),
         "3.web.front".to_owned(),
         "_81._tcp.web".to_owned(),
         "_80._udp.web.front".to_owned(),
@@ -151,7 +150,7 @@ fn the_first_network_that_knows_a_name_is_asked_and_no_network_beside_them() {
     assert_eq!(ask(&both, "web", Kind::Ipv4), addresses(&["10.0.1.100"]));
     assert_eq!(ask(&both, "web.back", Kind::Ipv4), addresses(&["10.0.2.100"]));
     assert_eq!(ask(&both, "cache", Kind::Ipv4), addresses(&["10.0.2.109"]));
-    assert_eq!(ask(&both, "cache.front", Kind::Ipv4), DnsResponse::NoSuchName);
+    assert_eq!(ask(&both, "cache.front", Kind::Ipv4), DnsResponse::Forward);
     let turned = names(&[back, front()]);
     assert_eq!(ask(&turned, "web", Kind::Ipv4), addresses(&["10.0.2.100"]));
     let alone = names(&[front()]);
@@ -287,4 +286,13 @@ fn an_alias_of_several_services_stands_for_all_of_them() {
     connected.by_hand = [(task(40), ["db".parse().unwrap()].into())].into();
     let net = names(&[with(network(1, "front", true), vec![web, service(2, "db", None, &[30]), connected])]);
     assert_eq!(ask(&net, "db", Kind::Ipv4), addresses(&["10.0.1.100", "10.0.1.30", "10.0.1.40"]));
+}
+
+#[test]
+fn the_name_of_a_network_hides_no_outside_domain() {
+    let names = names(&[with(network(1, "internal", false), vec![service(1, "web", Some(100), &[20])])]);
+    for name in ["nas.internal", "internal", "tasks.internal", "1.nas.internal", "_ldap._tcp.internal"] {
+        assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::Forward, "{name}");
+    }
+    assert_eq!(ask(&names, "web.internal", Kind::Ipv4), addresses(&["10.0.1.100"]));
 }
