@@ -65,6 +65,7 @@ fn endpoint((task, endpoint): (&TaskId, &NetworkEndpoint)) -> wire::NetworkEndpo
         node_id: endpoint.node.to_string(),
         serving: endpoint.state == EndpointState::Serving,
         draining: endpoint.state == EndpointState::Draining,
+        hostname: endpoint.hostname.clone().unwrap_or_default(),
     }
 }
 
@@ -187,7 +188,8 @@ fn endpoints_of(wire: Vec<wire::NetworkEndpoint>) -> Result<BTreeMap<TaskId, Net
             (false, true) => EndpointState::Draining,
             (false, false) => EndpointState::Idle,
         };
-        Ok((task, NetworkEndpoint { slot, number: endpoint.number, node, state }))
+        let hostname = Some(endpoint.hostname).filter(|name| !name.is_empty());
+        Ok((task, NetworkEndpoint { slot, number: endpoint.number, node, state, hostname }))
     };
     wire.into_iter().map(endpoint).collect()
 }
@@ -257,7 +259,7 @@ pub(super) mod tests {
     pub fn update() -> NetworkUpdate {
         let port = |number| NonZeroU16::new(number).unwrap();
         let endpoint =
-            |state| NetworkEndpoint { slot: SlotKey::Replica(1), number: 20, node: Id::from_bits(3), state };
+            |state| NetworkEndpoint { slot: SlotKey::Replica(1), number: 20, node: Id::from_bits(3), state, hostname: (state == EndpointState::Serving).then(|| "web-1".to_owned()) };
         use EndpointState::{Draining, Idle, Serving};
         let endpoints = [Idle, Serving, Draining]
             .into_iter()

@@ -214,6 +214,9 @@ pub struct NetworkEndpoint {
     pub node: NodeId,
     /// Whether connections are to lead to it.
     pub state: EndpointState,
+    /// The host name that its service sets, with templates expanded; `None` for the default.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hostname: Option<String>,
 }
 
 /// Whether connections are to lead to a task.

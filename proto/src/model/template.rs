@@ -1,5 +1,6 @@
 //! Texts of a service in which its tasks differ: `{{.Node.Hostname}}` and the like, as docker has them.
 
+use super::{NodeDescription, Task};
 use std::{fmt, str::FromStr};
 
 /// How an expression begins.
@@ -70,6 +71,24 @@ pub enum TemplateError {
         "unknown field `{0}`: use .Service.ID, .Service.Name, .Service.Labels.NAME, .Node.ID, .Node.Hostname, .Node.Platform.OS, .Node.Platform.Architecture, .Task.ID, .Task.Name or .Task.Slot"
     )]
     Field(String),
+}
+
+impl TemplateField {
+    /// Returns the value for a task on a node.
+    pub fn value(&self, task: &Task, node: &NodeDescription) -> String {
+    match self {
+        Self::ServiceId => task.service.to_string(),
+        Self::ServiceName => task.spec.name.to_string(),
+        Self::ServiceLabel(name) => task.spec.labels.get(name).cloned().unwrap_or_default(),
+        Self::NodeId => task.node.map(|node| node.to_string()).unwrap_or_default(),
+        Self::NodeHostname => node.hostname.clone(),
+        Self::NodeOs => node.os.clone(),
+        Self::NodeArch => node.arch.clone(),
+        Self::TaskId => task.id.to_string(),
+        Self::TaskName => task.name(),
+        Self::TaskSlot => task.slot.to_string(),
+    }
+}
 }
 
 impl Template {

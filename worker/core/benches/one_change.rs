@@ -41,6 +41,7 @@ fn service(index: u32, serving: bool) -> NetworkService {
         number: 10 + index * TASKS + task,
         node: Id::from_bits(u128::from(index % 100)),
         state: if serving || task > 0 { EndpointState::Serving } else { EndpointState::Idle },
+        hostname: None,
     };
     let id = |task| Id::from_bits(u128::from(1 + index * TASKS + task));
     NetworkService {

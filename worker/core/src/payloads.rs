@@ -1,6 +1,5 @@
 //! Secrets and configs as this node was told of them, and the files that a task's container finds.
 
-use crate::templates;
 use proto::model::{
     Content, NodeDescription, PayloadDelivery, PayloadId, PayloadKind, PayloadUse, Signal, Task,
     payload::{ContentField, ContentTemplate, ContentTemplateError},
@@ -159,7 +158,7 @@ impl Known {
     fn value(&self, field: &ContentField, task: &Task, node: &NodeDescription) -> Result<String, String> {
         let container = &task.spec.task.container;
         match field {
-            ContentField::Field(field) => Ok(templates::value_of(field, task, node)),
+            ContentField::Field(field) => Ok(field.value(task, node)),
             ContentField::Secret(target) => self.text(PayloadKind::Secret, &container.secrets, target),
             ContentField::Config(target) => self.text(PayloadKind::Config, &container.configs, target),
             ContentField::Env(name) => {

@@ -2,7 +2,7 @@
 
 use proto::{
     model::{
-        MountKind, NodeDescription, Problems, ServiceSpec, Task, Template, TemplateField,
+        MountKind, NodeDescription, Problems, ServiceSpec, Task, Template,
         template::TemplateError,
     },
     wire,
@@ -48,7 +48,7 @@ pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, 
         if Template::is_in(text) {
             let read = text.parse::<Template>();
             let template = read.map_err(|source| FillError::Template { text: text.clone(), source })?;
-            *text = template.fill(|field| value_of(field, task, node));
+            *text = template.fill(|field| field.value(task, node));
             is_changed = true;
         }
     }
@@ -64,21 +64,6 @@ pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, 
     container.env.extend(own);
     // By the way that everything of people's takes.
     ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map(Some).map_err(FillError::Filled)
-}
-
-pub(crate) fn value_of(field: &TemplateField, task: &Task, node: &NodeDescription) -> String {
-    match field {
-        TemplateField::ServiceId => task.service.to_string(),
-        TemplateField::ServiceName => task.spec.name.to_string(),
-        TemplateField::ServiceLabel(name) => task.spec.labels.get(name).cloned().unwrap_or_default(),
-        TemplateField::NodeId => task.node.map(|node| node.to_string()).unwrap_or_default(),
-        TemplateField::NodeHostname => node.hostname.clone(),
-        TemplateField::NodeOs => node.os.clone(),
-        TemplateField::NodeArch => node.arch.clone(),
-        TemplateField::TaskId => task.id.to_string(),
-        TemplateField::TaskName => task.name(),
-        TemplateField::TaskSlot => task.slot.to_string(),
-    }
 }
 
 #[cfg(test)]

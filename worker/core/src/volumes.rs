@@ -1,6 +1,5 @@
 //! Who needs a volume of the node, and who has to have it to itself.
 
-use crate::templates::value_of;
 use proto::model::{ContainerSpec, Mount, MountKind, NodeDescription, Task, Template, TemplateField};
 
 /// Whether a container mounts a volume, or may do so: expressions in a name are different in each task, so they stand for any
@@ -30,7 +29,7 @@ fn written(task: &Task) -> impl Iterator<Item = String> {
         TemplateField::NodeHostname | TemplateField::NodeOs | TemplateField::NodeArch => {
             format!("{{{{{field}}}}}")
         }
-        _ => value_of(field, task, &NodeDescription::default()),
+        _ => field.value(task, &NodeDescription::default()),
     };
     let names = task.spec.task.container.mounts.iter().filter_map(Mount::exclusive_volume);
     names.map(move |name| match Template::is_in(name) {

@@ -62,6 +62,7 @@ fn names() -> Result<Names, Fault> {
         number: 10 + number,
         node: Id::from_bits(1),
         state: EndpointState::Serving,
+        hostname: None,
     };
     let web = NetworkService {
         id: Id::from_bits(1),

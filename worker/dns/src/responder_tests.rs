@@ -37,6 +37,7 @@ pub(super) fn names(tasks: u32) -> Arc<Names> {
         number: number + 1,
         node: Id::from_bits(9),
         state: EndpointState::Serving,
+        hostname: None,
     };
     let port = NonZeroU16::new(80).unwrap();
     let web = NetworkService {

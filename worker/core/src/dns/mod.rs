@@ -9,6 +9,7 @@
 //! | `_PORT._PROTOCOL.SERVICE` | SRV: a port in the container and the tasks behind it (below) |
 //! | any of them and `.NETWORK` | the same in that network only |
 //! | an alias with dots, `tasks.` and `_PORT._PROTOCOL.` before it | as for a service, unless the name is one of those above |
+//! | a host name, also with `.NETWORK` | the tasks or containers that have it, unless the name is one of those above |
 //! | an address in `in-addr.arpa` or `ip6.arpa` | who has it |
 //!
 //! `PORT` is a number as the service publishes it or as it is in the container, or the registered name of one:
@@ -18,6 +19,7 @@
 //! a missing slot, task or port of an existing service is answered here with NXDOMAIN.
 
 mod answer;
+mod hostnames;
 mod names;
 mod question;
 mod reverse;

@@ -66,15 +66,25 @@ impl Names {
         if self.is_partial { DnsResponse::NotYet } else { DnsResponse::Forward }
     }
 
-    /// Finds the owner of a name. Services in all networks come before standalone containers, which must not receive
-    /// traffic that is meant for a service.
+    /// Finds the owner of a name. Services and their tasks in all networks come before standalone containers, which must
+    /// not receive traffic that is meant for a service.
     fn find(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
-        let of_service = self.find_of(Owner::Service, labels);
         // A network whose table is missing may have a service of this name.
-        if of_service.is_some() || self.is_partial {
-            return of_service;
+        if self.is_partial {
+            return self.find_of(Owner::Service, labels);
         }
-        self.find_of(Owner::Container, labels)
+        [Owner::Service, Owner::Container].into_iter().find_map(|of| match self.find_of(of, labels) {
+            missing @ (None | Some((_, ZoneLookup::Nobody))) => self.find_hostname(of, labels).or(missing),
+            found => found,
+        })
+    }
+
+    /// Finds the first network that has a host name, given with or without the network's name.
+    fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
+        let bare = self.zones().find_map(|zone| Some((zone, zone.find_hostname(of, labels)?)));
+        bare.or_else(|| {
+            self.zones().find_map(|zone| Some((zone, zone.find_hostname(of, without_network(zone, labels)?)?)))
+        })
     }
 
     /// The first network that knows a name; else one that says it would be its own. What services and tasks are called

@@ -4,6 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::model::{Alias, NetworkService, PortProtocol, PublishedPort, SlotKey, TaskId};
 
+use super::hostnames::{Endpoints, Hostnames, hostnames_of};
+
 /// One service of a network, arranged for look-ups. Endpoints are given by their numbers.
 #[derive(Debug)]
 pub(super) struct Entry {
@@ -11,6 +13,8 @@ pub(super) struct Entry {
     pub(super) names: Vec<String>,
     /// Its name in lower case.
     pub(super) name: String,
+    /// The host names of its tasks.
+    pub(super) hostnames: Hostnames,
     /// What it is.
     pub(super) owner: Owner,
     /// Its name and aliases in lower case; none if only single tasks of it were connected to the network.
@@ -37,13 +41,6 @@ pub(super) enum Owner {
     Container,
 }
 
-/// The endpoints of one slot: more than one while a task replaces another.
-#[derive(Debug, Default)]
-struct Endpoints {
-    serving: Vec<u32>,
-    all: Vec<u32>,
-}
-
 impl Entry {
     pub(super) fn new(service: &NetworkService) -> Self {
         let name = service.name.as_str().to_ascii_lowercase();
@@ -56,6 +53,7 @@ impl Entry {
             shared_names: if is_member(service) { names.clone() } else { Vec::new() },
             names,
             name,
+            hostnames: hostnames_of(service),
             own_names: BTreeMap::new(),
             vip: service.vip,
             serving: Vec::new(),

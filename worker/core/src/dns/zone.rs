@@ -7,6 +7,7 @@ use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, Serv
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::answer::Record;
+use super::hostnames::{Endpoints, HostnameIndex, Hostnames};
 use super::service::{Entry, Owner};
 use super::well_known;
 
@@ -22,6 +23,7 @@ pub struct Zone {
     owners: Map<String, Set<ServiceId>>,
     /// Which service has a number.
     holders: Map<u32, ServiceId>,
+    hostnames: HostnameIndex,
 }
 
 /// What a zone knows of a name.
@@ -45,7 +47,7 @@ impl Zone {
     pub(super) fn empty(info: &NetworkInfo) -> Self {
         let label = info.name.as_str().to_ascii_lowercase();
         let (services, owners, holders) = (Map::new_sync(), Map::new_sync(), Map::new_sync());
-        Self { info: info.clone(), label, services, owners, holders }
+        Self { info: info.clone(), label, services, owners, holders, hostnames: HostnameIndex::new() }
     }
 
     pub(super) fn describe(&mut self, info: &NetworkInfo) {
@@ -60,8 +62,12 @@ impl Zone {
                 self.drop_names(service.id, old.names.iter().filter(|name| !entry.names.contains(name)));
                 self.drop_numbers(service.id, old.numbers().filter(|&number| !entry.holds(number)));
                 self.add(service.id, &entry, |number| !old.holds(number));
+                self.hostnames.replace(service.id, &old.hostnames, &entry.hostnames);
             }
-            None => self.add(service.id, &entry, |_| true),
+            None => {
+                self.add(service.id, &entry, |_| true);
+                self.hostnames.replace(service.id, &Hostnames::new(), &entry.hostnames);
+            }
         }
         self.services.insert_mut(service.id, entry);
     }
@@ -70,6 +76,7 @@ impl Zone {
         let Some(old) = self.services.get(&service).cloned() else { return };
         self.drop_names(service, old.names.iter());
         self.drop_numbers(service, old.numbers());
+        self.hostnames.replace(service, &old.hostnames, &Hostnames::new());
         self.services.remove_mut(&service);
     }
 
@@ -152,6 +159,19 @@ impl Zone {
                 self.shared(of, &alias, |entry| entry.balanced(&alias))
             }
         }
+    }
+
+    /// Looks up a host name. It resolves to the tasks that serve or, while none does, to all: members of a clustered
+    /// application find each other before they are healthy.
+    pub(super) fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+        let name = labels.join(".");
+        let entries = self.hostnames.get(&name)?.iter().filter_map(|id| self.services.get(id));
+        let found: Vec<&Endpoints> =
+            entries.filter(|entry| entry.owner == of).filter_map(|entry| entry.hostnames.get(&name)).collect();
+        let serving: Vec<u32> = found.iter().flat_map(|it| &it.serving).copied().collect();
+        let all = || found.iter().flat_map(|it| &it.all).copied().collect::<Vec<u32>>();
+        let numbers = if serving.is_empty() { all() } else { serving };
+        (!numbers.is_empty()).then_some(ZoneLookup::Numbers(numbers))
     }
 
     /// Those that a name is of; `None` if there are none.

@@ -60,7 +60,7 @@ pub(super) fn service(index: u8, vip: u32, endpoints: &[(u32, u8, bool)]) -> Net
     let endpoint = |&(number, at, serving): &(u32, u8, bool)| {
         let slot = SlotKey::Replica(number);
         let state = if serving { EndpointState::Serving } else { EndpointState::Idle };
-        (task(number), NetworkEndpoint { slot, number, node: node(at), state })
+        (task(number), NetworkEndpoint { slot, number, node: node(at), state, hostname: None })
     };
     NetworkService {
         id: ServiceId::from_bits(u128::from(index)),

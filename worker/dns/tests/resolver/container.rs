@@ -110,6 +110,7 @@ pub fn names(tasks: u32) -> Arc<Names> {
         number: number + 1,
         node: Id::from_bits(9),
         state: EndpointState::Serving,
+        hostname: None,
     };
     let web = NetworkService {
         id: Id::from_bits(2),

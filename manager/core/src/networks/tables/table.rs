@@ -8,8 +8,8 @@ use crate::{
 };
 use proto::model::{
     Alias, DesiredState, EndpointState, EndpointsUpdate, Network, NetworkEndpoint, NetworkInfo, NetworkPeer,
-    NetworkService, NetworkUpdate, NodeId, NodeLease, NodeState, PortMode, PublishedPort, Service, ServiceId,
-    Task, TaskId, TaskState,
+    NetworkService, NetworkUpdate, NodeDescription, NodeId, NodeLease, NodeState, PortMode, PublishedPort, Service, ServiceId,
+    Task, TaskId, TaskState, Template, alias::ALIAS_CHARS_MAX,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -241,12 +241,22 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
         return None;
     }
     let is_there = state.node(node).is_some_and(|node| node.status.state != NodeState::Down);
+    let described = state.node(node).and_then(|node| node.description.as_ref());
     let state = match task.desired {
         _ if task.status.state != TaskState::Running || !is_there => EndpointState::Idle,
         DesiredState::Ready | DesiredState::Running if task.status.is_ready() => EndpointState::Serving,
         _ => EndpointState::Draining,
     };
-    Some(NetworkEndpoint { slot: task.slot, number, node, state })
+    // Names are not resolved in the ingress network.
+    let hostname = described.filter(|_| !network.spec.ingress).and_then(|node| hostname(task, node));
+    Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname })
+}
+
+/// Returns the host name that a task's service sets, expanded as the task's node expands it.
+fn hostname(task: &Task, node: &NodeDescription) -> Option<String> {
+    let template: Template = task.spec.task.container.hostname.as_ref()?.parse().ok()?;
+    // Labels can make it arbitrarily long. The node rejects such a task.
+    Some(template.fill(|field| field.value(task, node))).filter(|name| (1..=ALIAS_CHARS_MAX).contains(&name.len()))
 }
 
 /// The tasks of a service that drain, if another one serves or connections are held.

@@ -222,3 +222,22 @@ fn of_a_service_that_is_known_only_the_tasks_are_told_that_are_news() {
     let gone = EndpointsUpdate { service: web, put: Default::default(), remove: vec![ended.id] };
     assert_eq!((update.change_services, update.put_services), (vec![gone], vec![]));
 }
+
+#[test]
+fn nodes_receive_the_expanded_host_names_of_tasks() {
+    let (mut harness, front, web, tables) = harness();
+    let mut spec = service("mq").replicas(2).constraint("node.hostname==node-2").network(front).build();
+    spec.task.container.hostname = Some("rabbit{{.Task.Slot}}.{{.Node.Hostname}}".into());
+    let mq = harness.create(service("mq").network(front));
+    harness.update(mq, |it| *it = spec);
+    harness.settle();
+    let tables = tables.next(&harness.state);
+    let hostnames = |id: ServiceId| {
+        let endpoints = tables.networks[&front].services[&id].endpoints.values();
+        let mut names: Vec<String> = endpoints.filter_map(|endpoint| endpoint.hostname.clone()).collect();
+        names.sort();
+        names
+    };
+    assert_eq!(hostnames(mq), ["rabbit1.node-2", "rabbit2.node-2"]);
+    assert!(hostnames(web).is_empty(), "nodes derive the default");
+}

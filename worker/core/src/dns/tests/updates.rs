@@ -17,6 +17,9 @@ fn any_service() -> impl Strategy<Value = NetworkService> {
         let vip = balanced.then_some(200 + id as u32);
         let mut service = service(id, &format!("s{id}"), vip, &numbers);
         service.aliases = aliases.iter().map(|alias| format!("a{alias}").parse().unwrap()).collect();
+        for endpoint in service.endpoints.values_mut() {
+            endpoint.hostname = Some(format!("h{}", endpoint.number % 4));
+        }
         if by_hand {
             service.by_hand = service.endpoints.keys().map(|&task| (task, service.aliases.clone())).collect();
             (service.vip, service.aliases) = (None, [].into());
@@ -50,7 +53,7 @@ proptest! {
         let updated = zones.of_container(&[table.info.id], true);
         let built = names(&[(**tables.get(table.info.id).unwrap()).clone()]);
         for number in 0..4 {
-            for form in ["s", "a", "tasks.a", "1.s"] {
+            for form in ["s", "a", "h", "tasks.a", "1.s"] {
                 let name = format!("{form}{number}");
                 prop_assert_eq!(ask(&updated, &name, Kind::Any), ask(&built, &name, Kind::Any));
             }
