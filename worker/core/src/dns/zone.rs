@@ -118,6 +118,34 @@ impl Zone {
     /// Looks a name up, given as lower-case labels without the network's name; `None` if nobody of this kind has
     /// it in this network.
     pub(super) fn find(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+        self.find_plain(of, labels).or_else(|| self.find_dotted_service(of, labels))
+    }
+
+    /// Looks up a service whose name has dots, or one of its slots or tasks. A missing slot is left to the upstream
+    /// servers, because such a name can also be an outside domain.
+    fn find_dotted_service(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
+        let service = |labels: &[&str]| {
+            let name = (labels.len() > 1).then(|| labels.join("."))?;
+            self.owners(of, &name)?.into_iter().find(|entry| entry.name == name)
+        };
+        if let Some(entry) = service(labels) {
+            return self.shared(of, &entry.name, |owner| owner.balanced(&entry.name));
+        }
+        let of_slot = || {
+            let (slot, name) = labels.split_first()?;
+            let slot = slot_of(slot)?;
+            Some(service(name)?.in_slot(slot).to_vec()).filter(|numbers| !numbers.is_empty())
+        };
+        let of_task = || {
+            let [name @ .., slot, task] = labels else { return None };
+            let (slot, task) = (slot_of(slot)?, task.parse().ok()?);
+            Some(vec![service(name)?.task(slot, task)?])
+        };
+        of_slot().or_else(of_task).map(ZoneLookup::Numbers)
+    }
+
+    /// Looks up the names of a service or alias without dots.
+    fn find_plain(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
         match *labels {
             [name] => self.shared(of, name, |entry| entry.balanced(name)),
             ["tasks", name] => self.shared(of, name, |entry| entry.serving_under(name)),

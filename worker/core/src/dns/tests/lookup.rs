@@ -296,3 +296,31 @@ fn the_name_of_a_network_hides_no_outside_domain() {
     }
     assert_eq!(ask(&names, "web.internal", Kind::Ipv4), addresses(&["10.0.1.100"]));
 }
+
+#[test]
+fn services_and_networks_with_dots_in_their_names_have_all_their_names() {
+    let mut api = service(1, "stack_shop.api", Some(100), &[20, 21]);
+    let port = |number| NonZeroU16::new(number).unwrap();
+    api.ports.push(PublishedPort::ingress(PortProtocol::Tcp, port(8080), port(80)));
+    api.aliases.insert("shop.api".parse().unwrap());
+    let names = names(&[with(network(1, "my.net", false), vec![api])]);
+    let task_name = format!("stack_shop.api.2.{}", task(21));
+    for (name, expected) in [
+        ("stack_shop.api", vec!["10.0.1.100"]),
+        ("shop.api", vec!["10.0.1.100"]),
+        ("tasks.stack_shop.api", vec!["10.0.1.20", "10.0.1.21"]),
+        ("tasks.shop.api", vec!["10.0.1.20", "10.0.1.21"]),
+        ("2.stack_shop.api", vec!["10.0.1.21"]),
+        (&task_name, vec!["10.0.1.21"]),
+    ] {
+        for name in [name.to_owned(), format!("{name}.my.net")] {
+            assert_eq!(ask(&names, &name, Kind::Ipv4), addresses(&expected), "{name}");
+        }
+    }
+    let target = |slot| Record::Service { port: 80, target: format!("{slot}.stack_shop.api.my.net") };
+    let targets = DnsResponse::Records(vec![target(1), target(2)]);
+    assert_eq!(ask(&names, "_http._tcp.stack_shop.api", Kind::Service), targets);
+    for name in ["api", "www.stack_shop.api", "3.stack_shop.api", "shop.api.net"] {
+        assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::Forward, "{name}");
+    }
+}
