@@ -99,11 +99,12 @@ impl Outgoing {
         let socket = UdpSocket::from_std(socket).map_err(failed)?;
         socket.connect(server).await.map_err(failed)?;
         socket.send(&self.bytes).await.map_err(failed)?;
-        // One byte more than was asked for shows that a server sent too much.
-        let mut inbox = vec![0; usize::from(self.udp_limit) + 1];
+        // Some servers ignore the limit, so there is room for any datagram. It is not initialized, and so costs little.
+        let mut inbox = Vec::with_capacity(usize::from(u16::MAX));
         loop {
-            let length = socket.recv(&mut inbox).await.map_err(failed)?;
-            if let Some(reply) = self.check(&inbox[..length]) {
+            inbox.clear();
+            socket.recv_buf(&mut inbox).await.map_err(failed)?;
+            if let Some(reply) = self.check(&inbox) {
                 return Ok(reply);
             }
         }

@@ -51,9 +51,20 @@ pub(crate) fn code(
     sendable(write(&message, out))
 }
 
-/// Writes an answer that says no more than that the client has to come back over TCP; false if there is none
-/// to be sent.
-pub(crate) fn truncated(request: &Request, out: &mut Vec<u8>) -> bool {
+/// Writes as much of an oversized upstream response as fits into `limit` bytes: some clients never retry over TCP.
+/// Returns false if there is nothing to send.
+pub(crate) fn shortened(request: &Request, upstream: &[u8], limit: usize, out: &mut Vec<u8>) -> bool {
+    let Ok(mut message) = Message::from_vec(upstream) else { return truncated(request, out) };
+    // Omitting these is not truncation (RFC 2181, 9).
+    message.authorities.clear();
+    message.additionals.clear();
+    message.signature = None;
+    message.edns = request.edns.as_ref().map(|_| our_edns());
+    sendable(fit(&mut message, limit, out))
+}
+
+/// Writes an empty response that makes the client retry over TCP. Returns false if there is nothing to send.
+fn truncated(request: &Request, out: &mut Vec<u8>) -> bool {
     let mut message = response(&request.metadata, Some(&request.query), request.edns.as_ref());
     message.metadata.truncation = true;
     sendable(write(&message, out))
@@ -98,8 +109,8 @@ fn fit(message: &mut Message, limit: usize, out: &mut Vec<u8>) -> Result<(), Pro
     answers.truncate(records_that_fit(answers.len(), whole, out.len(), limit));
     message.answers = answers;
     write(message, out)?;
-    if out.len() > limit {
-        message.answers.clear();
+    // The estimate is too high if the first records are the long ones, as in a CNAME chain.
+    while out.len() > limit && message.answers.pop().is_some() {
         write(message, out)?;
     }
     Ok(())

@@ -103,10 +103,11 @@ async fn relay(
     _permit: OwnedSemaphorePermit,
 ) {
     let mut outbox = Vec::new();
+    let limit = limit(&request, Transport::Udp);
     match service.upstream.ask(&request, Transport::Udp).await {
-        Some(answer) if answer.len() <= limit(&request, Transport::Udp) => send(&socket, &answer, client),
-        Some(_) => {
-            if reply::truncated(&request, &mut outbox) {
+        Some(answer) if answer.len() <= limit => send(&socket, &answer, client),
+        Some(answer) => {
+            if reply::shortened(&request, &answer, limit, &mut outbox) {
                 send(&socket, &outbox, client);
             }
         }

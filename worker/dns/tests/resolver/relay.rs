@@ -110,7 +110,23 @@ async fn more_than_was_asked_for_is_cut() {
     let server = Server::start(|query, _| vec![answer(query, 100)]).await;
     let _resolver = container.serve(Upstream::to(vec![server.address])).await;
     let answer = container.ask(query("example.com.", None)).await;
-    assert!(answer.metadata.truncation && answer.answers.is_empty());
+    assert_eq!((answer.metadata.id, answer.metadata.truncation, answer.answers.len()), (0x4711, true, 30));
+    let wide = container.ask(query("example.com.", Some(4096))).await;
+    assert_eq!((wide.metadata.truncation, wide.answers.len()), (false, 100));
+}
+
+#[tokio::test]
+async fn an_oversized_response_loses_its_optional_sections_first() {
+    let container = Container::new(1).await;
+    let server = Server::start(|query, _| {
+        let mut message = answer(query, 2);
+        message.additionals = answer(query, 100).answers;
+        vec![message]
+    });
+    let server = server.await;
+    let _resolver = container.serve(Upstream::to(vec![server.address])).await;
+    let answer = container.ask(query("example.com.", None)).await;
+    assert_eq!((answer.metadata.truncation, answer.answers.len()), (false, 2));
 }
 
 #[tokio::test]
