@@ -87,6 +87,12 @@ pub fn servers(resolv_conf: &str) -> impl Iterator<Item = &str> {
     resolv_conf.lines().filter_map(server)
 }
 
+/// Returns the resolver options of a `resolv.conf`, in their order.
+pub fn options(resolv_conf: &str) -> impl Iterator<Item = &str> {
+    let lines = resolv_conf.lines().map(str::split_whitespace);
+    lines.filter_map(|mut words| (words.next() == Some("options")).then_some(words)).flatten()
+}
+
 /// The server that a line names.
 fn server(line: &str) -> Option<&str> {
     let mut words = line.split_whitespace();

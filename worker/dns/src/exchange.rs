@@ -9,7 +9,7 @@ use hickory_proto::serialize::binary::{BinDecodable, BinDecoder};
 use thiserror::Error;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpSocket, UdpSocket};
-use worker_core::dns::{UDP_PLAIN, UDP_RELAYED};
+use worker_core::dns::{Outcome, UDP_PLAIN, UDP_RELAYED};
 
 use crate::origin::Origin;
 use crate::request::Request;
@@ -53,8 +53,9 @@ pub(crate) enum ExchangeError {
 pub(crate) struct Reply {
     pub(crate) bytes: Vec<u8>,
     pub(crate) truncated: bool,
-    /// Whether the server could not say anything, and another one perhaps can.
-    pub(crate) failed: bool,
+    /// Whether its answer section has records.
+    pub(crate) has_records: bool,
+    pub(crate) outcome: Outcome,
 }
 
 /// A query written anew for upstream servers.
@@ -139,7 +140,13 @@ impl Outgoing {
             1 => Query::read(&mut decoder).is_ok_and(|query| query == self.query),
             _ => false,
         };
-        about_this.then(|| Reply { bytes: bytes.to_owned(), truncated: metadata.truncation, failed })
+        let (truncated, has_records) = (metadata.truncation, counts.answers > 0);
+        let outcome = match code {
+            ResponseCode::NoError if has_records || truncated => Outcome::Found,
+            _ if failed => Outcome::Failed,
+            _ => Outcome::NotFound,
+        };
+        about_this.then(|| Reply { bytes: bytes.to_owned(), truncated, has_records, outcome })
     }
 }
 
@@ -165,7 +172,7 @@ mod tests {
     fn only_an_answer_to_the_query_is_taken() {
         let outgoing = outgoing();
         let right = answer(&outgoing);
-        assert!(outgoing.check(&right.to_vec().unwrap()).is_some_and(|reply| !reply.failed));
+        assert!(outgoing.check(&right.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::NotFound));
         let mut other_id = right.clone();
         other_id.metadata.id = !outgoing.id;
         let mut other_name = right.clone();
@@ -186,7 +193,7 @@ mod tests {
         let mut wrong = answer(&outgoing);
         wrong.queries.clear();
         wrong.metadata.response_code = ResponseCode::FormErr;
-        assert!(outgoing.check(&wrong.to_vec().unwrap()).is_some_and(|reply| reply.failed));
+        assert!(outgoing.check(&wrong.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::Failed));
     }
 
     proptest! {

@@ -12,7 +12,7 @@
 //!
 //! - [`Resolver`]: opens and ends the server of one container
 //! - its way in: `sockets` and `redirect` in the container's namespace, `udp` and `tcp` that serve them
-//! - its way out: [`Upstream`] with the node's servers, `exchange` of one query with one of them
+//! - its way out: [`Upstream`] with the node's servers, `transport` and `exchange` for one query to one of them
 //! - `request` and `reply`: messages; `responder`: from the one to the other; `prepared`: what was answered before
 //!
 //! # What is never done
@@ -32,6 +32,7 @@ mod resolver;
 mod responder;
 mod sockets;
 mod tcp;
+mod transport;
 mod udp;
 mod upstream;
 

@@ -78,10 +78,10 @@ async fn converse(stream: TcpStream, service: Arc<Service>) {
                 debug!(%error, "DNS connection from container closed");
                 break;
             }
-            Err(_) => return,
+            Err(_) => break,
         }
     }
-    // A client may have said that it has no more to ask, and wait for what it asked.
+    // A client that is idle or has closed its sending side can still be waiting for a slow upstream server.
     drop(answers);
     while others.join_next().await.is_some() {}
 }

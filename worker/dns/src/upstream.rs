@@ -1,31 +1,35 @@
-//! The servers outside, which are asked for what is none of ours.
+//! Upstream DNS servers, which get the queries for names outside the cluster.
 
+use std::collections::BTreeMap;
 use std::error::Error;
 use std::net::SocketAddr;
-use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock};
+use std::pin::pin;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use futures::stream::{FuturesUnordered, StreamExt};
 use tokio::sync::Semaphore;
-use tokio::time::timeout;
+use tokio::time::{Instant, sleep};
 use tracing::debug;
+use worker_core::dns::{Failover, ForwardOptions, Outcome, SERVERS_MAX, ServerHistory};
 use worker_network::Namespace;
 
-use crate::exchange::{ExchangeError, Outgoing, Reply};
+use crate::exchange::{Outgoing, Reply};
 use crate::origin::Origin;
 use crate::request::Request;
 use crate::responder::Transport;
+use crate::transport::ServerQuery;
 
-/// How many servers are asked, as in `resolv.conf`.
-const SERVERS_MAX: usize = 3;
-
-/// How long one server has. Three of them together stay below the 5 s after which resolvers ask again.
-const SERVER_TIMEOUT: Duration = Duration::from_millis(1500);
-
-/// How many queries of all containers of a node may be on their way at once; each holds a socket.
+/// How many forwarded queries of a node's containers can be in flight; each holds at least one socket.
 const RELAYS_MAX: usize = 1024;
 
-/// The servers that the containers of a node have their other questions relayed to. Clones share them.
+/// How long a failover lasts before the servers are tried in their configured order again.
+const HISTORY_TTL: Duration = Duration::from_secs(60);
+
+/// The origin of queries to servers on the node.
+static DAEMON: Origin = Origin::Daemon;
+
+/// The servers that containers' queries are forwarded to. Clones share them.
 #[derive(Debug, Clone)]
 pub struct Upstream {
     shared: Option<Arc<Shared>>,
@@ -34,53 +38,73 @@ pub struct Upstream {
 #[derive(Debug)]
 struct Shared {
     origin: Origin,
-    servers: RwLock<Arc<[SocketAddr]>>,
-    /// The place of the server that answered last, which is asked first.
-    preferred: AtomicUsize,
+    /// The servers that are queried from the daemon's namespace, whatever `origin` is.
+    on_node: Vec<SocketAddr>,
+    state: Mutex<State>,
     room: Semaphore,
 }
 
+#[derive(Debug, Clone)]
+struct State {
+    servers: Arc<[SocketAddr]>,
+    options: ForwardOptions,
+    history: ServerHistory,
+    /// When `history` last changed.
+    since: Instant,
+}
+
 impl Upstream {
-    /// Relays to the first three of these servers, in their order, from the namespace the daemon is in.
+    /// Forwards to the first three of these servers from the daemon's namespace.
     pub fn to(servers: Vec<SocketAddr>) -> Self {
-        Self::from(Origin::Daemon, servers)
+        Self::from(Origin::Daemon, servers, Vec::new())
     }
 
-    /// Relays to the first three of these servers from a container's own namespace: whatever it reaches, and nothing else.
+    /// Forwards to the first three of these servers from a container's namespace, so that it gains no reach.
     pub fn within(container: Namespace, servers: Vec<SocketAddr>) -> Self {
-        Self::from(Origin::Container(container), servers)
+        Self::within_except(container, servers, Vec::new())
     }
 
-    fn from(origin: Origin, servers: Vec<SocketAddr>) -> Self {
-        let shared = Shared {
-            origin,
-            servers: RwLock::new(first_of(servers)),
-            preferred: AtomicUsize::new(0),
-            room: Semaphore::new(RELAYS_MAX),
-        };
-        Self { shared: Some(Arc::new(shared)) }
+    /// Forwards like [`Upstream::within`], but queries the servers in `on_node` from the daemon's namespace.
+    pub fn within_except(container: Namespace, servers: Vec<SocketAddr>, on_node: Vec<SocketAddr>) -> Self {
+        Self::from(Origin::Container(container), servers, on_node)
     }
 
-    /// Relays nothing, for containers that have no way out: a query would be one (CVE-2024-29018).
+    fn from(origin: Origin, servers: Vec<SocketAddr>, on_node: Vec<SocketAddr>) -> Self {
+        let state = Mutex::new(State {
+            servers: first_of(servers),
+            options: ForwardOptions::default(),
+            history: ServerHistory::default(),
+            since: Instant::now(),
+        });
+        Self { shared: Some(Arc::new(Shared { origin, on_node, state, room: Semaphore::new(RELAYS_MAX) })) }
+    }
+
+    /// Forwards nothing. For containers without external access, which a query would bypass (CVE-2024-29018).
     pub fn nowhere() -> Self {
         Self { shared: None }
     }
 
-    /// Asks other servers from now on, for all clones; does nothing to [`Upstream::nowhere`].
+    /// Replaces the servers, for all clones. Has no effect on [`Upstream::nowhere`].
     pub fn set_servers(&self, servers: Vec<SocketAddr>) {
         if let Some(shared) = &self.shared {
-            *shared.servers.write().unwrap_or_else(PoisonError::into_inner) = first_of(servers);
-            shared.preferred.store(0, Ordering::Relaxed);
+            let mut state = shared.lock();
+            (state.servers, state.history) = (first_of(servers), ServerHistory::default());
         }
     }
 
-    /// Whether there is nobody to ask, so that a query need not be begun.
-    pub(crate) fn is_nowhere(&self) -> bool {
-        self.shared.as_ref().is_none_or(|shared| shared.servers().is_empty())
+    /// Replaces the timeouts and the transport, for all clones.
+    pub fn set_options(&self, options: ForwardOptions) {
+        if let Some(shared) = &self.shared {
+            shared.lock().options = options;
+        }
     }
 
-    /// Asks one server after the other; returns an answer with the id of the request, or `None` if nobody
-    /// gave one in time.
+    /// Whether there is no server to forward to.
+    pub(crate) fn is_nowhere(&self) -> bool {
+        self.shared.as_ref().is_none_or(|shared| shared.lock().servers.is_empty())
+    }
+
+    /// Forwards a request. Returns the response with the request's ID, or `None` if no server responded in time.
     pub(crate) async fn ask(&self, request: &Request, transport: Transport) -> Option<Vec<u8>> {
         let shared = self.shared.as_ref()?;
         let _room = shared.room.try_acquire().ok()?;
@@ -94,59 +118,67 @@ impl Upstream {
 }
 
 impl Shared {
-    fn servers(&self) -> Arc<[SocketAddr]> {
-        Arc::clone(&self.servers.read().unwrap_or_else(PoisonError::into_inner))
+    async fn ask(&self, outgoing: &Outgoing, request: &Request, transport: Transport) -> Option<Vec<u8>> {
+        let before = self.snapshot();
+        let options = before.options;
+        let mut failover = Failover::new(before.servers.len(), before.history.clone());
+        let (mut in_flight, mut replies) = (FuturesUnordered::new(), BTreeMap::new());
+        let mut negative_delay = pin!(sleep(options.negative_delay()));
+        let winner = loop {
+            if let Some(winner) = failover.winner() {
+                break winner;
+            }
+            if let Some(index) = failover.next_server() {
+                let server = before.servers[index];
+                let origin = if self.on_node.contains(&server) { &DAEMON } else { &self.origin };
+                in_flight.push(send(index, ServerQuery { origin, server, outgoing, options }, request, transport));
+            }
+            // No arm loses anything when canceled: the queries stay in `in_flight`.
+            tokio::select! {
+                done = in_flight.next() => {
+                    // All servers failed. The client gets one of their errors, if there is any.
+                    let Some((index, reply)) = done else { return replies.into_values().next() };
+                    failover.record(index, reply.as_ref().map_or(Outcome::Failed, |reply| reply.outcome));
+                    replies.extend(reply.map(|reply| (index, reply.bytes)));
+                }
+                () = sleep(options.failover_delay()) => {}
+                () = &mut negative_delay, if failover.has_negative() => failover.stop_waiting(),
+            }
+        };
+        self.remember(&before, failover.into_history());
+        replies.remove(&winner)
     }
 
-    async fn ask(&self, outgoing: &Outgoing, request: &Request, transport: Transport) -> Option<Vec<u8>> {
-        let servers = self.servers();
-        let first = self.preferred.load(Ordering::Relaxed);
-        let mut last_resort = None;
-        for place in (0..servers.len()).map(|step| (first + step) % servers.len()) {
-            let server = servers[place];
-            match ask_one(&self.origin, server, outgoing, request, transport).await {
-                Ok(reply) if reply.failed => last_resort = Some(reply.bytes),
-                Ok(reply) => {
-                    self.preferred.store(place, Ordering::Relaxed);
-                    return Some(reply.bytes);
-                }
-                Err(error) => debug!(error = &error as &dyn Error, "upstream DNS server failed"),
-            }
+    /// Returns the state for a new query, after clearing an expired history.
+    fn snapshot(&self) -> State {
+        let mut state = self.lock();
+        if state.since.elapsed() > HISTORY_TTL {
+            state.history = ServerHistory::default();
         }
-        last_resort
+        state.clone()
+    }
+
+    /// Stores new findings of a query, unless the servers were replaced while it ran.
+    fn remember(&self, before: &State, history: ServerHistory) {
+        let mut state = self.lock();
+        if history != before.history && state.servers == before.servers {
+            (state.history, state.since) = (history, Instant::now());
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
-/// Asks as the client did. A client that takes more over UDP than a server may send is spared coming back
-/// over TCP.
-async fn ask_one(
-    origin: &Origin,
-    server: SocketAddr,
-    outgoing: &Outgoing,
+async fn send(
+    index: usize,
+    query: ServerQuery<'_>,
     request: &Request,
     transport: Transport,
-) -> Result<Reply, ExchangeError> {
-    if transport == Transport::Tcp {
-        return within(SERVER_TIMEOUT, server, outgoing.over_tcp(origin, server)).await;
-    }
-    let reply = within(SERVER_TIMEOUT, server, outgoing.over_udp(origin, server)).await?;
-    let limit = request.udp_limit();
-    if !reply.truncated || limit <= outgoing.udp_limit {
-        return Ok(reply);
-    }
-    match within(SERVER_TIMEOUT, server, outgoing.over_tcp(origin, server)).await {
-        Ok(whole) if whole.bytes.len() <= usize::from(limit) => Ok(whole),
-        // The client is told to come over TCP itself, or takes the beginning.
-        Ok(_) | Err(_) => Ok(reply),
-    }
-}
-
-async fn within(
-    limit: Duration,
-    server: SocketAddr,
-    asked: impl Future<Output = Result<Reply, ExchangeError>>,
-) -> Result<Reply, ExchangeError> {
-    timeout(limit, asked).await.unwrap_or(Err(ExchangeError::Silent { server, within: limit }))
+) -> (usize, Option<Reply>) {
+    let reply = query.send(request, transport).await;
+    (index, reply.inspect_err(|error| debug!(error = error as &dyn Error, "upstream DNS server failed")).ok())
 }
 
 fn first_of(mut servers: Vec<SocketAddr>) -> Arc<[SocketAddr]> {

@@ -19,6 +19,8 @@
 //! a missing slot, task or port of an existing service is answered here with NXDOMAIN.
 
 mod answer;
+mod failover;
+mod forward_options;
 mod hostnames;
 mod names;
 mod question;
@@ -32,11 +34,16 @@ mod zone;
 mod zones;
 
 pub use answer::{DnsResponse, Record};
+pub use failover::{Failover, Outcome, ServerHistory};
+pub use forward_options::ForwardOptions;
 pub use names::Names;
 pub use question::{Kind, Question};
 pub use size::{UDP_MAX, UDP_PLAIN, UDP_RELAYED, records_that_fit, udp_limit};
 pub use zone::Zone;
 pub use zones::Zones;
+
+/// How many upstream servers are used, as in resolv.conf(5).
+pub const SERVERS_MAX: usize = 3;
 
 /// How long an answer may be kept, in seconds: a task that is gone is asked for no longer than that.
 pub const TTL: u32 = 2;

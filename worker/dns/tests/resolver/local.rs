@@ -8,7 +8,7 @@ use hickory_proto::op::{Message, ResponseCode};
 use worker_dns::{Names, Upstream};
 
 use crate::container::{Container, PATIENCE, SERVER, addresses, names, query};
-use crate::server::{Server, answer};
+use crate::server::{Server, answer, upstream_with};
 
 #[tokio::test]
 async fn a_container_is_answered_over_udp_and_tcp() {
@@ -151,7 +151,7 @@ async fn a_container_without_a_way_out_is_told_so_at_once() {
 async fn queries_sent_together_over_tcp_are_all_answered_and_a_slow_one_holds_up_no_other() {
     let container = Container::new(2).await;
     let silent = Server::start(|_, _| Vec::new()).await;
-    let _resolver = container.serve(Upstream::to(vec![silent.address])).await;
+    let _resolver = container.serve(upstream_with(vec![silent.address], "timeout:1")).await;
     let with_id = |mut message: Message, id| {
         message.metadata.id = id;
         message

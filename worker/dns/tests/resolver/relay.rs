@@ -1,11 +1,13 @@
 //! Names that are asked for outside.
 
+use std::time::Duration;
+
 use hickory_proto::op::ResponseCode;
 use hickory_proto::rr::Name;
 use worker_dns::Upstream;
 
 use crate::container::{Container, addresses, query};
-use crate::server::{Server, answer};
+use crate::server::{Server, answer, upstream_with};
 
 #[tokio::test]
 async fn other_names_are_asked_for_outside_and_our_own_are_not() {
@@ -133,8 +135,62 @@ async fn an_oversized_response_loses_its_optional_sections_first() {
 async fn nobody_answers_and_the_container_is_told() {
     let container = Container::new(1).await;
     let server = Server::start(|_, _| Vec::new()).await;
-    let _resolver = container.serve(Upstream::to(vec![server.address])).await;
+    let _resolver = container.serve(upstream_with(vec![server.address], "timeout:1")).await;
     let answer = container.ask(query("example.com.", Some(1232))).await;
     assert_eq!(answer.metadata.response_code, ResponseCode::ServFail);
     assert_eq!(container.ask(query("1.web.", None)).await.answers.len(), 1, "it goes on serving");
+}
+
+#[tokio::test]
+async fn a_slow_server_is_awaited_although_a_later_one_does_not_know_the_name() {
+    let container = Container::new(1).await;
+    let slow = Server::start_udp(Duration::from_secs(2), |query, _| vec![answer(query, 1)]).await;
+    let public = Server::start(|query, _| {
+        let mut answer = answer(query, 0);
+        answer.metadata.response_code = ResponseCode::NXDomain;
+        vec![answer]
+    });
+    let public = public.await;
+    let _resolver = container.serve(Upstream::to(vec![slow.address, public.address])).await;
+    assert_eq!(addresses(&container.ask(query("nas.example.", None)).await), ["192.0.2.1"]);
+}
+
+#[tokio::test]
+async fn a_tcp_query_is_answered_by_a_server_that_has_only_udp() {
+    let container = Container::new(1).await;
+    let server = Server::start_udp(Duration::ZERO, |query, _| vec![answer(query, 100)]).await;
+    let _resolver = container.serve(Upstream::to(vec![server.address])).await;
+    let whole = container.ask_tcp(vec![query("example.com.", None)]).await;
+    assert_eq!((whole[0].metadata.truncation, whole[0].answers.len()), (false, 100));
+}
+
+#[tokio::test]
+async fn a_client_without_tcp_gets_records_from_a_server_that_truncates_all_of_them() {
+    let container = Container::new(1).await;
+    let server = Server::start(|query, over_tcp| {
+        let mut message = answer(query, if over_tcp { 100 } else { 0 });
+        message.metadata.truncation = !over_tcp;
+        vec![message]
+    });
+    let server = server.await;
+    let _resolver = container.serve(Upstream::to(vec![server.address])).await;
+    assert_eq!(container.ask(query("example.com.", None)).await.answers.len(), 30);
+}
+
+#[tokio::test]
+async fn use_vc_forwards_udp_queries_over_tcp() {
+    let container = Container::new(1).await;
+    let server = Server::start(|query, over_tcp| if over_tcp { vec![answer(query, 1)] } else { Vec::new() });
+    let server = server.await;
+    let _resolver = container.serve(upstream_with(vec![server.address], "use-vc")).await;
+    assert_eq!(addresses(&container.ask(query("example.com.", None)).await), ["192.0.2.1"]);
+}
+
+#[tokio::test]
+async fn a_containers_server_on_the_node_is_queried_from_the_daemons_namespace() {
+    let container = Container::new(1).await;
+    let server = Server::start(|query, _| vec![answer(query, 1)]).await;
+    let (namespace, servers) = (container.another_handle().await, vec![server.address]);
+    let _resolver = container.serve(Upstream::within_except(namespace, servers.clone(), servers)).await;
+    assert_eq!(addresses(&container.ask(query("example.com.", None)).await), ["192.0.2.1"]);
 }

@@ -3,12 +3,15 @@
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
 
 use hickory_proto::op::Message;
 use hickory_proto::rr::{RData, Record};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, UdpSocket};
 use tokio::task::JoinSet;
+use worker_core::dns::ForwardOptions;
+use worker_dns::Upstream;
 use worker_network::Namespace;
 
 /// What a server says to a query: any number of messages over UDP, the last of which goes over TCP.
@@ -28,6 +31,15 @@ impl Server {
         Self::serve(udp, tcp, script)
     }
 
+    /// Starts a server that rejects TCP connections and delays each UDP response.
+    pub async fn start_udp(delay: Duration, script: Script) -> Self {
+        let (udp, _) = same_port().await;
+        let (address, asked) = (udp.local_addr().unwrap(), Arc::new(AtomicUsize::new(0)));
+        let mut tasks = JoinSet::new();
+        tasks.spawn(over_udp(udp, delay, script, Arc::clone(&asked)));
+        Self { address, asked, _tasks: tasks }
+    }
+
     /// Starts a server in a namespace, where it is the only one.
     pub async fn start_in(namespace: &Namespace, script: Script) -> Self {
         let bind = || {
@@ -44,7 +56,7 @@ impl Server {
         let address = udp.local_addr().unwrap();
         let asked = Arc::new(AtomicUsize::new(0));
         let mut tasks = JoinSet::new();
-        tasks.spawn(over_udp(udp, script, Arc::clone(&asked)));
+        tasks.spawn(over_udp(udp, Duration::ZERO, script, Arc::clone(&asked)));
         tasks.spawn(over_tcp(tcp, script, Arc::clone(&asked)));
         Self { address, asked, _tasks: tasks }
     }
@@ -53,6 +65,13 @@ impl Server {
     pub fn asked(&self) -> usize {
         self.asked.load(Ordering::SeqCst)
     }
+}
+
+/// Forwards to servers with these `resolv.conf` options.
+pub fn upstream_with(servers: Vec<SocketAddr>, options: &str) -> Upstream {
+    let upstream = Upstream::to(servers);
+    upstream.set_options(ForwardOptions::of(&format!("options {options}")));
+    upstream
 }
 
 /// The answer with so many addresses, 192.0.2.1 and on.
@@ -75,11 +94,12 @@ async fn same_port() -> (UdpSocket, TcpListener) {
     }
 }
 
-async fn over_udp(socket: UdpSocket, script: Script, asked: Arc<AtomicUsize>) {
+async fn over_udp(socket: UdpSocket, delay: Duration, script: Script, asked: Arc<AtomicUsize>) {
     let mut inbox = [0; 4096];
     loop {
         let (length, client) = socket.recv_from(&mut inbox).await.unwrap();
         asked.fetch_add(1, Ordering::SeqCst);
+        tokio::time::sleep(delay).await;
         for answer in script(&Message::from_vec(&inbox[..length]).unwrap(), false) {
             socket.send_to(&answer.to_vec().unwrap(), client).await.unwrap();
         }
