@@ -4,7 +4,7 @@ use crate::session::{Jitter, connect::Connector};
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;
-use worker_core::{disk::DiskMarks, user_map::UserMap};
+use worker_core::{disk::DiskMarks, etc_files::DnsDefaults, user_map::UserMap};
 use worker_images::{ImageStore, Mirror};
 use worker_network::NetworkConfig;
 
@@ -34,6 +34,8 @@ pub struct WorkerConfig {
     pub disk_marks: DiskMarks,
     /// What becomes of the output of containers whose people say nothing of it.
     pub log: LogConfig,
+    /// The DNS settings of containers that have none of their own.
+    pub dns: DnsDefaults,
     /// Its network; also names the node.
     pub network: NetworkConfig,
 }

@@ -64,7 +64,8 @@ pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 pub use storage::volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub use worker::{Handle, Worker, WorkerError, ledger_dir};
 pub use worker_core::{
-    disk::DiskMarks, plugin, renewal::Certificate, user_map::Remapping, volumes::needs_volume,
+    disk::DiskMarks, dns::Nameserver, etc_files::DnsDefaults, plugin, renewal::Certificate,
+    user_map::Remapping, volumes::needs_volume,
 };
 pub use worker_runtime::Stdin;
 

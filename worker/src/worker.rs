@@ -359,9 +359,10 @@ async fn serve_names(node: &Node) {
     tokio::join!(servers.follow(networks), servers.follow_host(), servers.retry(networks));
 }
 
-/// The containers that ran on while no daemon did have names answered again.
+/// Restarts the embedded DNS servers of the containers that outlived the previous daemon.
 async fn reopen_name_servers(node: &Arc<Node>, tasks: &[Task], running: &[(TaskId, Running)]) {
-    for task in tasks.iter().filter(|task| !networks_of(task).is_empty()) {
+    let has_server = |task: &&Task| !networks_of(task).is_empty() || node.files.has_dns_server(task.id);
+    for task in tasks.iter().filter(has_server) {
         let Some(attachment) = node.network.attachment(&task.id.to_string()) else { continue };
         let running = running.iter().find(|(id, _)| *id == task.id).map(|(_, running)| running.clone());
         reopen_name_server(node, task, &attachment, running).await;

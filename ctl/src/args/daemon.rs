@@ -102,6 +102,17 @@ pub struct DaemonArgs {
     /// authentication [default port: 9323]
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<String>,
+    /// DNS server for containers that specify none; it can be on the node's loopback or link-local, such as
+    /// fe80::1%eth0 [default: those of /etc/resolv.conf]
+    #[arg(long, value_name = "ADDRESS")]
+    pub dns: Vec<String>,
+    /// DNS search domain for containers that specify none; '.' sets none [default: those of /etc/resolv.conf]
+    #[arg(long, value_name = "DOMAIN")]
+    pub dns_search: Vec<String>,
+    /// DNS resolver option for containers that specify none, such as ndots:2 [default: those of
+    /// /etc/resolv.conf]
+    #[arg(long = "dns-option", value_name = "OPTION")]
+    pub dns_options: Vec<String>,
     /// Logging driver for containers that specify none: json-file, local, syslog, journald, gelf, fluentd or
     /// none [default: json-file]
     #[arg(long, value_name = "DRIVER")]

@@ -8,7 +8,8 @@ use crate::{
     parse::{log_driver, log_options},
 };
 use ::daemon::{
-    DaemonConfig, DiskMarks, DockerConfig, DockerHost, DockerHostError, Mirror, Remapping, TlsFiles,
+    DaemonConfig, DiskMarks, DnsDefaults, DockerConfig, DockerHost, DockerHostError, Mirror, Nameserver,
+    Remapping, TlsFiles,
 };
 use ipnet::IpNet;
 use proto::{
@@ -61,6 +62,9 @@ pub struct File {
     image_gc_low_threshold: Option<u8>,
     disk_pressure_threshold: Option<u8>,
     metrics_addr: Option<String>,
+    dns: Vec<String>,
+    dns_search: Vec<String>,
+    dns_options: Vec<String>,
     log_driver: Option<String>,
     log_opts: Vec<String>,
     log_level: Option<String>,
@@ -149,6 +153,9 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let metrics_addr = args.metrics_addr.or(file.metrics_addr);
     let metrics_addr = metrics_addr.map(|text| ::daemon::metrics_addr(&text)).transpose();
     let metrics_addr = problems.take("--metrics-addr", metrics_addr).flatten();
+    let dns =
+        [(args.dns, file.dns), (args.dns_search, file.dns_search), (args.dns_options, file.dns_options)];
+    let dns = dns_defaults(dns.map(|(flag, key)| if flag.is_empty() { key } else { flag }), &mut problems);
     let log_opts = if args.log_opts.is_empty() { file.log_opts } else { args.log_opts };
     let log = log(args.log_driver.or(file.log_driver), &log_opts, &mut problems);
     let log_level = args.log_level.or(file.log_level);
@@ -184,6 +191,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         userns_remap,
         disk_marks,
         log,
+        dns,
         metrics_addr,
         // The program as it runs now, though a newer one may be installed in its place meanwhile.
         program: "/proc/self/exe".into(),
@@ -192,6 +200,14 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         run_dir,
     };
     Ok(problems.finish((config, logged.unwrap_or_default()))?)
+}
+
+/// Validates `--dns`, `--dns-search` and `--dns-option`. Unlike a container's, the daemon's servers can have a zone.
+fn dns_defaults([servers, searches, options]: [Vec<String>; 3], problems: &mut Problems) -> DnsDefaults {
+    let rest =
+        proto::convert::dns_config(wire::DnsConfig { servers: Vec::new(), searches, options }, problems);
+    let servers = problems.take_all("--dns", servers.iter().map(|server| server.parse::<Nameserver>()));
+    DnsDefaults { servers, searches: rest.searches, options: rest.options }
 }
 
 fn read(named: Option<&Path>) -> Result<File, CliError> {
@@ -406,6 +422,19 @@ mod tests {
                 "{refused}"
             );
         }
+    }
+
+    #[test]
+    fn dns_flags_override_their_keys_and_are_validated() {
+        let file = "dns = [\"fe80::1%eth0\"]\ndns-search = [\"lan\"]\ndns-options = [\"ndots:2\"]";
+        let args = DaemonArgs { dns_search: vec!["corp".into()], ..DaemonArgs::default() };
+        let servers = vec!["fe80::1%eth0".parse().unwrap()];
+        let expected =
+            DnsDefaults { servers, searches: vec!["corp".into()], options: vec!["ndots:2".into()] };
+        assert_eq!(with_file(file, args).unwrap().0.dns, expected);
+        let invalid = "dns = [\"ns1\"]\ndns-search = [\"a b\"]";
+        let error = with_file(invalid, DaemonArgs::default()).unwrap_err().to_string();
+        assert!(error.contains("--dns: `ns1` is not") && error.contains("--dns-search: `a b`"), "{error}");
     }
 
     #[test]

@@ -111,6 +111,17 @@ fn options_mean_what_they_mean_to_dockers_daemon() {
 }
 
 #[test]
+fn dns_settings_become_the_defaults_of_containers() {
+    let json = r#"{"dns": ["192.0.2.53"], "dns-opts": ["ndots:2"]}"#;
+    let Wanted { daemon, notes, .. } = asked("--dns-search lan", json).unwrap();
+    assert_eq!(
+        [daemon.dns, daemon.dns_search, daemon.dns_options].concat(),
+        ["192.0.2.53", "lan", "ndots:2"]
+    );
+    assert!(notes.is_empty(), "{notes:?}");
+}
+
+#[test]
 fn what_someone_relies_on_is_refused_with_what_to_do() {
     for (line, json, says) in [
         ("--icc=false", "", "--icc: containers on the same network can always reach each other"),

@@ -23,8 +23,8 @@ impl From<&DnsConfig> for wire::DnsConfig {
     }
 }
 
-/// Reads it, noting every problem.
-pub(super) fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsConfig {
+/// Validates DNS settings, adding every error to `problems`.
+pub fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsConfig {
     const SERVER: &str = "--dns";
     const SEARCH: &str = "--dns-search";
     const OPTION: &str = "--dns-option";

@@ -68,6 +68,7 @@ mod time;
 
 pub use bounds::{ARGUMENT_BYTES_MAX, SPAN_MAX, TEXTS_BYTES_MAX};
 pub use cluster::{CERT_EXPIRY_MIN, HEARTBEAT_PERIOD_MIN};
+pub use dns_config::dns_config;
 pub use error::WireError;
 pub use image_reference::{ImageReferenceError, check_image_reference, registry_of, split_tag};
 pub use log::LOG_SIZE_BYTES_MIN;

@@ -258,8 +258,13 @@ pub(super) mod tests {
     /// An update that has something of everything.
     pub fn update() -> NetworkUpdate {
         let port = |number| NonZeroU16::new(number).unwrap();
-        let endpoint =
-            |state| NetworkEndpoint { slot: SlotKey::Replica(1), number: 20, node: Id::from_bits(3), state, hostname: (state == EndpointState::Serving).then(|| "web-1".to_owned()) };
+        let endpoint = |state| NetworkEndpoint {
+            slot: SlotKey::Replica(1),
+            number: 20,
+            node: Id::from_bits(3),
+            state,
+            hostname: (state == EndpointState::Serving).then(|| "web-1".to_owned()),
+        };
         use EndpointState::{Draining, Idle, Serving};
         let endpoints = [Idle, Serving, Draining]
             .into_iter()

@@ -76,19 +76,19 @@ pub enum TemplateError {
 impl TemplateField {
     /// Returns the value for a task on a node.
     pub fn value(&self, task: &Task, node: &NodeDescription) -> String {
-    match self {
-        Self::ServiceId => task.service.to_string(),
-        Self::ServiceName => task.spec.name.to_string(),
-        Self::ServiceLabel(name) => task.spec.labels.get(name).cloned().unwrap_or_default(),
-        Self::NodeId => task.node.map(|node| node.to_string()).unwrap_or_default(),
-        Self::NodeHostname => node.hostname.clone(),
-        Self::NodeOs => node.os.clone(),
-        Self::NodeArch => node.arch.clone(),
-        Self::TaskId => task.id.to_string(),
-        Self::TaskName => task.name(),
-        Self::TaskSlot => task.slot.to_string(),
+        match self {
+            Self::ServiceId => task.service.to_string(),
+            Self::ServiceName => task.spec.name.to_string(),
+            Self::ServiceLabel(name) => task.spec.labels.get(name).cloned().unwrap_or_default(),
+            Self::NodeId => task.node.map(|node| node.to_string()).unwrap_or_default(),
+            Self::NodeHostname => node.hostname.clone(),
+            Self::NodeOs => node.os.clone(),
+            Self::NodeArch => node.arch.clone(),
+            Self::TaskId => task.id.to_string(),
+            Self::TaskName => task.name(),
+            Self::TaskSlot => task.slot.to_string(),
+        }
     }
-}
 }
 
 impl Template {

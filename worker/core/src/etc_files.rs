@@ -1,10 +1,11 @@
 //! The texts of the files below `/etc` that a container is given: `hosts` and `resolv.conf`.
 
+use crate::dns::{Nameserver, Reach, is_on_node};
 pub use proto::model::dns_config::NAME_SERVER;
 use proto::model::{DnsConfig, ExtraHost, HostTarget, dns_config::NO_SEARCH};
-use std::net::IpAddr;
+use std::{fmt::Display, net::IpAddr};
 
-/// How an option of `resolv.conf` begins that says which names are looked for in search domains first.
+/// Prefix of the resolver option that decides which names are tried in the search domains first.
 const DOTS: &str = "ndots:";
 
 /// Names that every container knows, as Docker writes them.
@@ -33,53 +34,89 @@ pub fn extra_hosts(extra: &[ExtraHost], gateway: &[IpAddr]) -> String {
     lines.collect()
 }
 
-/// Writes the `resolv.conf` of a container that has its own network, from the host's and what its service says.
+/// The daemon's `dns`, `dns-search` and `dns-options`. Each replaces its part of the host's `resolv.conf` unless empty.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct DnsDefaults {
+    /// DNS servers, as the node reaches them.
+    pub servers: Vec<Nameserver>,
+    /// Search domains; `.` alone sets none.
+    pub searches: Vec<String>,
+    /// Resolver options.
+    pub options: Vec<String>,
+}
+
+/// Returns the node's `resolv.conf`, from which those of containers derive: the host's with the daemon's settings.
+pub fn node_resolv_conf(host: &str, defaults: &DnsDefaults) -> String {
+    overridden(host, &defaults.servers, &defaults.searches, &defaults.options)
+}
+
+/// Returns the `resolv.conf` of a container that queries its servers directly: the node's with the container's settings.
+pub fn resolv_conf(node: &str, dns: &DnsConfig) -> String {
+    overridden(node, &dns.servers, &dns.searches, &dns.options)
+}
+
+/// Whether a container outside of cluster networks needs the embedded DNS server, because it cannot reach one of its
+/// servers. Omitting that server would lose the names that only it knows.
+pub fn needs_forwarder(node: &str, dns: &DnsConfig, reach: Reach) -> bool {
+    if dns.servers.is_empty() {
+        !Nameserver::all_in(node).iter().all(|server| reach.includes(server))
+    } else {
+        dns.servers.iter().any(|&server| is_on_node(server, reach.node_addresses))
+    }
+}
+
+/// Returns a `resolv.conf` with only the servers that a container reaches, or `None` if it reaches none.
+pub fn reachable_resolv_conf(node: &str, dns: &DnsConfig, reach: Reach) -> Option<String> {
+    let mut servers = Nameserver::all_in(node);
+    servers.retain(|server| reach.includes(server));
+    (!servers.is_empty()).then(|| overridden(node, &servers, &dns.searches, &dns.options))
+}
+
+/// The names that a container's embedded DNS server resolves.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Scope {
+    /// Outside names only: the container is in no cluster network.
+    Outside,
+    /// Those of its networks, and outside names.
+    Both,
+    /// Those of its networks only: all of them are internal.
+    Cluster,
+}
+
+/// Returns the `resolv.conf` of a container that uses the embedded DNS server. Search domains and options are kept.
 ///
-/// Name servers that answer at the host's loopback or at a link-local address can't be reached from
-/// there, so they are left out. If that leaves none, those of `upstream` are taken: the file in which
-/// systemd-resolved keeps the servers that it asks itself.
-pub fn resolv_conf(host: &str, upstream: Option<&str>, dns: &DnsConfig) -> String {
-    let has_server = |text: &str| text.lines().any(|line| server(line).is_some_and(is_reachable));
-    let chosen = upstream.filter(|text| !has_server(host) && has_server(text)).unwrap_or(host);
-    changed(chosen, dns, |line| server(line).is_none_or(is_reachable))
-}
-
-/// Writes the `resolv.conf` of a container in the host's own network: the host's, as far as its service says nothing.
-pub fn resolv_conf_of_host(host: &str, dns: &DnsConfig) -> String {
-    if *dns == DnsConfig::default() { host.to_owned() } else { changed(host, dns, |_| true) }
-}
-
-/// Writes the `resolv.conf` of a container that has a name server of its own, from the host's and what its service says:
-/// search domains and options stay, but a name without a dot is asked for as it is first, unless an option says otherwise.
-pub fn resolv_conf_with_name_server(host: &str, dns: &DnsConfig) -> String {
-    let servers = vec![IpAddr::V4(NAME_SERVER)];
-    let text = changed(host, &DnsConfig { servers, ..dns.clone() }, |_| true);
-    let has_dots = dns.options.iter().any(|option| option.starts_with(DOTS));
-    if has_dots { text } else { text + &format!("options {DOTS}0\n") }
-}
-
-/// A `resolv.conf` with what a service says in the place of what the file has, and of the file those lines that are to be
-/// kept.
-fn changed(text: &str, dns: &DnsConfig, is_kept: impl Fn(&str) -> bool) -> String {
-    let is_replaced = |line: &str| match line.split_whitespace().next() {
-        Some("nameserver") => !dns.servers.is_empty(),
-        Some("search" | "domain") => !dns.searches.is_empty(),
-        Some("options") => !dns.options.is_empty(),
-        Some(_) | None => false,
+/// In cluster networks `ndots` defaults to 0, so that service names are not tried in the search domains first. Without
+/// external access the node's value is overridden too: every search would fail, and musl stops at the first failure.
+pub fn embedded_resolv_conf(node: &str, dns: &DnsConfig, scope: Scope) -> String {
+    let text = overridden(node, &[NAME_SERVER], &dns.searches, &dns.options);
+    let is_ndots = |option: &str| option.strip_prefix(DOTS).is_some_and(|dots| dots.parse::<u32>().is_ok());
+    let keeps_ndots = match scope {
+        Scope::Outside => true,
+        Scope::Both => options(&text).any(is_ndots),
+        Scope::Cluster => dns.options.iter().any(|option| is_ndots(option)),
     };
-    let is_meant = |line: &&str| !line.is_empty() && !line.starts_with(['#', ';']) && is_kept(line);
-    let kept = text.lines().map(str::trim).filter(is_meant).filter(|line| !is_replaced(line));
-    let servers = dns.servers.iter().map(|server| format!("nameserver {server}"));
+    if keeps_ndots { text } else { text + &format!("options {DOTS}0\n") }
+}
+
+/// Replaces the servers, search domains and options of a `resolv.conf`, each unless its replacement is empty.
+fn overridden(text: &str, servers: &[impl Display], searches: &[String], options: &[String]) -> String {
+    if servers.is_empty() && searches.is_empty() && options.is_empty() {
+        return text.to_owned();
+    }
+    let is_kept = |line: &&str| match line.split_whitespace().next() {
+        Some("nameserver") => servers.is_empty(),
+        Some("search" | "domain") => searches.is_empty(),
+        Some("options") => options.is_empty(),
+        Some(word) => !word.starts_with(['#', ';']),
+        None => false,
+    };
+    let kept = text.lines().map(str::trim).filter(is_kept);
+    let servers = servers.iter().map(|server| format!("nameserver {server}"));
     let line =
         |word: &str, values: &[String]| (!values.is_empty()).then(|| format!("{word} {}", values.join(" ")));
-    let searches: Vec<_> = dns.searches.iter().filter(|search| *search != NO_SEARCH).cloned().collect();
-    let ours = servers.chain(line("search", &searches)).chain(line("options", &dns.options));
+    let searches: Vec<_> = searches.iter().filter(|search| *search != NO_SEARCH).cloned().collect();
+    let ours = servers.chain(line("search", &searches)).chain(line("options", options));
     ours.chain(kept.map(str::to_owned)).map(|line| line + "\n").collect()
-}
-
-/// Whether a container's `resolv.conf` names a server at all.
-pub fn names_a_server(resolv_conf: &str) -> bool {
-    servers(resolv_conf).next().is_some()
 }
 
 /// The servers that a `resolv.conf` names, as they are written.
@@ -97,19 +134,6 @@ pub fn options(resolv_conf: &str) -> impl Iterator<Item = &str> {
 fn server(line: &str) -> Option<&str> {
     let mut words = line.split_whitespace();
     words.next().filter(|word| *word == "nameserver").and_then(|_| words.next())
-}
-
-fn is_reachable(server: &str) -> bool {
-    match server.parse() {
-        Ok(IpAddr::V4(address)) => {
-            !address.is_loopback() && !address.is_unspecified() && !address.is_link_local()
-        }
-        Ok(IpAddr::V6(address)) => {
-            !address.is_loopback() && !address.is_unspecified() && !address.is_unicast_link_local()
-        }
-        // `fe80::1%eth0`: a link of the host.
-        Err(_) => false,
-    }
 }
 
 #[cfg(test)]
@@ -133,62 +157,75 @@ mod tests {
         );
     }
 
-    #[test]
-    fn servers_on_the_hosts_loopback_or_link_are_left_out() {
-        let host = "# made by hand\nnameserver 127.0.0.1\nnameserver 192.0.2.1\nnameserver fe80::1%eth0\n\
-            nameserver 169.254.1.1\nnameserver 2001:db8::1\nsearch example.org\noptions ndots:2\n";
-        let kept = "nameserver 192.0.2.1\nnameserver 2001:db8::1\nsearch example.org\noptions ndots:2\n";
-        assert_eq!(resolv_conf(host, Some("nameserver 198.51.100.1\n"), &DnsConfig::default()), kept);
+    const NODE: IpAddr = IpAddr::V4(std::net::Ipv4Addr::new(192, 0, 2, 1));
+    const REACH: Reach<'static> = Reach { node_addresses: &[NODE], has_ipv6: false };
+
+    fn strings(texts: &[&str]) -> Vec<String> {
+        texts.iter().map(ToString::to_string).collect()
     }
 
     #[test]
-    fn the_servers_behind_a_local_resolver_take_its_place() {
-        let upstream = "nameserver 198.51.100.1\nsearch lan\n";
-        assert_eq!(
-            resolv_conf("nameserver 127.0.0.53\noptions edns0\n", Some(upstream), &DnsConfig::default()),
-            upstream
-        );
+    fn a_container_needs_the_forwarder_unless_it_reaches_all_of_its_servers() {
+        let needs = |node: &str, servers: &[&str]| {
+            let servers = servers.iter().map(|server| server.parse().unwrap()).collect();
+            needs_forwarder(node, &DnsConfig { servers, ..DnsConfig::default() }, REACH)
+        };
+        assert!(!needs("nameserver 192.0.2.53\nnameserver 169.254.53.53\n", &[]));
+        for server in ["127.0.0.53", "192.0.2.1", "fe80::1%eth0", "2001:db8::53"] {
+            assert!(needs(&format!("nameserver {server}\nnameserver 192.0.2.53\n"), &[]), "{server}");
+        }
+        assert!(needs("", &[]));
+        assert!(needs("nameserver 192.0.2.53\n", &["192.0.2.1"]));
+        assert!(!needs("nameserver 127.0.0.53\n", &["127.0.0.1", "192.0.2.53"]));
     }
 
     #[test]
-    fn a_name_server_of_its_own_takes_the_place_of_the_hosts() {
-        let host = "nameserver 192.0.2.1\nsearch example.org\n# by hand\noptions edns0 ndots:5\n";
-        // Of two lines that say the same, resolvers follow the last.
-        assert_eq!(
-            resolv_conf_with_name_server(host, &DnsConfig::default()),
-            "nameserver 127.0.0.11\nsearch example.org\noptions edns0 ndots:5\noptions ndots:0\n"
-        );
+    fn unreachable_servers_can_be_omitted_while_one_remains() {
+        let reachable = |node| reachable_resolv_conf(node, &DnsConfig::default(), REACH);
+        let node = "nameserver 127.0.0.1\nnameserver 192.0.2.53\nsearch lan\n";
+        assert_eq!(reachable(node).unwrap(), "nameserver 192.0.2.53\nsearch lan\n");
+        assert_eq!(reachable("nameserver 127.0.0.1\n"), None);
     }
 
     #[test]
-    fn without_a_reachable_server_the_rest_is_kept() {
-        let text = resolv_conf(
-            "nameserver 127.0.0.53\nsearch lan\n",
-            Some("nameserver ::1\n"),
-            &DnsConfig::default(),
-        );
-        assert_eq!(text, "search lan\n");
-        assert!(!names_a_server(&text));
-        assert!(names_a_server("nameserver 192.0.2.1\n"));
+    fn the_nodes_ndots_stays_in_force_where_outside_names_resolve() {
+        let embedded = |node, scope| embedded_resolv_conf(node, &DnsConfig::default(), scope);
+        let node = "nameserver 192.0.2.1\nsearch example.org\n# comment\noptions edns0 ndots:5\n";
+        let kept = "nameserver 127.0.0.11\nsearch example.org\noptions edns0 ndots:5\n";
+        assert_eq!(embedded(node, Scope::Both), kept);
+        assert_eq!(embedded(node, Scope::Outside), kept);
+        // Resolvers use the last value.
+        assert_eq!(embedded(node, Scope::Cluster), format!("{kept}options ndots:0\n"));
+        assert_eq!(embedded("", Scope::Outside), "nameserver 127.0.0.11\n");
+        assert_eq!(embedded("", Scope::Both), "nameserver 127.0.0.11\noptions ndots:0\n");
+        assert!(embedded("options ndots:-1", Scope::Both).ends_with("\noptions ndots:0\n"));
     }
 
     #[test]
-    fn what_a_service_says_takes_the_place_of_what_the_host_has() {
-        let host = "nameserver 192.0.2.1\nsearch lan\noptions rotate\nsortlist 10.0.0.0\n";
-        let texts = |texts: &[&str]| texts.iter().map(|text| text.to_string()).collect();
+    fn the_daemons_settings_replace_the_hosts_and_yield_to_the_containers() {
+        let servers = vec!["fe80::1%eth0".parse().unwrap()];
+        let defaults = DnsDefaults { servers, searches: strings(&["corp"]), options: Vec::new() };
+        let node = node_resolv_conf("nameserver 192.0.2.1\ndomain lan\noptions rotate\n", &defaults);
+        assert_eq!(node, "nameserver fe80::1%eth0\nsearch corp\noptions rotate\n");
+        let dns = DnsConfig { searches: strings(&["."]), ..DnsConfig::default() };
+        assert_eq!(resolv_conf(&node, &dns), "nameserver fe80::1%eth0\noptions rotate\n");
+    }
+
+    #[test]
+    fn the_containers_settings_replace_the_nodes() {
+        let node = "nameserver 192.0.2.1\nsearch lan\noptions rotate\nsortlist 10.0.0.0\n";
         let dns = DnsConfig {
             servers: vec!["198.51.100.53".parse().unwrap(), "2001:db8::53".parse().unwrap()],
-            searches: texts(&["example.org", "example.com"]),
-            options: texts(&["ndots:2", "edns0"]),
+            searches: strings(&["example.org", "example.com"]),
+            options: strings(&["ndots:2", "edns0"]),
         };
         let ours = "search example.org example.com\noptions ndots:2 edns0\nsortlist 10.0.0.0\n";
         let servers = "nameserver 198.51.100.53\nnameserver 2001:db8::53\n";
-        assert_eq!(resolv_conf(host, None, &dns), format!("{servers}{ours}"));
-        assert_eq!(resolv_conf_of_host(host, &dns), format!("{servers}{ours}"));
-        let own = resolv_conf_with_name_server(host, &dns);
-        assert_eq!(own, format!("nameserver 127.0.0.11\n{ours}"), "its own server asks those that are named");
-        let no_search = DnsConfig { searches: texts(&["."]), ..DnsConfig::default() };
-        assert_eq!(resolv_conf_of_host("domain lan\nsearch lan\n", &no_search), "");
-        assert_eq!(resolv_conf_of_host(host, &DnsConfig::default()), host);
+        assert_eq!(resolv_conf(node, &dns), format!("{servers}{ours}"));
+        assert_eq!(
+            embedded_resolv_conf(node, &dns, Scope::Cluster),
+            format!("nameserver 127.0.0.11\n{ours}")
+        );
+        assert_eq!(resolv_conf(node, &DnsConfig::default()), node);
     }
 }

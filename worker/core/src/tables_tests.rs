@@ -93,7 +93,13 @@ fn a_full_message_tells_every_network_whole() {
 /// A service with one task, which serves or not.
 fn service(number: u128, serving: bool) -> NetworkService {
     let state = if serving { EndpointState::Serving } else { EndpointState::Idle };
-    let endpoint = NetworkEndpoint { slot: SlotKey::Replica(1), number: 9, node: Id::from_bits(7), state, hostname: None };
+    let endpoint = NetworkEndpoint {
+        slot: SlotKey::Replica(1),
+        number: 9,
+        node: Id::from_bits(7),
+        state,
+        hostname: None,
+    };
     NetworkService {
         id: Id::from_bits(number),
         name: format!("s{number}").parse().unwrap(),

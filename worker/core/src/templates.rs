@@ -1,10 +1,7 @@
 //! Texts of a service in which its tasks differ, filled in for one task on one node.
 
 use proto::{
-    model::{
-        MountKind, NodeDescription, Problems, ServiceSpec, Task, Template,
-        template::TemplateError,
-    },
+    model::{MountKind, NodeDescription, Problems, ServiceSpec, Task, Template, template::TemplateError},
     wire,
 };
 

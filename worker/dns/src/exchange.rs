@@ -172,7 +172,9 @@ mod tests {
     fn only_an_answer_to_the_query_is_taken() {
         let outgoing = outgoing();
         let right = answer(&outgoing);
-        assert!(outgoing.check(&right.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::NotFound));
+        assert!(
+            outgoing.check(&right.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::NotFound)
+        );
         let mut other_id = right.clone();
         other_id.metadata.id = !outgoing.id;
         let mut other_name = right.clone();
@@ -193,7 +195,9 @@ mod tests {
         let mut wrong = answer(&outgoing);
         wrong.queries.clear();
         wrong.metadata.response_code = ResponseCode::FormErr;
-        assert!(outgoing.check(&wrong.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::Failed));
+        assert!(
+            outgoing.check(&wrong.to_vec().unwrap()).is_some_and(|reply| reply.outcome == Outcome::Failed)
+        );
     }
 
     proptest! {

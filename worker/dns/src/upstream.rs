@@ -131,7 +131,12 @@ impl Shared {
             if let Some(index) = failover.next_server() {
                 let server = before.servers[index];
                 let origin = if self.on_node.contains(&server) { &DAEMON } else { &self.origin };
-                in_flight.push(send(index, ServerQuery { origin, server, outgoing, options }, request, transport));
+                in_flight.push(send(
+                    index,
+                    ServerQuery { origin, server, outgoing, options },
+                    request,
+                    transport,
+                ));
             }
             // No arm loses anything when canceled: the queries stay in `in_flight`.
             tokio::select! {

@@ -1,9 +1,9 @@
 //! Connects a task's container: to the node's own network, and to those of the cluster.
 
-use super::node::Node;
+use super::{name_lookup::name_lookup, node::Node};
 use crate::{
-    executor::task_files::TaskFilesError,
-    network::{dns_servers::Client, networks::NetworkFault},
+    executor::task_files::{NameLookup, TaskFilesError},
+    network::{dns_servers::Client, host_dns::RESOLV_CONF, networks::NetworkFault},
 };
 use futures::future::try_join_all;
 use proto::model::{
@@ -24,8 +24,8 @@ pub(super) struct Connection {
     pub attachment: Option<Attachment>,
     /// The addresses at which its own name leads to it.
     pub addresses: Vec<IpAddr>,
-    /// Whether it has a name server of its own.
-    pub has_name_server: bool,
+    /// How it resolves names.
+    pub names: NameLookup,
 }
 
 /// Says why a container can't be connected.
@@ -39,6 +39,8 @@ pub(crate) enum ConnectError {
     Macvlan(#[from] MacvlanError),
     #[error("cannot start the container's DNS server")]
     NameServer(#[from] ResolverError),
+    #[error("cannot read the node's DNS configuration: make {RESOLV_CONF} a readable file")]
+    ResolvConf(#[source] std::io::Error),
     #[error(transparent)]
     Files(#[from] TaskFilesError),
     #[error("the task has no address in network {0}; recreate it with `shoal service update --force`")]
@@ -112,7 +114,8 @@ pub(super) async fn connect(
         TaskNetwork::Host => None,
     };
     let addresses = addresses_of(attachment.as_ref());
-    Ok(Connection { attachment, addresses, has_name_server: false })
+    let names = start_name_lookup(node, task, attachment.as_ref()).await?;
+    Ok(Connection { attachment, addresses, names })
 }
 
 async fn connect_all(
@@ -161,11 +164,8 @@ async fn connect_all(
     if let Some(mac) = mac {
         node.network.set_mac(&attachment, Interface(0), mac).await?;
     }
-    let has_name_server = !named.is_empty();
-    if has_name_server {
-        open_name_server(node, task, &attachment).await?;
-    }
-    Ok(Connection { attachment: Some(attachment), addresses, has_name_server })
+    let names = start_name_lookup(node, task, Some(&attachment)).await?;
+    Ok(Connection { attachment: Some(attachment), addresses, names })
 }
 
 /// The hardware address that was asked for.
@@ -173,7 +173,20 @@ fn mac_of(task: &Task) -> Option<Mac> {
     task.spec.task.container.confinement.mac_address.map(|address| Mac(address.bytes()))
 }
 
-/// Gives a container that is in networks of the cluster a name server; one that has it gets a new one.
+/// Decides how a container resolves names, and starts its embedded DNS server if it needs one.
+async fn start_name_lookup(
+    node: &Node,
+    task: &Task,
+    attachment: Option<&Attachment>,
+) -> Result<NameLookup, ConnectError> {
+    let names = name_lookup(node, task, attachment).await?;
+    if let Some(attachment) = attachment.filter(|_| names.has_own_server) {
+        open_name_server(node, task, attachment).await?;
+    }
+    Ok(names)
+}
+
+/// Starts a container's embedded DNS server, replacing the one that it has.
 pub(super) async fn open_name_server(
     node: &Node,
     task: &Task,
@@ -182,7 +195,7 @@ pub(super) async fn open_name_server(
     Ok(node.name_servers.open(client(task, attachment, None), &node.networks).await?)
 }
 
-/// Gives a container that is in networks of the cluster, and ran on while no daemon did, its name server again.
+/// Restarts the embedded DNS server of a container that outlived the previous daemon.
 pub(crate) async fn reopen_name_server(
     node: &Node,
     task: &Task,
@@ -196,8 +209,8 @@ pub(crate) async fn reopen_name_server(
 fn client(task: &Task, attachment: &Attachment, running: Option<Running>) -> Client {
     let has_way_out = attachment.has_way_out();
     let (netns, networks) = (attachment.netns.clone(), networks_of(task));
-    let servers = task.spec.task.container.dns.servers.clone();
-    Client { task: task.id, netns, networks, has_way_out, servers, running }
+    let dns = task.spec.task.container.dns.clone();
+    Client { task: task.id, netns, networks, has_way_out, dns, running }
 }
 
 /// The interfaces in as many networks; `eth0` is the node's own network's, if the container is in that.

@@ -10,6 +10,7 @@ mod disk_limits;
 mod last_lines;
 mod log;
 mod mounts;
+mod name_lookup;
 mod node;
 mod of_node;
 mod oom;

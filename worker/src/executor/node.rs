@@ -4,15 +4,15 @@ use crate::{
     blocking::blocking,
     config::WorkerConfig,
     executor::{
-        credentials::CredentialStore,
-        devices::DescribedDevices,
-        pending_attach::PendingAttaches,
-        secret_files::SecretFiles,
-        secrets::SecretStore,
-        task_files::{RESOLV_CONF, TaskFiles},
+        credentials::CredentialStore, devices::DescribedDevices, pending_attach::PendingAttaches,
+        secret_files::SecretFiles, secrets::SecretStore, task_files::TaskFiles,
     },
     ledger::Ledger,
-    network::{dns_servers::DnsServers, networks::Networks},
+    network::{
+        dns_servers::DnsServers,
+        host_dns::{HostDns, RESOLV_CONF},
+        networks::Networks,
+    },
     storage::{disks::Disks, volumes::Volumes},
 };
 use oci_spec::runtime::Capability;
@@ -20,7 +20,7 @@ use proto::{
     error_chain::Chain,
     model::{NodeDescription, TaskId, log::LogConfig},
 };
-use std::{fs, path::Path, sync::Arc};
+use std::{fs, sync::Arc};
 use tracing::warn;
 use worker_core::{oci_spec::capabilities_from_mask, user_map::UserMap};
 use worker_images::{ImageStore, PullOptions};
@@ -80,7 +80,10 @@ impl Node {
             },
             network,
             networks: Arc::new(networks),
-            name_servers: DnsServers::new(&config.network.nft, Path::new(RESOLV_CONF)),
+            name_servers: DnsServers::new(
+                &config.network.nft,
+                HostDns { path: RESOLV_CONF.into(), defaults: config.dns.clone() },
+            ),
             runtime,
             volumes: Volumes::new(&config.data_dir),
             files: TaskFiles::new(&config.data_dir),

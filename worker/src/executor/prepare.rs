@@ -13,7 +13,7 @@ use crate::{
     blocking::blocking,
     executor::{
         devices::GiveError,
-        task_files::{Content, NameLookup, TaskFilesError},
+        task_files::{Content, TaskFilesError},
     },
     ledger::Holding,
     network::networks::NetworkFault,
@@ -299,14 +299,13 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         probes: Option<Plan>,
     ) -> Result<(), PrepareError> {
         let (files, id, network) = (self.node.files.clone(), self.task.id, self.task.spec.task.network);
-        let Connection { addresses, has_name_server: has_own_server, .. } = connection;
+        let Connection { addresses, names, .. } = connection;
         let gateway = match network {
             TaskNetwork::Host => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
             TaskNetwork::Node | TaskNetwork::None => self.node.network.host_gateway().await,
         };
         let container = &self.task.spec.task.container;
         let extra_hosts = etc_files::extra_hosts(&container.hosts, &gateway);
-        let names = NameLookup { has_own_server, dns: container.dns.clone() };
         let content = Content { hostname, network, names, addresses, extra_hosts };
         let write = move || {
             files.write(id, &content)?;

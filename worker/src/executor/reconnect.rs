@@ -2,9 +2,10 @@
 
 use super::{
     connection::{ConnectError, networks_of, open_name_server},
+    name_lookup::name_lookup,
     node::Node,
 };
-use crate::{blocking::blocking, executor::task_files::NameLookup, network::networks::NetworkFault};
+use crate::{blocking::blocking, network::networks::NetworkFault};
 use futures::future::try_join_all;
 use proto::model::{NetworkId, Task, TaskConnection};
 use std::{
@@ -79,20 +80,21 @@ fn free_interface(
     free.map(Interface).ok_or(ConnectError::TooMany(taken.len() + 1))
 }
 
-/// Has the names of a container's networks answered in it; one that is in none any more asks the node's
-/// servers again, as it did at first.
+/// Updates the name lookup of a container after its networks have changed. Its `resolv.conf` is rewritten only when it
+/// joins its first network or leaves its last.
 async fn name(node: &Arc<Node>, task: &Task, attachment: &Attachment) -> Result<(), ConnectError> {
-    let networks = networks_of(task);
-    let (files, id, is_named) = (node.files.clone(), task.id, !networks.is_empty());
-    let names = NameLookup { has_own_server: is_named, dns: task.spec.task.container.dns.clone() };
-    if is_named && node.name_servers.change(id, &networks, &node.networks) {
+    let (id, networks) = (task.id, networks_of(task));
+    let previous = node.name_servers.change(id, &networks, &node.networks);
+    if previous.as_ref().is_some_and(|previous| previous.is_empty() == networks.is_empty()) {
         return Ok(());
     }
-    if is_named {
+    let names = name_lookup(node, task, Some(attachment)).await?;
+    let (files, has_own_server) = (node.files.clone(), names.has_own_server);
+    if has_own_server && previous.is_none() {
         open_name_server(node, task, attachment).await?;
     }
     blocking(move || files.write_resolv_conf(id, &names)).await?;
-    if !is_named {
+    if !has_own_server {
         node.name_servers.close(id).await;
     }
     Ok(())

@@ -2,26 +2,23 @@
 //! log shipping state.
 //!
 //! ```text
-//! <data>/task-files/<task>/hosts  hostname  resolv.conf  probes.json  log.json  log-sent.json
+//! <data>/task-files/<task>/hosts  hostname  resolv.conf  dns-server  probes.json  log.json  log-sent.json
 //! ```
 
-use proto::model::{DnsConfig, TaskId, TaskNetwork};
+use proto::model::{TaskId, TaskNetwork};
 use std::{
     fs, io,
     net::IpAddr,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
 };
-use tracing::warn;
 use worker_core::{etc_files, health::Plan, oci_spec::GeneratedFiles};
 
 /// How the task's container is probed; nothing of the container's own.
 const PROBES: &str = "probes.json";
 const HOSTS: &str = "/etc/hosts";
-/// The file that names the host's name servers.
-pub(crate) const RESOLV_CONF: &str = "/etc/resolv.conf";
-/// Where systemd-resolved keeps the servers that it asks itself.
-const RESOLV_CONF_UPSTREAM: &str = "/run/systemd/resolve/resolv.conf";
+/// An empty file that exists while the container uses the embedded DNS server.
+const DNS_SERVER: &str = "dns-server";
 
 /// A file of a task can't be made or removed.
 #[derive(Debug, thiserror::Error)]
@@ -51,10 +48,10 @@ pub(crate) struct Content {
 /// How a container looks names up.
 #[derive(Debug, Clone)]
 pub(crate) struct NameLookup {
-    /// Whether there is a name server in it.
+    /// Whether it uses the embedded DNS server.
     pub has_own_server: bool,
-    /// What its service says.
-    pub dns: DnsConfig,
+    /// The content of its `resolv.conf`.
+    pub resolv_conf: String,
 }
 
 /// The files of all tasks.
@@ -79,17 +76,12 @@ impl TaskFiles {
         let folder = self.folder(task);
         let made = fs::DirBuilder::new().recursive(true).mode(0o711).create(&folder);
         made.map_err(|source| TaskFilesError { verb: "create", path: folder.clone(), source })?;
-        let (hosts, resolv_conf) = match network {
-            TaskNetwork::Host => {
-                (read(HOSTS)?, etc_files::resolv_conf_of_host(&read(RESOLV_CONF)?, &names.dns))
-            }
-            TaskNetwork::Node | TaskNetwork::None => {
-                (etc_files::hosts(hostname, addresses), own_resolv_conf(names)?)
-            }
+        let hosts = match network {
+            TaskNetwork::Host => read(HOSTS)?,
+            TaskNetwork::Node | TaskNetwork::None => etc_files::hosts(hostname, addresses),
         };
-        if *network == TaskNetwork::Node && !etc_files::names_a_server(&resolv_conf) {
-            warn!(%task, "none of this node's DNS servers is reachable from a container; add one to {RESOLV_CONF}");
-        }
+        let resolv_conf = names.resolv_conf.clone();
+        self.mark_dns_server(task, names)?;
         let end = if hosts.is_empty() || hosts.ends_with('\n') { "" } else { "\n" };
         let hosts = hosts + end + extra_hosts;
         for (name, text) in
@@ -104,10 +96,28 @@ impl TaskFiles {
     /// Makes the `resolv.conf` of a container that runs anew, because it has got a name server or has it no
     /// more. Waits for the disk.
     pub(crate) fn write_resolv_conf(&self, task: TaskId, names: &NameLookup) -> Result<(), TaskFilesError> {
-        let text = own_resolv_conf(names)?;
+        self.mark_dns_server(task, names)?;
+        let text = names.resolv_conf.clone();
         let path = self.folder(task).join("resolv.conf");
         // In place: the container has this very file.
         fs::write(&path, text).map_err(|source| TaskFilesError { verb: "write", path, source })
+    }
+
+    /// Records for the next daemon whether a container uses the embedded DNS server. Its `resolv.conf` cannot serve for
+    /// that, because the container can edit it.
+    fn mark_dns_server(&self, task: TaskId, names: &NameLookup) -> Result<(), TaskFilesError> {
+        let path = self.folder(task).join(DNS_SERVER);
+        let marked = match (names.has_own_server, path.exists()) {
+            (true, false) => fs::write(&path, ""),
+            (false, true) => fs::remove_file(&path),
+            (true, true) | (false, false) => Ok(()),
+        };
+        marked.map_err(|source| TaskFilesError { verb: "update", path, source })
+    }
+
+    /// Whether a task's container uses the embedded DNS server. Older daemons did not record it.
+    pub(crate) fn has_dns_server(&self, task: TaskId) -> bool {
+        self.folder(task).join(DNS_SERVER).exists()
     }
 
     /// Keeps how a task's container is probed; its other files are there. Waits for the disk.
@@ -150,14 +160,6 @@ impl TaskFiles {
     }
 }
 
-fn own_resolv_conf(names: &NameLookup) -> Result<String, TaskFilesError> {
-    if names.has_own_server {
-        return Ok(etc_files::resolv_conf_with_name_server(&read(RESOLV_CONF)?, &names.dns));
-    }
-    let upstream = read(RESOLV_CONF_UPSTREAM)?;
-    Ok(etc_files::resolv_conf(&read(RESOLV_CONF)?, Some(upstream.as_str()), &names.dns))
-}
-
 /// Reads a file of the host; one that is not there is empty.
 fn read(path: &str) -> Result<String, TaskFilesError> {
     match fs::read_to_string(path) {
@@ -177,7 +179,10 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let files = TaskFiles::new(dir.path());
         let task = TaskId::from_bits(3);
-        let lookup = |has_own_server| NameLookup { has_own_server, dns: DnsConfig::default() };
+        let lookup = |has_own_server| {
+            let server = if has_own_server { "127.0.0.11" } else { "192.0.2.53" };
+            NameLookup { has_own_server, resolv_conf: format!("nameserver {server}\n") }
+        };
         let content = |has_own_server| Content {
             hostname: "web-1".into(),
             network: TaskNetwork::Node,
@@ -193,7 +198,9 @@ mod tests {
         assert!(!fs::read_to_string(&resolv_conf).unwrap().contains("127.0.0.11"));
         files.write(task, &content(true)).unwrap();
         assert!(fs::read_to_string(&resolv_conf).unwrap().starts_with("nameserver 127.0.0.11\n"));
+        assert!(files.has_dns_server(task));
         files.write_resolv_conf(task, &lookup(false)).unwrap();
+        assert!(!files.has_dns_server(task));
         assert!(!fs::read_to_string(&resolv_conf).unwrap().contains("127.0.0.11"));
         files.remove(task).unwrap();
         files.remove(task).unwrap();

@@ -1,20 +1,19 @@
-//! Embedded DNS servers: one for each container that is attached to a cluster network.
+//! Embedded DNS servers: one for each container that is in a cluster network or cannot reach the node's DNS servers.
 
 use crate::{
     blocking::blocking,
     network::{
-        host_dns::{HostDns, at_port},
+        host_dns::{HostDns, HostDnsWatch, at_port, node_addresses},
         networks::Networks,
     },
 };
 use proto::{
     aligned_timer::nap,
     error_chain::Chain,
-    model::{NetworkId, TaskId},
+    model::{DnsConfig, NetworkId, TaskId},
 };
 use std::{
     collections::BTreeMap,
-    net::IpAddr,
     os::fd::AsFd,
     path::{Path, PathBuf},
     sync::{Arc, Mutex, MutexGuard, PoisonError},
@@ -25,7 +24,11 @@ use tokio::{
     time::sleep,
 };
 use tracing::{debug, info, warn};
-use worker_core::known::Known;
+use worker_core::{
+    dns::{ForwardOptions, is_on_node},
+    etc_files,
+    known::Known,
+};
 use worker_dns::{Names, Resolver, ResolverError, Upstream};
 use worker_network::Namespace;
 use worker_runtime::{Running, RunningError};
@@ -47,7 +50,8 @@ pub(crate) struct DnsServers {
     failed: Notify,
     /// Says that one was opened.
     opened: Notify,
-    host: Arc<Mutex<HostDns>>,
+    pub host: HostDns,
+    host_watch: Arc<Mutex<HostDnsWatch>>,
     upstream: Upstream,
     nft: PathBuf,
 }
@@ -71,8 +75,8 @@ pub(crate) struct Client {
     pub networks: Vec<NetworkId>,
     /// Whether other names may be asked for outside.
     pub has_way_out: bool,
-    /// The servers that are asked for them instead of the host's, out of the container.
-    pub servers: Vec<IpAddr>,
+    /// Its own DNS settings. Its servers replace the node's.
+    pub dns: DnsConfig,
     /// Its supervisor, if it runs already, which holds the sockets that it had.
     pub running: Option<Running>,
 }
@@ -86,13 +90,14 @@ struct DnsServer {
 }
 
 impl DnsServers {
-    /// None yet. `nft` is the program, `resolv_conf` the host's file that names the servers outside.
-    pub(crate) fn new(nft: &Path, resolv_conf: &Path) -> Self {
+    /// Creates an empty set. `nft` is the path of that binary.
+    pub(crate) fn new(nft: &Path, host: HostDns) -> Self {
         Self {
             held: Mutex::default(),
             failed: Notify::new(),
             opened: Notify::new(),
-            host: Arc::new(Mutex::new(HostDns::of(resolv_conf.to_owned()))),
+            host,
+            host_watch: Arc::default(),
             upstream: Upstream::to(Vec::new()),
             nft: nft.to_owned(),
         }
@@ -134,13 +139,18 @@ impl DnsServers {
         }
     }
 
-    /// Changes the networks whose names a container knows; says whether it has a name server.
-    pub(crate) fn change(&self, task: TaskId, networks: &[NetworkId], known: &Networks) -> bool {
+    /// Sets the networks whose names a container resolves. Returns the previous ones, or `None` if it has no server.
+    pub(crate) fn change(
+        &self,
+        task: TaskId,
+        networks: &[NetworkId],
+        known: &Networks,
+    ) -> Option<Vec<NetworkId>> {
         let mut held = self.lock();
-        let Some(server) = held.open.get_mut(&task) else { return false };
-        server.networks = networks.to_vec();
+        let server = held.open.get_mut(&task)?;
+        let previous = std::mem::replace(&mut server.networks, networks.to_vec());
         server.catch_up(&known.known().borrow());
-        true
+        Some(previous)
     }
 
     /// Ends a container's name server, if it has one, so that its namespace can go.
@@ -227,10 +237,7 @@ impl DnsServers {
         let namespace = Namespace::open(&client.netns)?;
         let (names, read) = watch::channel(Arc::new(known.known().borrow().names_of(&client.networks)));
         let upstream = match client.has_way_out {
-            // What a container asks by itself gets no further than anything else of it.
-            _ if !client.servers.is_empty() => {
-                Upstream::within(Namespace::open(&client.netns)?, at_port(&client.servers))
-            }
+            _ if !client.dns.servers.is_empty() => self.own_upstream(client).await?,
             true => self.upstream.clone(),
             false => Upstream::nowhere(),
         };
@@ -245,12 +252,27 @@ impl DnsServers {
         Ok(DnsServer { networks: client.networks.clone(), names, resolver })
     }
 
+    /// Returns the upstream of a container with `--dns`. Its servers are queried from its namespace, so it gains no reach,
+    /// except that a container with external access can always use a server on its node.
+    async fn own_upstream(&self, client: &Client) -> Result<Upstream, ResolverError> {
+        let host = self.host.clone();
+        // An unreadable file is logged by `look_at_host`.
+        let (node, addresses) = blocking(move || (host.read().unwrap_or_default(), node_addresses())).await;
+        let mut on_node = at_port(&client.dns.servers);
+        on_node.retain(|server| client.has_way_out && is_on_node(server.ip(), &addresses));
+        let namespace = Namespace::open(&client.netns)?;
+        let upstream = Upstream::within_except(namespace, at_port(&client.dns.servers), on_node);
+        upstream.set_options(ForwardOptions::of(&etc_files::resolv_conf(&node, &client.dns)));
+        Ok(upstream)
+    }
+
     async fn look_at_host(&self) {
-        let (host, upstream) = (self.host.clone(), self.upstream.clone());
+        let (host, watch, upstream) = (self.host.clone(), self.host_watch.clone(), self.upstream.clone());
         let look = move || {
-            let mut host = host.lock().unwrap_or_else(PoisonError::into_inner);
-            if let Some(servers) = host.changed() {
-                upstream.set_servers(servers);
+            let mut watch = watch.lock().unwrap_or_else(PoisonError::into_inner);
+            if let Some(forwarding) = watch.changed(&host) {
+                upstream.set_servers(forwarding.servers);
+                upstream.set_options(forwarding.options);
             }
         };
         blocking(look).await;

@@ -13,7 +13,14 @@ async fn container() -> (Namespace, Client) {
     // Its own path is that of whoever asks.
     let netns = format!("/proc/self/fd/{}", namespace.as_fd().as_raw_fd()).into();
     let (task, networks) = (TaskId::from_bits(1), vec![Id::from_bits(1)]);
-    (namespace, Client { task, netns, networks, has_way_out: false, servers: Vec::new(), running: None })
+    (
+        namespace,
+        Client { task, netns, networks, has_way_out: false, dns: DnsConfig::default(), running: None },
+    )
+}
+
+fn host_in(dir: &Path) -> HostDns {
+    HostDns { path: dir.join("resolv.conf"), defaults: Default::default() }
 }
 
 /// The network `front` with `web` at this number.
@@ -78,7 +85,7 @@ async fn until_web_is(namespace: &Namespace, expected: u8) {
 async fn a_server_that_could_not_be_opened_is_opened_later_unless_its_container_has_ended() {
     let dir = tempfile::tempdir().unwrap();
     let nft = dir.path().join("nft");
-    let servers = DnsServers::new(&nft, &dir.path().join("resolv.conf"));
+    let servers = DnsServers::new(&nft, host_in(dir.path()));
     let networks = Networks::default();
     networks.take(front(7)).unwrap();
     let (namespace, client) = container().await;
@@ -103,7 +110,7 @@ async fn a_server_that_could_not_be_opened_is_opened_later_unless_its_container_
 #[tokio::test]
 async fn names_that_change_are_handed_on() {
     let dir = tempfile::tempdir().unwrap();
-    let servers = DnsServers::new(Path::new("nft"), &dir.path().join("resolv.conf"));
+    let servers = DnsServers::new(Path::new("nft"), host_in(dir.path()));
     let networks = Networks::default();
     let (namespace, client) = container().await;
     servers.open(client.clone(), &networks).await.unwrap();

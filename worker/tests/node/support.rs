@@ -74,6 +74,7 @@ impl Node {
             // However full the machine's disk is.
             disk_marks: DiskMarks { collect_above: 100, collect_to: 100, refuse_above: 100 },
             log: Default::default(),
+            dns: Default::default(),
             network,
         };
         let images = ImageStore::open(&folder.path().join("images")).await.unwrap();

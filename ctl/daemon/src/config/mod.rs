@@ -5,7 +5,7 @@ pub(crate) mod docker_host;
 use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
-use worker::{DiskMarks, Remapping};
+use worker::{DiskMarks, DnsDefaults, Remapping};
 use worker_images::Mirror;
 
 /// Where nodes reach a manager unless something else is said.
@@ -51,6 +51,8 @@ pub struct DaemonConfig {
     pub disk_marks: DiskMarks,
     /// What becomes of the output of containers whose people say nothing of it.
     pub log: LogConfig,
+    /// The DNS settings of containers that have none of their own.
+    pub dns: DnsDefaults,
     /// Where Prometheus finds figures, if anywhere. Whoever reaches it may read them.
     pub metrics_addr: Option<SocketAddr>,
     /// This program, to start it again as a container's shim.

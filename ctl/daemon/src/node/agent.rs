@@ -87,6 +87,7 @@ impl Agent {
             disk_marks: config.disk_marks,
             log: config.log.clone(),
             network,
+            dns: config.dns.clone(),
         };
         let facilities = Facilities {
             images: images.clone(),

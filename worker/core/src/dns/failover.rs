@@ -57,7 +57,9 @@ impl Failover {
         self.pending.remove(&server);
         match outcome {
             Outcome::Found => self.found = Some(server),
-            Outcome::NotFound => self.not_found = Some(self.not_found.map_or(server, |other| other.min(server))),
+            Outcome::NotFound => {
+                self.not_found = Some(self.not_found.map_or(server, |other| other.min(server)))
+            }
             Outcome::Failed => return,
         }
         self.history.unresponsive.remove(&server);

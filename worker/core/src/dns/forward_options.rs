@@ -28,7 +28,9 @@ impl ForwardOptions {
         for option in etc_files::options(resolv_conf) {
             let (name, value) = option.split_once(':').unwrap_or((option, ""));
             match (name, value.parse::<u32>()) {
-                ("timeout", Ok(seconds)) => options.timeout = Duration::from_secs(seconds.clamp(1, 30).into()),
+                ("timeout", Ok(seconds)) => {
+                    options.timeout = Duration::from_secs(seconds.clamp(1, 30).into())
+                }
                 ("attempts", Ok(attempts)) => options.attempts = attempts.clamp(1, 5),
                 ("use-vc", _) => options.use_tcp = true,
                 _ => {}

@@ -21,7 +21,8 @@ pub(super) type Hostnames = BTreeMap<String, Endpoints>;
 pub(super) fn hostnames_of(service: &NetworkService) -> Hostnames {
     let mut hostnames = Hostnames::new();
     for (&task, endpoint) in &service.endpoints {
-        let name = endpoint.hostname.as_deref().map_or_else(|| default_hostname(task), str::to_ascii_lowercase);
+        let name =
+            endpoint.hostname.as_deref().map_or_else(|| default_hostname(task), str::to_ascii_lowercase);
         let endpoints = hostnames.entry(name).or_default();
         endpoints.all.push(endpoint.number);
         if endpoint.serves() {

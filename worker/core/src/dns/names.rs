@@ -83,7 +83,8 @@ impl Names {
     fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
         let bare = self.zones().find_map(|zone| Some((zone, zone.find_hostname(of, labels)?)));
         bare.or_else(|| {
-            self.zones().find_map(|zone| Some((zone, zone.find_hostname(of, without_network(zone, labels)?)?)))
+            self.zones()
+                .find_map(|zone| Some((zone, zone.find_hostname(of, without_network(zone, labels)?)?)))
         })
     }
 

@@ -194,8 +194,10 @@ impl Zone {
     pub(super) fn find_hostname(&self, of: Owner, labels: &[&str]) -> Option<ZoneLookup> {
         let name = labels.join(".");
         let entries = self.hostnames.get(&name)?.iter().filter_map(|id| self.services.get(id));
-        let found: Vec<&Endpoints> =
-            entries.filter(|entry| entry.owner == of).filter_map(|entry| entry.hostnames.get(&name)).collect();
+        let found: Vec<&Endpoints> = entries
+            .filter(|entry| entry.owner == of)
+            .filter_map(|entry| entry.hostnames.get(&name))
+            .collect();
         let serving: Vec<u32> = found.iter().flat_map(|it| &it.serving).copied().collect();
         let all = || found.iter().flat_map(|it| &it.all).copied().collect::<Vec<u32>>();
         let numbers = if serving.is_empty() { all() } else { serving };

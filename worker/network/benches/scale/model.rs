@@ -152,7 +152,8 @@ impl Model {
         let node = &mut self.nodes[at];
         let number = node.take_number().expect("a node has more numbers than tasks");
         let state = EndpointState::Serving;
-        let endpoint = NetworkEndpoint { slot: SlotKey::Replica(slot), number, node: node.id, state, hostname: None };
+        let endpoint =
+            NetworkEndpoint { slot: SlotKey::Replica(slot), number, node: node.id, state, hostname: None };
         (Id::from_bits(u128::from(self.next_task) << 64), endpoint)
     }
 

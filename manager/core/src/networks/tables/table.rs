@@ -8,8 +8,8 @@ use crate::{
 };
 use proto::model::{
     Alias, DesiredState, EndpointState, EndpointsUpdate, Network, NetworkEndpoint, NetworkInfo, NetworkPeer,
-    NetworkService, NetworkUpdate, NodeDescription, NodeId, NodeLease, NodeState, PortMode, PublishedPort, Service, ServiceId,
-    Task, TaskId, TaskState, Template, alias::ALIAS_CHARS_MAX,
+    NetworkService, NetworkUpdate, NodeDescription, NodeId, NodeLease, NodeState, PortMode, PublishedPort,
+    Service, ServiceId, Task, TaskId, TaskState, Template, alias::ALIAS_CHARS_MAX,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -256,7 +256,8 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
 fn hostname(task: &Task, node: &NodeDescription) -> Option<String> {
     let template: Template = task.spec.task.container.hostname.as_ref()?.parse().ok()?;
     // Labels can make it arbitrarily long. The node rejects such a task.
-    Some(template.fill(|field| field.value(task, node))).filter(|name| (1..=ALIAS_CHARS_MAX).contains(&name.len()))
+    Some(template.fill(|field| field.value(task, node)))
+        .filter(|name| (1..=ALIAS_CHARS_MAX).contains(&name.len()))
 }
 
 /// The tasks of a service that drain, if another one serves or connections are held.

@@ -40,7 +40,10 @@ pub(super) fn task(number: u32) -> TaskId {
 pub(super) fn service(id: u128, name: &str, vip: Option<u32>, numbers: &[u32]) -> NetworkService {
     let endpoint = |(index, &number): (usize, &u32)| {
         let slot = SlotKey::Replica(index as u32 + 1);
-        (task(number), NetworkEndpoint { slot, number, node: NODE, state: EndpointState::Serving, hostname: None })
+        (
+            task(number),
+            NetworkEndpoint { slot, number, node: NODE, state: EndpointState::Serving, hostname: None },
+        )
     };
     NetworkService {
         id: Id::from_bits(id),

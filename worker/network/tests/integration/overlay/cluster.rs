@@ -222,7 +222,10 @@ pub fn put_service(table: &mut NetworkTable, members: &[&Member], serving: &[&Me
         let serves = serving.iter().any(|other| other.task == member.task);
         let state = if serves { EndpointState::Serving } else { EndpointState::Idle };
         let slot = SlotKey::Replica(member.number);
-        (member.task, NetworkEndpoint { slot, number: member.number, node: node(member.host), state, hostname: None })
+        (
+            member.task,
+            NetworkEndpoint { slot, number: member.number, node: node(member.host), state, hostname: None },
+        )
     };
     let service = NetworkService {
         id: ServiceId::from_bits(1),
