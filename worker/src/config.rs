@@ -38,6 +38,24 @@ pub struct WorkerConfig {
     pub dns: DnsDefaults,
     /// Its network; also names the node.
     pub network: NetworkConfig,
+    /// The daemon's sockets, which containers may mount.
+    pub sockets: DaemonSockets,
+}
+
+/// The Unix sockets that the daemon binds.
+#[derive(Debug, Clone, Default)]
+pub struct DaemonSockets {
+    /// The socket of the Shoal API.
+    pub api: Option<PathBuf>,
+    /// The sockets of the Docker API.
+    pub docker: Vec<PathBuf>,
+}
+
+impl DaemonSockets {
+    /// Lists the sockets of both APIs.
+    pub fn all(&self) -> impl Iterator<Item = &PathBuf> {
+        self.api.iter().chain(&self.docker)
+    }
 }
 
 /// What a worker shares with the rest of the daemon.

@@ -48,7 +48,7 @@ mod worker;
 pub use ::storage::sealed::DataKey;
 pub use board::Board;
 pub use clearing::clear_machine;
-pub use config::{Facilities, WorkerConfig};
+pub use config::{DaemonSockets, Facilities, WorkerConfig};
 pub use containers::Containers;
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
@@ -67,7 +67,7 @@ pub use worker_core::{
     disk::DiskMarks, dns::Nameserver, etc_files::DnsDefaults, plugin, renewal::Certificate,
     user_map::Remapping, volumes::needs_volume,
 };
-pub use worker_runtime::Stdin;
+pub use worker_runtime::{Stdin, socket_mounts::refresh as refresh_socket_mounts};
 
 #[cfg(test)]
 #[global_allocator]

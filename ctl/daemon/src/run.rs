@@ -117,6 +117,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         .map_err(|source| DaemonError::Folder { path: path.clone(), source })?;
     let listener = socket::bind(&config.socket, Access::Root).await?;
     let docker_listeners = docker::bind(&config.docker).await?;
+    config.remount_sockets().await;
     let metrics_listener = match config.metrics_addr {
         Some(addr) => Some(metrics::bind(addr).await?),
         None => None,

@@ -36,6 +36,7 @@ pub mod running;
 pub mod runtime;
 mod seccomp_cache;
 pub mod shim;
+pub mod socket_mounts;
 mod spawn;
 pub mod staged;
 mod user_namespace;

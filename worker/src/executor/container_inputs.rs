@@ -96,10 +96,10 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     }
 
     async fn mounts(&self, config: &ImageConfig, layers: Vec<PathBuf>) -> Result<Resolved, PrepareError> {
-        let (volumes, id, config) = (self.node.volumes.clone(), self.task.id, config.clone());
+        let (node, id, config) = (self.node.clone(), self.task.id, config.clone());
         let (spec, dir) = (self.task.spec.clone(), self.node.runtime.dir(id));
         let resolve =
-            move || mounts::resolve(&volumes, &dir, id, &spec.task.container.mounts, &config, &layers);
+            move || mounts::resolve(&node.volumes, &node.bind_sources, &dir, id, &spec.task.container.mounts, &config, &layers);
         Ok(blocking(resolve).await?)
     }
 

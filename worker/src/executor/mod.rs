@@ -1,6 +1,7 @@
 //! Executes the agent's decisions, with one lightweight async task per cluster task.
 
 pub(crate) mod apparmor;
+mod bind_sources;
 mod connection;
 mod connections;
 mod container_inputs;

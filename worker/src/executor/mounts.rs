@@ -1,9 +1,10 @@
 //! What a task's mounts show, found or made on the node.
 
+use super::bind_sources::BindSources;
 use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes};
 use proto::model::{BindOptions, Mount, MountKind, Propagation, TaskId, VolumeOptions, mount::MountError};
 use std::{
-    fs, io,
+    io,
     path::{Path, PathBuf},
 };
 use worker_core::oci_spec::{ImageConfig, ResolvedMount, ResolvedSource};
@@ -17,6 +18,16 @@ pub(crate) enum ResolveError {
          add bind-create-src, or use a volume"
     )]
     NoSource { source_path: String, target: String },
+    #[error(
+        "cannot mount `{source_path}` at `{target}`: the socket does not exist on this node; mount \
+         /var/run/docker.sock for the Docker API, or the path of the daemon's --socket for the Shoal API"
+    )]
+    NoSocket { source_path: String, target: String },
+    #[error(
+        "cannot mount `{source_path}` at `{target}`: the socket does not exist, and this node's daemon binds no \
+         Docker socket to mount instead; set docker-socket in its configuration"
+    )]
+    NoDockerSocket { source_path: String, target: String },
     #[error("cannot mount `{source_path}` at `{target}`")]
     Source {
         source_path: String,
@@ -42,6 +53,7 @@ pub(super) struct Resolved {
 /// Finds or makes what a container's mounts show, those the image declares included. Waits for the disk.
 pub(super) fn resolve(
     volumes: &Volumes,
+    bind_sources: &BindSources,
     container: &ContainerDir,
     task: TaskId,
     asked: &[Mount],
@@ -59,7 +71,7 @@ pub(super) fn resolve(
         let origin = Origin { layers, target: &mount.target };
         let source = match &mount.kind {
             MountKind::Bind { source, options } => {
-                let path = existing(source, &mount.target, options.create_source)?;
+                let path = bind_sources.find(source, &mount.target, options.create_source)?;
                 let BindOptions { propagation, recursion, .. } = *options;
                 let origin = StagedOrigin::Path(path);
                 let (at, is_containers) = (at.clone(), false);
@@ -113,21 +125,6 @@ fn staged_volume(
     Ok(StagedMount { at, origin, subpath, propagation: Propagation::RSlave, is_containers })
 }
 
-fn existing(path: &str, target: &str, is_made: bool) -> Result<PathBuf, ResolveError> {
-    let (source_path, target) = (path.to_owned(), target.to_owned());
-    match fs::metadata(path) {
-        Ok(_) => Ok(Path::new(path).to_owned()),
-        Err(error) if error.kind() == io::ErrorKind::NotFound && is_made => {
-            let made = fs::create_dir_all(path).map(|()| Path::new(path).to_owned());
-            made.map_err(|source| ResolveError::Source { source_path, target, source })
-        }
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            Err(ResolveError::NoSource { source_path, target })
-        }
-        Err(source) => Err(ResolveError::Source { source_path, target, source }),
-    }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -148,7 +145,8 @@ mod tests {
     ) -> Result<Vec<ResolvedMount>, ResolveError> {
         let container = ContainerDir::at(data.join("container"));
         let task = TaskId::from_bits(1);
-        resolve(&Volumes::new(data), &container, task, asked, image, &[]).map(|resolved| resolved.mounts)
+        let sources = BindSources::new(Default::default(), false);
+        resolve(&Volumes::new(data), &sources, &container, task, asked, image, &[]).map(|resolved| resolved.mounts)
     }
 
     #[test]

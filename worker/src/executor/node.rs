@@ -4,6 +4,7 @@ use crate::{
     blocking::blocking,
     config::WorkerConfig,
     executor::{
+        bind_sources::BindSources,
         credentials::CredentialStore, devices::DescribedDevices, pending_attach::PendingAttaches,
         secret_files::SecretFiles, secrets::SecretStore, task_files::TaskFiles,
     },
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub name_servers: DnsServers,
     pub runtime: Runtime,
     pub volumes: Volumes,
+    pub bind_sources: BindSources,
     pub files: TaskFiles,
     pub payloads: Arc<SecretStore>,
     pub payload_files: SecretFiles,
@@ -86,6 +88,7 @@ impl Node {
             ),
             runtime,
             volumes: Volumes::new(&config.data_dir),
+            bind_sources: BindSources::new(config.sockets.clone(), config.users.is_some()),
             files: TaskFiles::new(&config.data_dir),
             payloads: Arc::default(),
             payload_files: SecretFiles::new(&config.data_dir),

@@ -75,6 +75,7 @@ impl Node {
             disk_marks: DiskMarks { collect_above: 100, collect_to: 100, refuse_above: 100 },
             log: Default::default(),
             dns: Default::default(),
+            sockets: Default::default(),
             network,
         };
         let images = ImageStore::open(&folder.path().join("images")).await.unwrap();

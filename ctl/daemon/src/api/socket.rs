@@ -65,7 +65,7 @@ pub enum Access {
     Group(Gid),
 }
 
-/// Binds a socket. One that a daemon left behind is replaced.
+/// Binds a socket, replacing a dead one or an empty directory.
 pub async fn bind(path: &Path, access: Access) -> Result<UnixListener, SocketError> {
     let failed = |source| SocketError::Bind { path: path.to_owned(), source };
     if let Some(dir) = path.parent() {
@@ -77,6 +77,10 @@ pub async fn bind(path: &Path, access: Access) -> Result<UnixListener, SocketErr
     // Bound beside its place, so that nobody can connect before the permissions are set.
     let beside = path.with_extension("new");
     let _ = fs::remove_file(&beside);
+    // A bind mount creates its missing source as a directory.
+    for taken in [path, beside.as_path()] {
+        let _ = fs::remove_dir(taken);
+    }
     let listener = UnixListener::bind(&beside).map_err(failed)?;
     let mode = match access {
         Access::Root => 0o600,
@@ -175,5 +179,21 @@ impl Service<Request<Body>> for Switch {
                 .into_http(),
             })
         })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_socket_replaces_a_directory_only_if_it_is_empty() {
+        let dir = tempfile::tempdir().unwrap();
+        let path = dir.path().join("docker.sock");
+        fs::create_dir_all(path.join("data")).unwrap();
+        bind(&path, Access::Root).await.unwrap_err();
+        fs::remove_dir(path.join("data")).unwrap();
+        let _listener = bind(&path, Access::Root).await.unwrap();
+        UnixStream::connect(&path).await.unwrap();
     }
 }

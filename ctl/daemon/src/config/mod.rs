@@ -1,6 +1,7 @@
 //! Configuration of the daemon.
 
 pub(crate) mod docker_host;
+mod sockets;
 
 use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};

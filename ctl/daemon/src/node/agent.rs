@@ -86,6 +86,7 @@ impl Agent {
             users,
             disk_marks: config.disk_marks,
             log: config.log.clone(),
+            sockets: config.sockets(),
             network,
             dns: config.dns.clone(),
         };
@@ -99,6 +100,8 @@ impl Agent {
             }),
         };
         let worker = Worker::open(worker_config, facilities).await.map_err(AgentError::Worker)?;
+        // Again, for containers that were still starting when the last daemon ended.
+        drop(config.remount_sockets());
         let handle = worker.handle();
         let stop = CancellationToken::new();
         let stopped = stop.clone();

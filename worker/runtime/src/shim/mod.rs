@@ -30,7 +30,7 @@ mod init;
 mod inside;
 pub(crate) mod mounts;
 mod oci_runtime;
-mod os;
+pub(crate) mod os;
 pub(crate) mod outputs;
 mod patience;
 mod prepare;

@@ -69,6 +69,12 @@ pub(super) fn restrict(mount: &OwnedFd, attr_set: u64, below: bool) -> Result<()
     set_attributes(mount, flags, libc::mount_attr { attr_set, attr_clr: 0, propagation: 0, userns_fd: 0 })
 }
 
+/// Sets attributes on a detached mount, and takes it out of its peer group.
+pub(crate) fn restrict_private(mount: &OwnedFd, attr_set: u64) -> Result<(), Errno> {
+    let propagation = libc::MS_PRIVATE;
+    set_attributes(mount, 0, libc::mount_attr { attr_set, attr_clr: 0, propagation, userns_fd: 0 })
+}
+
 fn set_attributes(mount: &OwnedFd, flags: i32, attributes: libc::mount_attr) -> Result<(), Errno> {
     let (fd, size) = (mount.as_raw_fd(), size_of::<libc::mount_attr>());
     // SAFETY: the kernel reads an empty path and `size` bytes of attributes, which live until it returns.
