@@ -97,6 +97,6 @@ fn folder(path: &Path) -> nix::Result<OwnedFd> {
     open(path, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())
 }
 
-fn by_descriptor(folder: &OwnedFd) -> PathBuf {
+pub(super) fn by_descriptor(folder: &OwnedFd) -> PathBuf {
     format!("/proc/thread-self/fd/{}", folder.as_raw_fd()).into()
 }

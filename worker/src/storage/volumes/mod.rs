@@ -1,9 +1,10 @@
-//! Volumes of the node: directories that outlive containers, populated from the image on creation.
+//! Volumes of the node: directories that outlive containers, populated from the image while they are empty.
 //!
 //! ```text
 //! <data>/volumes/<name>/_data          a named volume; empty if it shows something else than its folder, or is a plugin's
 //! <data>/volumes/<name>/volume.json    its labels, and what it shows then
-//! <data>/volumes/<name>/.making        it is being filled; renamed to `_data` when that is done
+//! <data>/volumes/<name>/.making        an incomplete copy of the image's content; becomes `_data` or `.moving`
+//! <data>/volumes/<name>/.moving        a complete copy whose entries are being moved into an existing `_data`
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
 //! <data>/task-volumes/<task>/<n>/_data a volume of a task's own, removed with the task or moved to the named ones
 //! ```
@@ -14,6 +15,7 @@ mod device;
 mod filling;
 mod image_root;
 mod kept;
+mod local;
 mod named;
 mod record;
 mod shared;
@@ -24,18 +26,16 @@ pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 use crate::storage::volume_plugins::{PluginError, VolumePlugins};
 use copy::CopyError;
 use device::AddressError;
-use filling::{Unfilled, fill};
+use filling::{Unfilled, fill, fill_existing, fill_shared};
 use image_root::ImageRootError;
 use proto::model::{TaskId, VolumeDevice, VolumeOptions, VolumePlugin};
 use record::Record;
+use shared::Destination;
 use std::{
     collections::BTreeMap,
     fs::{self, File},
     io,
-    os::{
-        fd::AsRawFd,
-        unix::fs::{DirBuilderExt, PermissionsExt},
-    },
+    os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
 };
 use worker_files::remove_tree;
@@ -43,6 +43,7 @@ use worker_runtime::{Beneath, DeviceError};
 
 const DATA: &str = "_data";
 const MAKING: &str = ".making";
+const MOVING: &str = ".moving";
 const LOCK: &str = ".lock";
 const REMOVING: &str = ".removing";
 
@@ -65,7 +66,9 @@ pub(crate) enum VolumeError {
         #[source]
         source: ImageRootError,
     },
-    #[error("cannot copy the image's content at `{target}` into volume `{name}`")]
+    #[error(
+        "cannot copy the image's content at `{target}` into volume `{name}`; use volume-nocopy to skip the copy"
+    )]
     Copy {
         name: String,
         target: String,
@@ -160,14 +163,19 @@ impl Volumes {
         self.named.join(name).is_dir()
     }
 
-    /// A named volume, made and filled if this is its first use. Waits for the disk.
+    /// Returns a named volume, creating it if needed, and populates it if it is empty and not a plugin's. Blocking.
     pub(crate) fn named(
         &self,
         name: &str,
         origin: Origin,
         options: &VolumeOptions,
     ) -> Result<Volume, VolumeError> {
-        make(&self.named.join(name), name, origin, options, &self.plugins)
+        let dir = self.named.join(name);
+        let volume = make(&dir, name, origin, options, &self.plugins)?;
+        if volume.plugin.is_none() && !options.no_copy {
+            fill_existing((&dir, name), &volume, options.subpath.as_deref(), origin)?;
+        }
+        Ok(volume)
     }
 
     /// Has a plugin mount its volume for a task, and fills the volume if it is empty; where it is then. Waits for the plugin.
@@ -178,18 +186,9 @@ impl Volumes {
         options: &VolumeOptions,
     ) -> Result<Beneath, VolumeError> {
         let place = self.plugins.mount(task, plugin, name)?;
-        // Held open, as a link may be put in its place. If it can't be opened, the container's start says why.
-        let Some(volume) = place.open().ok().filter(|_| !options.no_copy) else { return Ok(place) };
-        let path = PathBuf::from(format!("/proc/self/fd/{}/.", volume.as_raw_fd()));
-        let is_unfilled = || shared::is_unfilled(&path).unwrap_or(false);
-        if is_unfilled() {
-            let folder = self.named.join(name);
-            let failed = |source| VolumeError::Make { name: name.into(), path: folder.clone(), source };
-            // Another task that uses the volume for the first time at this moment waits here.
-            let lock = locked(&folder).map_err(failed)?;
-            if is_unfilled() {
-                fill(Unfilled::OfPlugin(&place), name, origin, &lock)?;
-            }
+        if !options.no_copy {
+            let to = Destination { volume: &place, subpath: options.subpath.as_deref() };
+            fill_shared((&self.named.join(name), name), to, origin)?;
         }
         Ok(place)
     }
@@ -238,7 +237,7 @@ fn make(
     let record = Record { plugin: owner(name, options, plugins)?, ..Record::of(options) };
     let making = folder.join(MAKING);
     // With the new record the rest of a volume that was removed would count as whole.
-    remove_tree(&folder.join(REMOVING)).and_then(|()| remove_tree(&making)).map_err(failed)?;
+    remove_tree(&folder.join(REMOVING)).and_then(|()| remove_copies(folder)).map_err(failed)?;
     fs::create_dir(&making).map_err(failed)?;
     fs::set_permissions(&making, fs::Permissions::from_mode(0o755)).map_err(failed)?;
     record.write(folder).map_err(failed)?;
@@ -246,12 +245,19 @@ fn make(
     if let Some(plugin) = &record.plugin {
         plugins.create(plugin, name)?;
     } else if !options.no_copy {
-        let unfilled = device.as_ref().map_or(Unfilled::Own(&making), |it| Unfilled::Device(it, &making));
+        let mounted = Beneath { root: making.clone(), way: ".".into() };
+        let to = Destination { volume: &mounted, subpath: None };
+        let unfilled = device.as_ref().map_or(Unfilled::New(&making), |it| Unfilled::Device(it, to));
         fill(unfilled, name, origin, &lock)?;
     }
     // So that after a power cut the volume is not there empty.
     sync(&making).and_then(|()| fs::rename(&making, &data)).and_then(|()| sync(folder)).map_err(failed)?;
     Ok(Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) })
+}
+
+/// Removes the copies of an image's content that a crash left next to a volume.
+fn remove_copies(dir: &Path) -> io::Result<()> {
+    [MAKING, MOVING].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
 }
 
 /// Locks a volume, and keeps what its file says: see [`abandoned`].
@@ -321,5 +327,7 @@ fn sync(folder: &Path) -> io::Result<()> {
     nix::unistd::syncfs(File::open(folder)?).map_err(io::Error::from)
 }
 
+#[cfg(test)]
+mod filling_tests;
 #[cfg(test)]
 mod tests;

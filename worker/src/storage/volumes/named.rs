@@ -1,6 +1,6 @@
 //! The named volumes of a node, as people see, make and remove them.
 
-use super::{DATA, Origin, REMOVING, Volumes, locked, put_back, record::Record};
+use super::{DATA, Origin, REMOVING, Volumes, locked, put_back, record::Record, remove_copies};
 use proto::model::{Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, mount::MountError};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -193,6 +193,7 @@ impl NamedVolumes {
             return Err(NamedVolumeError::Make(Box::new(error)));
         }
         // The folder itself stays with its lock, on which a task may be waiting.
+        remove_copies(&folder).map_err(failed("remove", &folder))?;
         remove_tree(&removing).map_err(failed("remove", &removing))?;
         Ok(bytes)
     }

@@ -3,15 +3,21 @@
 use super::{
     abandoned::{UNCHANGED_SECONDS, note, take_over, take_over_unchanged},
     copy::{CopyError, dress, tree},
+    image_root::by_descriptor,
     sync,
 };
-use nix::mount::{MsFlags, mount};
+use nix::{
+    errno::Errno,
+    fcntl::{AT_FDCWD, RenameFlags, renameat2},
+    mount::{MsFlags, mount},
+    sys::statvfs::{FsFlags, statvfs},
+};
 use std::{
     env,
     ffi::OsStr,
     fs::{self, File, FileType},
     io,
-    os::{fd::AsRawFd, unix::fs::chroot},
+    os::{fd::OwnedFd, unix::fs::chroot},
     path::{Path, PathBuf},
     time::{SystemTime, UNIX_EPOCH},
 };
@@ -21,8 +27,36 @@ use worker_runtime::Beneath;
 /// Where such a folder has copies that are not all in their places yet, each in a folder of its own.
 const FILLING: &str = ".shoal-filling";
 
-/// Whether a folder is empty, or no copy into it has come to its end.
-pub(super) fn is_unfilled(folder: &Path) -> io::Result<bool> {
+/// The directory to populate: a mounted volume, or a subpath of it.
+#[derive(Clone, Copy)]
+pub(super) struct Destination<'a> {
+    pub volume: &'a Beneath,
+    pub subpath: Option<&'a str>,
+}
+
+impl Destination<'_> {
+    /// Whether it is writable, and empty or holds an unfinished copy.
+    pub fn needs_filling(&self) -> io::Result<bool> {
+        // Held open, since a symlink may be put in its place.
+        let opened = self.open()?;
+        let path = by_descriptor(&opened);
+        Ok(is_unfilled(&path)? && !statvfs(&path)?.flags().contains(FsFlags::ST_RDONLY))
+    }
+
+    /// Opens it without following symlinks out of the volume.
+    fn open(&self) -> nix::Result<OwnedFd> {
+        let volume = self.volume.open()?;
+        let Some(subpath) = self.subpath else { return Ok(volume) };
+        Beneath { root: by_descriptor(&volume), way: subpath.into() }.open()
+    }
+
+    fn path(&self) -> PathBuf {
+        self.subpath.map_or_else(|| self.volume.root.clone(), |subpath| self.volume.root.join(subpath))
+    }
+}
+
+/// Whether a directory is empty, or holds an unfinished copy.
+fn is_unfilled(folder: &Path) -> io::Result<bool> {
     // In this order: a node that fills it at this moment has made the other folder before there is any content. One whose copy
     // fails may have removed that folder in between.
     let is_copy = |entry: fs::DirEntry| is_filling(&entry.file_name(), entry.file_type());
@@ -41,20 +75,20 @@ fn is_filling(name: &OsStr, kind: io::Result<FileType>) -> bool {
 
 /// Makes one folder look like another, whose volume's lock the caller has. This thread sees nothing but the two from then on; it
 /// has to have mounts of its own.
-pub(super) fn tree_to_shared(from: &Path, to: &Beneath, lock: &File) -> Result<(), CopyError> {
-    let failed = |source| CopyError { to: to.root.clone(), source };
+pub(super) fn tree_to_shared(from: &Path, to: Destination, lock: &File) -> Result<(), CopyError> {
+    let failed = |source| CopyError { to: to.path(), source };
     show_only(from, to).map_err(failed)?;
     let copied = fill(Path::new("/from"), Path::new("/to"), lock, UNCHANGED_SECONDS);
     copied.map_err(|CopyError { to: at, source }| CopyError {
-        to: to.root.join(at.strip_prefix("/to").unwrap_or(&at)),
+        to: to.path().join(at.strip_prefix("/to").unwrap_or(&at)),
         source,
     })
 }
 
-fn show_only(from: &Path, to: &Beneath) -> io::Result<()> {
+fn show_only(from: &Path, to: Destination) -> io::Result<()> {
     const NOTHING: Option<&str> = None;
     let opened = to.open()?;
-    let to = PathBuf::from(format!("/proc/thread-self/fd/{}", opened.as_raw_fd()));
+    let to = by_descriptor(&opened);
     // Any folder does that is always there.
     let root = Path::new("/dev");
     mount(Some("tmpfs"), root, Some("tmpfs"), MsFlags::empty(), NOTHING)?;
@@ -126,8 +160,8 @@ fn has_no_room(error: &CopyError) -> bool {
     matches!(error.source.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
 }
 
-/// Moves what is in one folder into another, but for names that are there; `false` if there was nothing to be moved.
-fn move_all(from: &Path, to: &Path) -> io::Result<bool> {
+/// Moves the entries of one directory into another, except for names that exist there. Returns whether it moved any.
+pub(super) fn move_all(from: &Path, to: &Path) -> io::Result<bool> {
     let mut has_moved = false;
     for entry in fs::read_dir(from)? {
         let entry = entry?;
@@ -135,7 +169,13 @@ fn move_all(from: &Path, to: &Path) -> io::Result<bool> {
         match fs::symlink_metadata(&place) {
             Ok(_) => {}
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                fs::rename(entry.path(), place)?;
+                match renameat2(AT_FDCWD, &entry.path(), AT_FDCWD, &place, RenameFlags::RENAME_NOREPLACE) {
+                    // A running container has just created it.
+                    Err(Errno::EEXIST) => continue,
+                    // NFS and many FUSE file systems lack the flag.
+                    Err(Errno::EINVAL) => fs::rename(entry.path(), place)?,
+                    renamed => renamed?,
+                }
                 has_moved = true;
             }
             // It may be there: a server that does not answer must not cost anybody a file.
@@ -223,10 +263,11 @@ mod tests {
         fs::write(path("image/file"), "of the image").unwrap();
         symlink(path("node/file"), path("volume/file")).unwrap();
         symlink(path("node"), path("volume").join(FILLING)).unwrap();
-        let to = Beneath { root: path("volume"), way: ".".into() };
+        let volume = Beneath { root: path("volume"), way: ".".into() };
+        let to = Destination { volume: &volume, subpath: None };
         let lock = tempfile::tempfile().unwrap();
         let copy =
-            || image_root::within(&[path("image")], "/", |from| tree_to_shared(from, &to, &lock)).unwrap();
+            || image_root::within(&[path("image")], "/", |from| tree_to_shared(from, to, &lock)).unwrap();
         copy().unwrap().unwrap();
         fs::remove_file(path("volume").join(FILLING)).unwrap();
         copy().unwrap().unwrap();

@@ -5,25 +5,25 @@ use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use proto::model::mount_options::ANONYMOUS_LABEL;
 use std::os::unix::fs::{MetadataExt, symlink};
 
-struct Fixture {
-    dir: tempfile::TempDir,
-    volumes: Volumes,
+pub(super) struct Fixture {
+    pub dir: tempfile::TempDir,
+    pub volumes: Volumes,
 }
 
 impl Fixture {
-    fn new() -> Self {
+    pub fn new() -> Self {
         let dir = tempfile::tempdir().unwrap();
         let volumes = Volumes::new(dir.path());
         Self { dir, volumes }
     }
 
     /// The folder of a volume of which nothing else is said.
-    fn plain(&self, name: &str, origin: Origin) -> PathBuf {
+    pub fn plain(&self, name: &str, origin: Origin) -> PathBuf {
         self.volumes.named(name, origin, &VolumeOptions::default()).unwrap().data
     }
 
     /// Two layers: the upper one hides a file of the lower one and adds another.
-    fn layers(&self) -> Vec<PathBuf> {
+    pub fn layers(&self) -> Vec<PathBuf> {
         let (upper, lower) = (self.dir.path().join("upper"), self.dir.path().join("lower"));
         fs::create_dir_all(lower.join("srv/data/deep")).unwrap();
         fs::create_dir_all(upper.join("srv/data")).unwrap();
@@ -125,7 +125,7 @@ fn a_tasks_own_volumes_that_are_kept_outlive_it_by_names_of_their_own() {
     assert!(!data.exists());
 }
 
-fn device(kind: &str, source: &Path, options: &str) -> VolumeOptions {
+pub(super) fn device(kind: &str, source: &Path, options: &str) -> VolumeOptions {
     let source = source.display().to_string();
     let device = VolumeDevice { kind: kind.into(), source, options: options.into() };
     VolumeOptions { device: Some(device), ..Default::default() }
