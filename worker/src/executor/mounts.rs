@@ -65,6 +65,8 @@ pub(super) fn resolve(
         Mount { target: target.into(), read_only: false, kind }.check().map_err(ResolveError::Declared)
     });
     let declared = declared.collect::<Result<Vec<_>, _>>()?;
+    // An earlier preparation or run of this task may have left plugin mounts.
+    volumes.plugins().unmount_all(task).map_err(VolumeError::from)?;
     let mut resolved = Resolved::default();
     for (number, mount) in asked.iter().chain(&declared).enumerate() {
         let at = container.staged(number);

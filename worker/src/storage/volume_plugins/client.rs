@@ -48,36 +48,58 @@ pub(super) enum Address {
     Tls(String, u16, TlsFiles),
 }
 
-/// Asks something; the status and the text of the answer. Takes hardly longer than `patience` in all. To be called where
-/// waiting is allowed.
-pub(super) fn post(
+/// A connection to a plugin.
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+/// Sends a request and returns the status and body of the response, all within `limit`. Blocking.
+pub(super) fn post(address: &Address, call: &str, about: &Value, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
+    block_on(within(limit, async { exchange(dial(address).await?, call, about).await }))
+}
+
+/// Like [`post`], with a separate timeout for connecting. `before_send` runs once the plugin is connected; a request has
+/// reached the plugin only if it ran and succeeded.
+pub(super) fn post_tracked(
     address: &Address,
     call: &str,
     about: &Value,
-    patience: Duration,
+    (connect_timeout, response_timeout): (Duration, Duration),
+    before_send: impl FnOnce() -> io::Result<()>,
 ) -> io::Result<(u16, Vec<u8>)> {
-    let runtime = Builder::new_current_thread().enable_all().build()?;
-    let answered = runtime.block_on(async { timeout(patience, ask(address, call, about)).await });
-    // The address of a name may still be looked for.
-    runtime.shutdown_background();
-    let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {patience:?}"));
-    answered.map_err(late)?
+    block_on(async {
+        let stream = within(connect_timeout, dial(address)).await?;
+        before_send()?;
+        within(response_timeout, exchange(stream, call, about)).await
+    })
 }
 
-async fn ask(address: &Address, call: &str, about: &Value) -> io::Result<(u16, Vec<u8>)> {
-    match address {
-        Address::Unix(path) => exchange(connect(path, false).await?, call, about).await,
-        Address::Own(path) => exchange(connect(path, true).await?, call, about).await,
-        Address::Tcp(host, port) => {
-            exchange(TcpStream::connect((host.as_str(), *port)).await?, call, about).await
-        }
+fn block_on<T>(work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let runtime = Builder::new_current_thread().enable_all().build()?;
+    let done = runtime.block_on(work);
+    // A DNS lookup may still be running.
+    runtime.shutdown_background();
+    done
+}
+
+async fn within<T>(limit: Duration, work: impl Future<Output = io::Result<T>>) -> io::Result<T> {
+    let late = |_| io::Error::new(io::ErrorKind::TimedOut, format!("timed out after {limit:?}"));
+    timeout(limit, work).await.map_err(late)?
+}
+
+async fn dial(address: &Address) -> io::Result<Box<dyn Stream>> {
+    let stream: Box<dyn Stream> = match address {
+        Address::Unix(path) => Box::new(connect(path, false).await?),
+        Address::Own(path) => Box::new(connect(path, true).await?),
+        Address::Tcp(host, port) => Box::new(TcpStream::connect((host.as_str(), *port)).await?),
         Address::Tls(host, port, files) => {
             let connector = tls::connector(files.clone()).await.map_err(io::Error::other)?;
             let name = tls::server_name(host).map_err(io::Error::other)?;
             let stream = TcpStream::connect((host.as_str(), *port)).await?;
-            exchange(connector.connect(name, stream).await?, call, about).await
+            Box::new(connector.connect(name, stream).await?)
         }
-    }
+    };
+    Ok(stream)
 }
 
 async fn connect(path: &Path, is_own: bool) -> io::Result<UnixStream> {
@@ -100,10 +122,7 @@ async fn connect_own(path: &Path) -> io::Result<UnixStream> {
     UnixStream::connect(format!("/proc/self/fd/{}", socket.as_raw_fd())).await
 }
 
-async fn exchange<S>(stream: S, call: &str, about: &Value) -> io::Result<(u16, Vec<u8>)>
-where
-    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
-{
+async fn exchange(stream: Box<dyn Stream>, call: &str, about: &Value) -> io::Result<(u16, Vec<u8>)> {
     let (mut sender, connection) = http1::handshake(TokioIo::new(stream)).await.map_err(io::Error::other)?;
     tokio::spawn(connection);
     let body = if about.is_null() { String::new() } else { about.to_string() };

@@ -1,7 +1,7 @@
 //! Volumes provided by external processes that implement Docker's volume plugin protocol.
 //!
-//! A plugin is told of each task that comes to have a volume, and when it has it no more; it counts by itself. So what was
-//! asked of it is written down first:
+//! Plugins count their mounts, often without looking at the ID, so a surplus Unmount takes a volume away from another
+//! container. Each Mount is therefore recorded just before it is sent, and its entry is removed just before its Unmount is:
 //!
 //! ```text
 //! <data>/plugin-mounts/<task>.json     volumes that plugins have mounted for the task, or may have
@@ -12,6 +12,7 @@ mod client;
 mod faults;
 mod finding;
 mod mounts;
+mod record_lock;
 
 pub(crate) use finding::FindError;
 
@@ -32,12 +33,12 @@ use std::{
 };
 use tokio::sync::{Notify, watch};
 
-/// How long a plugin may take to make a volume or to mount it, or to say that it has none.
-const PATIENCE: Duration = Duration::from_secs(60);
-/// How long it may take to give a volume back: the end of the task is told after that.
-const SHORT_PATIENCE: Duration = Duration::from_secs(10);
-/// How long it may take to say what it is.
-const NAME_PATIENCE: Duration = Duration::from_secs(2);
+/// Docker's timeout for Create and Mount.
+const LONG_TIMEOUT: Duration = Duration::from_secs(120);
+/// Docker's timeout for Get, List, Remove and Unmount.
+const SHORT_TIMEOUT: Duration = Duration::from_secs(60);
+/// How long a plugin may take to respond to Activate, which checks that it is up.
+const ACTIVATE_TIMEOUT: Duration = Duration::from_secs(2);
 /// How often it is looked for plugins that came or went.
 const PERIOD: Duration = Duration::from_secs(3);
 /// Asks a plugin what it is.
@@ -124,18 +125,18 @@ impl VolumePlugins {
 
     /// Names those that answer and have volumes.
     pub(crate) fn names(&self) -> BTreeSet<String> {
-        let answers = self.ask_all(ACTIVATE, &Value::Null, NAME_PATIENCE).into_iter();
+        let answers = self.ask_all(self.folders.names(), ACTIVATE, &Value::Null, ACTIVATE_TIMEOUT).into_iter();
         answers.filter(|(_, answer)| answer.has_volumes()).map(|(plugin, _)| plugin).collect()
     }
 
-    /// Names all volumes of plugins, whoever had them made, each after its plugin. One that does not answer has none.
+    /// Lists the volumes of all plugins that are up, as pairs of plugin and volume.
     pub(crate) fn volumes(&self) -> Vec<(String, String)> {
-        self.volumes_within(NAME_PATIENCE)
+        self.volumes_of(self.names())
     }
 
-    fn volumes_within(&self, patience: Duration) -> Vec<(String, String)> {
+    fn volumes_of(&self, plugins: BTreeSet<String>) -> Vec<(String, String)> {
         let mut volumes = Vec::new();
-        for (plugin, answer) in self.ask_all(client::LIST, &json!({}), patience) {
+        for (plugin, answer) in self.ask_all(plugins, client::LIST, &json!({}), SHORT_TIMEOUT) {
             let listed = answer.volumes.unwrap_or_default().into_iter();
             volumes.extend(listed.map(|volume| (plugin.clone(), volume.name)));
         }
@@ -150,19 +151,20 @@ impl VolumePlugins {
     /// The same before the node makes one. Plugins that only come up, as after a restart of the machine, are waited for: else
     /// there would be two volumes of that name ever after.
     pub(crate) fn owners_before(&self, volume: &str) -> Vec<String> {
-        owners(self.volumes_within(PATIENCE), volume)
+        owners(self.volumes_of(self.folders.names()), volume)
     }
 
-    /// Asks every plugin the same, all at once: some may hang. Those that fail are left out, and the log says why.
+    /// Sends one request to several plugins concurrently, since some may hang. Those that fail are logged and left out.
     fn ask_all(
         &self,
+        plugins: BTreeSet<String>,
         call: &'static str,
         about: &Value,
-        patience: Duration,
+        timeout: Duration,
     ) -> Vec<(String, PluginResponse)> {
         let ask_one = &|plugin: String| {
             let address = self.folders.find(&plugin).map_err(PluginError::from);
-            let answer = match address.and_then(|address| ask(&plugin, &address, call, about, patience)) {
+            let answer = match address.and_then(|address| ask(&plugin, &address, call, about, timeout)) {
                 // It is a plugin for something else.
                 Ok((404, _)) => Ok(PluginResponse::default()),
                 Ok((status, answer)) => accepted(status, answer).map_err(|said| PluginError::Fault {
@@ -176,7 +178,7 @@ impl VolumePlugins {
             answer.ok().map(|answer| (plugin, answer))
         };
         thread::scope(|scope| {
-            let asked = self.folders.names().into_iter().map(|plugin| scope.spawn(move || ask_one(plugin)));
+            let asked = plugins.into_iter().map(|plugin| scope.spawn(move || ask_one(plugin)));
             let asked: Vec<_> = asked.collect();
             let answered = asked.into_iter().map(|asked| asked.join());
             answered.filter_map(|answer| answer.unwrap_or_else(|panicked| resume_unwind(panicked))).collect()
@@ -222,19 +224,19 @@ impl VolumePlugins {
     pub(crate) fn create(&self, plugin: &VolumePlugin, volume: &str) -> Result<(), PluginError> {
         let address = self.folders.find(&plugin.name)?;
         let name = json!({ "Name": volume });
-        let (status, known) = ask(&plugin.name, &address, "/VolumeDriver.Get", &name, PATIENCE)?;
+        let (status, known) = ask(&plugin.name, &address, "/VolumeDriver.Get", &name, SHORT_TIMEOUT)?;
         if status == 200 && known.err.is_empty() {
             return Ok(());
         }
         let new = json!({ "Name": volume, "Opts": plugin.options });
-        order(&plugin.name, &address, ("/VolumeDriver.Create", "create"), volume, &new, PATIENCE).map(drop)
+        order(&plugin.name, &address, ("/VolumeDriver.Create", "create"), volume, &new, LONG_TIMEOUT).map(drop)
     }
 
     /// Has a plugin remove a volume with all that is in it.
     pub(crate) fn remove(&self, plugin: &str, volume: &str) -> Result<(), PluginError> {
         let address = self.folders.find(plugin)?;
         let name = json!({ "Name": volume });
-        order(plugin, &address, ("/VolumeDriver.Remove", "remove"), volume, &name, PATIENCE).map(drop)
+        order(plugin, &address, ("/VolumeDriver.Remove", "remove"), volume, &name, SHORT_TIMEOUT).map(drop)
     }
 }
 
@@ -243,8 +245,8 @@ fn owners(volumes: Vec<(String, String)>, wanted: &str) -> Vec<String> {
 }
 
 /// Waits until a plugin that was started listens at its socket and says that it has volumes.
-pub(crate) fn await_plugin(plugin: &str, socket: PathBuf, patience: Duration) -> Result<(), PluginError> {
-    let (status, answer) = ask(plugin, &Address::Own(socket), ACTIVATE, &Value::Null, patience)?;
+pub(crate) fn await_plugin(plugin: &str, socket: PathBuf, timeout: Duration) -> Result<(), PluginError> {
+    let (status, answer) = ask(plugin, &Address::Own(socket), ACTIVATE, &Value::Null, timeout)?;
     let said = match accepted(status, answer) {
         Ok(answer) if answer.has_volumes() => return Ok(()),
         Ok(_) => "it is not a volume driver".to_owned(),
@@ -259,10 +261,19 @@ fn ask(
     address: &Address,
     call: &'static str,
     about: &Value,
-    patience: Duration,
+    timeout: Duration,
+) -> Result<(u16, PluginResponse), PluginError> {
+    decode(plugin, call, client::post(address, call, about, timeout))
+}
+
+/// Decodes the outcome of a request into the status and content of its response.
+fn decode(
+    plugin: &str,
+    call: &'static str,
+    outcome: io::Result<(u16, Vec<u8>)>,
 ) -> Result<(u16, PluginResponse), PluginError> {
     let failed = |source| PluginError::Call { plugin: plugin.to_owned(), call, source };
-    let (status, body) = client::post(address, call, about, patience).map_err(failed)?;
+    let (status, body) = outcome.map_err(failed)?;
     let answer = read(status, &body).map_err(|error| failed(error.into()))?;
     Ok((status, answer))
 }
@@ -285,9 +296,18 @@ fn order(
     (call, what): (&'static str, &'static str),
     volume: &str,
     about: &Value,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<PluginResponse, PluginError> {
-    let (status, answer) = ask(plugin, address, call, about, patience)?;
+    confirmed(plugin, what, volume, ask(plugin, address, call, about, timeout)?)
+}
+
+/// Returns the response to a request about a volume, or the error that the plugin reports in it.
+fn confirmed(
+    plugin: &str,
+    what: &'static str,
+    volume: &str,
+    (status, answer): (u16, PluginResponse),
+) -> Result<PluginResponse, PluginError> {
     let refused =
         |said| PluginError::Refused { plugin: plugin.to_owned(), what, volume: volume.to_owned(), said };
     accepted(status, answer).map_err(refused)

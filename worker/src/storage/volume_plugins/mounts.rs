@@ -1,6 +1,6 @@
-//! What plugins have mounted for tasks, so that they are told when it is over, whatever happened to the daemon meanwhile.
+//! Records the Mount requests of each task on disk, so that each gets one Unmount even if the daemon restarts.
 
-use super::{FindError, PATIENCE, PluginError, SHORT_PATIENCE, VolumePlugins, client::Address, order};
+use super::{FindError, LONG_TIMEOUT, PluginError, SHORT_TIMEOUT, VolumePlugins, client::{Address, post_tracked}, confirmed, decode, record_lock::RecordLock};
 use proto::{error_chain::Chain, model::TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -8,12 +8,17 @@ use std::{
     collections::BTreeSet,
     fs, io,
     path::{Path, PathBuf},
+    time::Duration,
 };
 use tracing::{debug, warn};
 use worker_runtime::Beneath;
 
 const GOES_ON: &str = "json";
 const IS_OVER: &str = "over";
+const MOUNT: &str = "/VolumeDriver.Mount";
+const UNMOUNT: &str = "/VolumeDriver.Unmount";
+/// How long an Unmount waits for a connection before it is left to the retry loop. It delays the report of a task's exit.
+const UNMOUNT_CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A volume that a plugin has mounted for a task.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -26,21 +31,34 @@ struct Mounted {
 }
 
 impl VolumePlugins {
-    /// Has a plugin mount a volume for a task; where it is then.
+    /// Has a plugin mount a volume for a task, and returns its location on the node.
     pub(crate) fn mount(&self, task: TaskId, plugin: &str, volume: &str) -> Result<Beneath, PluginError> {
         let address = self.folders.find(plugin)?;
-        // First, so that a crash leaves no mount that nobody knows of.
         let path = self.mounts.join(format!("{task}.{GOES_ON}"));
+        let _lock = RecordLock::acquire(&path);
         let failed = |source| PluginError::Record { path: path.clone(), source };
-        let mut mounted = read(&path).map_err(failed)?;
+        let before = read(&path).map_err(failed)?;
         let is_own = matches!(address, Address::Own(_));
-        let new = Mounted { plugin: plugin.to_owned(), volume: volume.to_owned(), is_own };
-        if !mounted.contains(&new) {
-            mounted.push(new);
-            fs::create_dir_all(&self.mounts).and_then(|()| write(&path, &mounted)).map_err(failed)?;
-        }
+        let mut after = before.clone();
+        after.push(Mounted { plugin: plugin.to_owned(), volume: volume.to_owned(), is_own });
         let about = json!({ "Name": volume, "ID": task.to_string() });
-        let answer = order(plugin, &address, ("/VolumeDriver.Mount", "mount"), volume, &about, PATIENCE)?;
+        let mut unrecorded = None;
+        let outcome = post_tracked(&address, MOUNT, &about, (LONG_TIMEOUT, LONG_TIMEOUT), || {
+            unrecorded = fs::create_dir_all(&self.mounts).and_then(|()| write(&path, &after)).err();
+            unrecorded.as_ref().map_or(Ok(()), |error| Err(error.kind().into()))
+        });
+        if let Some(source) = unrecorded {
+            return Err(failed(source));
+        }
+        // Without a response the entry stays: the plugin may have mounted the volume.
+        let response = decode(plugin, MOUNT, outcome)?;
+        let answer = match confirmed(plugin, "mount", volume, response) {
+            Ok(answer) => answer,
+            Err(rejected) => {
+                write(&path, &before).map_err(failed)?;
+                return Err(rejected);
+            }
+        };
         match answer.mountpoint.as_str() {
             "" => Err(PluginError::NoPath { plugin: plugin.to_owned(), volume: volume.to_owned() }),
             path => self.folders.on_node(plugin, Path::new(path))?.ok_or_else(|| PluginError::Unseen {
@@ -62,15 +80,27 @@ impl VolumePlugins {
         goes_on.filter(has).map(task).collect()
     }
 
-    /// Tells plugins that a task has their volumes no more. Those that don't answer are told later.
+    /// Unmounts a task's volumes. Plugins that cannot be reached are retried in the background.
     pub(crate) fn give_back(&self, task: TaskId) -> Result<(), PluginError> {
         let path = self.mounts.join(format!("{task}.{GOES_ON}"));
-        let over = path.with_extension(IS_OVER);
-        match fs::rename(&path, &over) {
+        if !path.exists() {
+            return Ok(());
+        }
+        self.unmount_all(task)
+    }
+
+    /// Like [`Self::give_back`], and also sends the Unmount requests that await a retry. A task that is prepared again does
+    /// this first, since they have the ID of its next Mount.
+    pub(crate) fn unmount_all(&self, task: TaskId) -> Result<(), PluginError> {
+        let path = self.mounts.join(format!("{task}.{GOES_ON}"));
+        let (over, id) = (path.with_extension(IS_OVER), task.to_string());
+        let _lock = RecordLock::acquire(&path);
+        let unmounted = self.unmount(&id, &over).and_then(|()| match fs::rename(&path, &over) {
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
             Err(source) => Err(PluginError::Record { path, source }),
-            Ok(()) => self.unmount(&task.to_string(), &over).inspect_err(|_| self.owed.notify_one()),
-        }
+            Ok(()) => self.unmount(&id, &over),
+        });
+        unmounted.inspect_err(|_| self.owed.notify_one())
     }
 
     /// Notes that all but some tasks are over; [`VolumePlugins::watch`] tells the plugins, which may not run yet.
@@ -95,6 +125,7 @@ impl VolumePlugins {
             let path = entry.path();
             if path.extension().is_some_and(|ending| ending == IS_OVER) {
                 let task = path.file_stem().unwrap_or_default().to_string_lossy().into_owned();
+                let _lock = RecordLock::acquire(&path);
                 if let Err(error) = self.unmount(&task, &path) {
                     debug!(task, error = %Chain(&error), "cannot unmount task's plugin volume; retrying later");
                     all_know = false;
@@ -104,39 +135,47 @@ impl VolumePlugins {
         all_know
     }
 
+    /// Sends an Unmount for each entry of a record, whose lock the caller holds. Entries stay only if nothing was sent.
     fn unmount(&self, task: &str, record: &Path) -> Result<(), PluginError> {
+        if !record.exists() {
+            return Ok(());
+        }
         let failed = |source| PluginError::Record { path: record.to_owned(), source };
+        let entries = read(record).map_err(failed)?;
         let (mut left, mut fault) = (Vec::new(), None);
-        for mounted in read(record).map_err(failed)? {
-            match self.unmount_one(task, &mounted) {
+        for (index, mounted) in entries.iter().enumerate() {
+            let mut is_sent = false;
+            let strike_out = || {
+                is_sent = true;
+                // A full disk must not keep the volume mounted. The record is written again or removed below.
+                let _ = write(record, &[&left[..], &entries[index + 1..]].concat());
+            };
+            match self.unmount_one(task, mounted, strike_out) {
                 Ok(()) => {}
-                // It knows nothing of it any more, or can't help it.
-                Err(error @ PluginError::Refused { .. }) => {
-                    warn!(task, error = %Chain(&error), "a volume may stay mounted")
-                }
+                Err(error) if is_sent => warn!(task, error = %Chain(&error), "a volume may stay mounted"),
                 Err(error) => {
-                    left.push(mounted);
+                    left.push(mounted.clone());
                     fault = Some(error);
                 }
             }
         }
-        if let Some(fault) = fault {
-            write(record, &left).map_err(failed)?;
-            return Err(fault);
-        }
-        fs::remove_file(record).map_err(failed)
+        write(record, &left).map_err(failed)?;
+        fault.map_or(Ok(()), Err)
     }
 
-    fn unmount_one(&self, task: &str, mounted: &Mounted) -> Result<(), PluginError> {
+    fn unmount_one(&self, task: &str, mounted: &Mounted, before_send: impl FnOnce()) -> Result<(), PluginError> {
         let Mounted { plugin, volume, is_own } = mounted;
         let address = match self.folders.find(plugin) {
-            // It was removed, and whatever it knew with it.
+            // It was removed, and its mounts with it.
             Err(FindError::None(_)) if *is_own => return Ok(()),
             found => found?,
         };
         let about = json!({ "Name": volume, "ID": task });
-        order(plugin, &address, ("/VolumeDriver.Unmount", "unmount"), volume, &about, SHORT_PATIENCE)
-            .map(drop)
+        let outcome = post_tracked(&address, UNMOUNT, &about, (UNMOUNT_CONNECT_TIMEOUT, SHORT_TIMEOUT), || {
+            before_send();
+            Ok(())
+        });
+        confirmed(plugin, "unmount", volume, decode(plugin, UNMOUNT, outcome)?).map(drop)
     }
 }
 
@@ -148,8 +187,14 @@ fn read(path: &Path) -> io::Result<Vec<Mounted>> {
     }
 }
 
-/// Replaces a record as a whole.
+/// Replaces a record atomically, or removes it if it has no entries.
 fn write(path: &Path, mounted: &[Mounted]) -> io::Result<()> {
+    if mounted.is_empty() {
+        return match fs::remove_file(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        };
+    }
     let new = path.with_extension("new");
     fs::write(&new, serde_json::to_vec(mounted)?)?;
     fs::rename(new, path)

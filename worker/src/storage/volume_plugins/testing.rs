@@ -68,6 +68,7 @@ fn answer(mut connection: UnixStream, volumes: &Path, log: &Mutex<Vec<String>>) 
             fs::remove_dir_all(&folder).unwrap();
             json!({ "Err": "" })
         }
+        "Mount" if name == "bad" => json!({ "Err": "the disk is attached elsewhere" }),
         "Mount" => json!({ "Mountpoint": folder }),
         "List" => {
             let folders = fs::read_dir(volumes).into_iter().flatten();
@@ -79,6 +80,9 @@ fn answer(mut connection: UnixStream, volumes: &Path, log: &Mutex<Vec<String>>) 
     if !["/Plugin.Activate", "List"].contains(&call.as_str()) {
         let id = about["ID"].as_str().map(|id| format!(" for {id}")).unwrap_or_default();
         log.lock().unwrap().push(format!("{call} {name}{id}"));
+    }
+    if call == "Unmount" && name == "silent" {
+        return;
     }
     let said = said.to_string();
     write!(connection, "HTTP/1.1 200 OK\r\nContent-Length: {}\r\n\r\n{said}", said.len()).unwrap();

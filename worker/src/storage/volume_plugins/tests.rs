@@ -102,6 +102,49 @@ fn a_plugin_is_told_of_each_task_that_has_a_volume_and_when_it_is_over() {
 }
 
 #[test]
+fn each_accepted_mount_gets_one_unmount() {
+    let (folder, plugin, plugins) = fixture();
+    let task = TaskId::from_bits(1);
+    plugins.mount(task, "array", "bad").unwrap_err();
+    for volume in ["db", "db", "silent"] {
+        plugins.mount(task, "array", volume).unwrap();
+    }
+    take(&plugin);
+    plugins.give_back(task).unwrap();
+    assert!(plugins.give_back_rest());
+    assert_eq!(take(&plugin), ["db", "db", "silent"].map(|volume| format!("Unmount {volume} for {task}")));
+    assert_eq!(fs::read_dir(folder.path().join("plugin-mounts")).unwrap().count(), 0);
+}
+
+#[test]
+fn the_retry_loop_does_not_repeat_an_unmount_that_is_in_flight() {
+    let (_folder, plugin, plugins) = fixture();
+    for task in (1..20).map(TaskId::from_bits) {
+        plugins.mount(task, "array", "db").unwrap();
+        take(&plugin);
+        thread::scope(|scope| {
+            let runner = scope.spawn(|| plugins.give_back(task).unwrap());
+            while !runner.is_finished() {
+                plugins.give_back_rest();
+            }
+        });
+        assert_eq!(take(&plugin), [format!("Unmount db for {task}")]);
+    }
+}
+
+#[test]
+fn a_pending_unmount_is_sent_before_its_task_mounts_again() {
+    let (_folder, plugin, plugins) = fixture();
+    let task = TaskId::from_bits(1);
+    plugins.mount(task, "array", "db").unwrap();
+    plugins.keep(&BTreeSet::new()).unwrap();
+    plugins.unmount_all(task).unwrap();
+    plugins.mount(task, "array", "db").unwrap();
+    plugins.give_back_rest();
+    assert_eq!(take(&plugin), ["Mount", "Unmount", "Mount"].map(|call| format!("{call} db for {task}")));
+}
+
+#[test]
 fn a_plugin_that_was_away_at_the_end_of_a_task_is_told_later() {
     let (folder, plugin, plugins) = fixture();
     let task = TaskId::from_bits(1);
@@ -222,7 +265,7 @@ fn a_plugin_that_only_comes_up_is_asked_before_another_volume_is_made() {
     fs::create_dir_all(theirs.join("db")).unwrap();
     let coming = thread::spawn(move || {
         // Whoever lists volumes has given it up by then.
-        thread::sleep(NAME_PATIENCE * 3 / 2);
+        thread::sleep(ACTIVATE_TIMEOUT * 3 / 2);
         Plugin::listen(&socket, &theirs)
     });
     let made = NamedVolumes::new(folder.path()).create("db", &VolumeOptions::default()).unwrap();
