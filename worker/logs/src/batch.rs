@@ -1,7 +1,9 @@
 //! What there is to be sent of a container's log at the moment.
 
+use crate::{message::Message, partial::SplitLines};
+use proto::model::TaskId;
 use std::io;
-use worker_runtime::logs::{LogEntry, LogError, LogReader, Next};
+use worker_runtime::logs::{LogError, LogReader, Next};
 
 /// How much is read and sent at a time, in bytes.
 const BATCH_BYTES: usize = 64 << 10;
@@ -11,7 +13,9 @@ const BATCH_LINES: usize = 4096;
 /// Lines that are sent together.
 pub(crate) struct Batch {
     pub reader: LogReader,
-    pub entries: Vec<LogEntry>,
+    /// The state after the last of the entries.
+    pub split: SplitLines,
+    pub entries: Vec<Message>,
     pub then: Then,
 }
 
@@ -24,14 +28,19 @@ pub(crate) enum Then {
     Fail(LogError),
 }
 
-/// Reads what has been written. Waits for the disk.
-pub(crate) fn next_batch(mut reader: LogReader) -> Batch {
+/// Reads the next entries of a task's log. Blocking.
+pub(crate) fn next_batch(task: TaskId, mut reader: LogReader, mut split: SplitLines) -> Batch {
     let (mut entries, mut bytes) = (Vec::new(), 0);
     let then = loop {
-        match reader.poll_next() {
+        let missed = reader.missed_files();
+        let next = reader.poll_next();
+        if reader.missed_files() > missed {
+            split.abandon();
+        }
+        match next {
             Ok(Next::Entry(entry)) => {
                 bytes += entry.text.len();
-                entries.push(entry);
+                entries.push(split.number(task, entry));
                 if bytes >= BATCH_BYTES || entries.len() >= BATCH_LINES {
                     break Then::Read;
                 }
@@ -41,7 +50,7 @@ pub(crate) fn next_batch(mut reader: LogReader) -> Batch {
             Err(error) => break Then::Fail(error),
         }
     };
-    Batch { reader, entries, then }
+    Batch { reader, split, entries, then }
 }
 
 /// Whether there is no use in trying to read a log again: most likely its container was removed.

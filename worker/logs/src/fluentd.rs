@@ -2,7 +2,7 @@
 //!
 //! See <https://github.com/fluent/fluentd/wiki/Forward-Protocol-Specification-v1>.
 
-use crate::{LoggedContainer, message::severity};
+use crate::{LoggedContainer, message::{Message, severity}};
 use rmp::encode::{self, ValueWriteError};
 use std::collections::BTreeMap;
 use worker_runtime::logs::LogEntry;
@@ -22,15 +22,16 @@ pub(crate) struct Fluentd {
 
 impl Fluentd {
     pub fn new(container: &LoggedContainer, sub_second: bool) -> Self {
-        let own = [("container_id", &container.id), ("container_name", &container.name)];
+        // Docker's fluentd driver, unlike its others, keeps the leading slash of the name.
+        let own = [("container_id", container.id.clone()), ("container_name", format!("/{}", container.name))];
         let mut common: BTreeMap<_, _> =
-            own.into_iter().map(|(name, value)| (name.to_owned(), value.clone())).collect();
+            own.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         common.extend(container.attributes.clone());
         Self { tag: container.tag.clone(), sub_second, common }
     }
 
     /// All these lines; a server that is given a name for them says that it has them.
-    pub fn message(&self, entries: &[LogEntry], name: Option<&str>) -> Vec<u8> {
+    pub fn message(&self, entries: &[Message], name: Option<&str>) -> Vec<u8> {
         let mut message = Vec::new();
         self.write(&mut message, entries, name).expect("memory takes everything");
         message
@@ -39,16 +40,16 @@ impl Fluentd {
     fn write(
         &self,
         out: &mut Vec<u8>,
-        entries: &[LogEntry],
+        entries: &[Message],
         name: Option<&str>,
     ) -> Result<(), ValueWriteError<std::io::Error>> {
         encode::write_array_len(out, 3)?;
         encode::write_str(out, &self.tag)?;
         encode::write_array_len(out, length(entries.len()))?;
-        for entry in entries {
+        for message in entries {
             encode::write_array_len(out, 2)?;
-            self.write_time(out, entry)?;
-            self.write_record(out, entry)?;
+            self.write_time(out, &message.entry)?;
+            self.write_record(out, message)?;
         }
         encode::write_map_len(out, if name.is_some() { 2 } else { 1 })?;
         encode::write_str(out, "size")?;
@@ -76,13 +77,21 @@ impl Fluentd {
     fn write_record(
         &self,
         out: &mut Vec<u8>,
-        entry: &LogEntry,
+        Message { entry, part }: &Message,
     ) -> Result<(), ValueWriteError<std::io::Error>> {
         let source = if severity(entry) == 3 { "stderr" } else { "stdout" };
         let text = entry.text.strip_suffix('\n').unwrap_or(&entry.text);
-        let partial = entry.is_partial().then_some(("partial_message", "true"));
-        let own = [("source", source), ("log", text)].into_iter().chain(partial);
-        encode::write_map_len(out, length(self.common.len() + 2 + usize::from(partial.is_some())))?;
+        let ordinal = part.as_ref().map(|part| part.ordinal.to_string()).unwrap_or_default();
+        let partial = part.as_ref().map(|part| {
+            [
+                ("partial_message", "true"),
+                ("partial_id", part.id.as_str()),
+                ("partial_ordinal", ordinal.as_str()),
+                ("partial_last", if part.is_last { "true" } else { "false" }),
+            ]
+        });
+        let own = [("source", source), ("log", text)].into_iter().chain(partial.into_iter().flatten());
+        encode::write_map_len(out, length(self.common.len() + own.clone().count()))?;
         let common = self.common.iter().map(|(name, value)| (name.as_str(), value.as_str()));
         for (name, value) in common.chain(own) {
             encode::write_str(out, name)?;
@@ -106,7 +115,7 @@ pub(crate) fn acknowledges(answer: &[u8], name: &str) -> Option<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{container, entry};
+    use crate::message::{container, second_part, whole};
     use proptest::prelude::*;
     use worker_runtime::logs::Stream;
 
@@ -114,10 +123,10 @@ mod tests {
     fn a_message_has_the_bytes_of_the_specification() {
         let mut container = container();
         (container.id, container.attributes) = ("c1".into(), BTreeMap::new());
-        let entries = [entry(Stream::Stdout, "hi\n")];
+        let entries = [whole(Stream::Stdout, "hi\n")];
         let head = b"\x93\xac0123456789ab\x91\x92";
         let record =
-            b"\x84\xaccontainer_id\xa2c1\xaecontainer_name\xa5web.1\xa6source\xa6stdout\xa3log\xa2hi";
+            b"\x84\xaccontainer_id\xa2c1\xaecontainer_name\xa6/web.1\xa6source\xa6stdout\xa3log\xa2hi";
         // 1714979289 s and 123456789 ns.
         let seconds = b"\xce\x66\x38\x81\xd9";
         let message = Fluentd::new(&container, false).message(&entries, None);
@@ -127,6 +136,16 @@ mod tests {
         let message = Fluentd::new(&container, true).message(&entries, Some("x1"));
         let expected = [&head[..], event_time, record, b"\x82\xa4size\x01\xa5chunk\xa2x1"].concat();
         assert_eq!(message.escape_ascii().to_string(), expected.escape_ascii().to_string());
+    }
+
+    #[test]
+    fn every_part_of_a_line_has_dockers_fields() {
+        type Event = (u64, BTreeMap<String, String>);
+        let message = Fluentd::new(&container(), false).message(&[false, true].map(second_part), None);
+        let (_, events, _): (String, Vec<Event>, BTreeMap<String, u64>) = rmp_serde::from_slice(&message).unwrap();
+        let names = ["log", "partial_message", "partial_id", "partial_ordinal", "partial_last"];
+        let found: Vec<_> = events.iter().map(|(_, record)| names.map(|name| record[name].as_str())).collect();
+        assert_eq!(found, [["half", "true", "ab", "2", "false"], ["half", "true", "ab", "2", "true"]]);
     }
 
     #[test]
@@ -140,7 +159,7 @@ mod tests {
         #[test]
         fn a_server_reads_every_line(lines in proptest::collection::vec("[^\n]{0,400}", 1..40)) {
             type Event = (u64, BTreeMap<String, String>);
-            let entries: Vec<_> = lines.iter().map(|line| entry(Stream::Stderr, &format!("{line}\n"))).collect();
+            let entries: Vec<_> = lines.iter().map(|line| whole(Stream::Stderr, &format!("{line}\n"))).collect();
             let message = Fluentd::new(&container(), false).message(&entries, None);
             let read: (String, Vec<Event>, BTreeMap<String, u64>) = rmp_serde::from_slice(&message).unwrap();
             prop_assert_eq!(read.2["size"], lines.len() as u64);

@@ -2,8 +2,7 @@
 //!
 //! See <https://systemd.io/JOURNAL_NATIVE_PROTOCOL>.
 
-use crate::{LoggedContainer, message::severity};
-use worker_runtime::logs::LogEntry;
+use crate::{LoggedContainer, message::{Message, severity}};
 
 /// Writes a container's lines for the journal.
 #[derive(Debug, Clone)]
@@ -32,14 +31,19 @@ impl Journal {
         Self { common }
     }
 
-    /// One line.
-    pub fn message(&self, entry: &LogEntry) -> Vec<u8> {
+    /// Encodes one line, or one part of a line.
+    pub fn message(&self, Message { entry, part }: &Message) -> Vec<u8> {
         let mut message = Vec::with_capacity(self.common.len() + entry.line().len() + 100);
         field(&mut message, "MESSAGE", entry.line());
         field(&mut message, "PRIORITY", severity(entry).to_string().as_bytes());
         field(&mut message, "SYSLOG_TIMESTAMP", entry.time.to_string().as_bytes());
-        if entry.is_partial() {
-            field(&mut message, "CONTAINER_PARTIAL_MESSAGE", b"true");
+        if let Some(part) = part {
+            field(&mut message, "CONTAINER_PARTIAL_ID", part.id.as_bytes());
+            field(&mut message, "CONTAINER_PARTIAL_ORDINAL", part.ordinal.to_string().as_bytes());
+            field(&mut message, "CONTAINER_PARTIAL_LAST", part.is_last.to_string().as_bytes());
+            if !part.is_last {
+                field(&mut message, "CONTAINER_PARTIAL_MESSAGE", b"true");
+            }
         }
         message.extend_from_slice(&self.common);
         message
@@ -72,7 +76,7 @@ fn field_name(name: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::{container, entry};
+    use crate::message::{container, second_part, whole};
     use proptest::prelude::*;
     use worker_runtime::logs::Stream;
 
@@ -80,13 +84,24 @@ mod tests {
     fn an_entry_has_the_fields_that_dockers_have() {
         let mut container = container();
         container.attributes.insert("com.two-lines".into(), "a\nb".into());
-        let message = Journal::new(&container).message(&entry(Stream::Stderr, "oh no\n"));
+        let message = Journal::new(&container).message(&whole(Stream::Stderr, "oh no\n"));
         let expected = b"MESSAGE=oh no\nPRIORITY=3\nSYSLOG_TIMESTAMP=2024-05-06T07:08:09.123456789Z\n\
             CONTAINER_ID=0123456789ab\nCONTAINER_ID_FULL=0123456789abcdef\nCONTAINER_NAME=web.1\nCONTAINER_TAG=0123456789ab\n\
             IMAGE_NAME=nginx:1\nSYSLOG_IDENTIFIER=0123456789ab\nCOM_TWO_LINES\n\x03\0\0\0\0\0\0\0a\nb\nTIER=front\n";
         assert_eq!(message.escape_ascii().to_string(), expected.escape_ascii().to_string());
-        let partial = Journal::new(&container).message(&entry(Stream::Stdout, "half"));
-        assert!(partial.escape_ascii().to_string().contains("\\nCONTAINER_PARTIAL_MESSAGE=true\\n"));
+    }
+
+    #[test]
+    fn every_part_of_a_line_has_dockers_fields() {
+        let partial = |is_last| -> Vec<String> {
+            let fields = read(&Journal::new(&container()).message(&second_part(is_last)));
+            let shown = |(name, value): &(String, Vec<u8>)| {
+                Some(format!("{}={}", name.strip_prefix("CONTAINER_PARTIAL_")?, value.escape_ascii()))
+            };
+            fields.iter().filter_map(shown).collect()
+        };
+        assert_eq!(partial(false), ["ID=ab", "ORDINAL=2", "LAST=false", "MESSAGE=true"]);
+        assert_eq!(partial(true), ["ID=ab", "ORDINAL=2", "LAST=true"]);
     }
 
     /// Reads a message as the protocol describes it.
@@ -112,7 +127,7 @@ mod tests {
         fn whatever_a_field_holds_is_found_again(name in "(?s).{0,80}", value in "(?s).{0,80}") {
             let mut container = container();
             container.attributes = [(name, value.clone())].into();
-            let fields = read(&Journal::new(&container).message(&entry(Stream::Stdout, "a=b\n")));
+            let fields = read(&Journal::new(&container).message(&whole(Stream::Stdout, "a=b\n")));
             prop_assert_eq!(&fields[0], &("MESSAGE".to_owned(), b"a=b".to_vec()));
             for (name, found) in &fields[9..] {
                 prop_assert!(name.len() <= 64 && !name.starts_with('_'));

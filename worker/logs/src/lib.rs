@@ -11,6 +11,7 @@ mod gelf;
 mod journald;
 mod message;
 mod outage;
+mod partial;
 mod sender;
 mod senders;
 mod sink;

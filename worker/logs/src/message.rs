@@ -1,8 +1,17 @@
-//! How bad a line is: what a program writes to its standard error is taken for an error, as docker does.
+//! A log entry as it is forwarded, and its severity.
 
+use crate::partial::Part;
 use worker_runtime::logs::{LogEntry, Stream};
 
-/// Syslog's number for the severity of an entry.
+/// An entry to forward.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Message {
+    pub entry: LogEntry,
+    /// Its position in its line, if that was split.
+    pub part: Option<Part>,
+}
+
+/// Returns the syslog severity of an entry. As with Docker, stderr counts as an error.
 pub(crate) fn severity(entry: &LogEntry) -> u8 {
     match entry.stream {
         Stream::Stdout => 6,
@@ -15,6 +24,19 @@ pub(crate) fn severity(entry: &LogEntry) -> u8 {
 pub(crate) fn entry(stream: Stream, text: &str) -> LogEntry {
     let time = "2024-05-06T07:08:09.123456789Z".parse().unwrap();
     LogEntry { time, stream, text: text.into(), raw: None }
+}
+
+/// A message that is a whole line.
+#[cfg(test)]
+pub(crate) fn whole(stream: Stream, text: &str) -> Message {
+    Message { entry: entry(stream, text), part: None }
+}
+
+/// The second part of a line with the ID `ab`.
+#[cfg(test)]
+pub(crate) fn second_part(is_last: bool) -> Message {
+    let entry = entry(Stream::Stdout, if is_last { "half\n" } else { "half" });
+    Message { entry, part: Some(Part { id: "ab".into(), ordinal: 2, is_last }) }
 }
 
 /// The container of the tests.

@@ -3,7 +3,9 @@
 use crate::{
     LoggedContainer,
     batch::{Batch, Then, is_final, next_batch},
+    message::Message,
     outage::Outage,
+    partial::SplitLines,
     sink::{SendError, Sink},
 };
 use proto::{
@@ -29,7 +31,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 use worker_runtime::{
     ContainerDir,
-    logs::{self, LogEntry, LogError, LogPlace, LogReader},
+    logs::{self, LogError, LogPlace, LogReader},
 };
 
 /// How often a log is looked at: soon after something came, and less often while nothing does.
@@ -40,6 +42,15 @@ const STEPS: [Duration; 2] = [Duration::from_millis(50), Duration::from_secs(1)]
 pub(crate) struct Order {
     pub log: LogConfig,
     pub container: LoggedContainer,
+}
+
+/// How far a log has been forwarded.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+struct Checkpoint {
+    #[serde(flatten)]
+    place: LogPlace,
+    #[serde(default)]
+    split: SplitLines,
 }
 
 /// Says why a container's output can't be sent.
@@ -127,15 +138,16 @@ impl Sender {
 
     async fn send(&self) -> Result<(), SenderError> {
         let (folder, dir) = (self.folder.clone(), self.dir.clone());
-        let Some((mut sink, mut reader)) = blocking(move || open(&folder, &dir)).await? else {
+        let Some((mut sink, mut reader, mut split)) = blocking(move || open(&folder, &dir)).await? else {
             return Ok(());
         };
         let (mut outage, mut step) = (Outage::default(), STEPS[0]);
         let (mut unread, mut is_place_lost) = (Outage::default(), false);
         let mut missed = 0;
         loop {
-            let Batch { reader: read, mut entries, then } = blocking(move || next_batch(reader)).await;
-            reader = read;
+            let task = self.task;
+            let Batch { reader: read, split: after, mut entries, then } = blocking(move || next_batch(task, reader, split)).await;
+            (reader, split) = (read, after);
             if reader.missed_files() > missed {
                 let files = reader.missed_files() - missed;
                 warn!(task = %self.task, files, "log files removed before forwarding; their lines are lost to the receiver");
@@ -147,7 +159,7 @@ impl Sender {
                 self.deliver(&mut sink, &mut entries, &mut outage).await;
                 // Of a batch that was cut short all is sent again: twice is better than never.
                 if entries.is_empty() {
-                    is_place_lost = self.keep_place(reader.place(), is_place_lost).await;
+                    is_place_lost = self.keep_place(Checkpoint { place: reader.place(), split }, is_place_lost).await;
                 }
             }
             if !matches!(then, Then::Fail(_)) {
@@ -181,7 +193,7 @@ impl Sender {
 
     /// Writes down how far the log was sent, and says whether that failed. Then all since the last time is sent again if the
     /// daemon ends, and nothing is lost.
-    async fn keep_place(&self, place: LogPlace, has_failed: bool) -> bool {
+    async fn keep_place(&self, place: Checkpoint, has_failed: bool) -> bool {
         let path = place_file(&self.folder);
         let written = blocking(move || write_place(&path, place)).await;
         if let Err(error) = &written
@@ -193,7 +205,7 @@ impl Sender {
     }
 
     /// Sends entries, however long that takes; what has gone is taken out. Some are left only if it is told to stop.
-    async fn deliver(&self, sink: &mut Sink, entries: &mut Vec<LogEntry>, outage: &mut Outage) {
+    async fn deliver(&self, sink: &mut Sink, entries: &mut Vec<Message>, outage: &mut Outage) {
         while !entries.is_empty() {
             let sent = sink.send(entries).await;
             entries.drain(..sent.count);
@@ -221,20 +233,38 @@ impl Sender {
     }
 }
 
-fn open(folder: &Path, dir: &ContainerDir) -> Result<Option<(Sink, LogReader)>, SenderError> {
+fn open(folder: &Path, dir: &ContainerDir) -> Result<Option<(Sink, LogReader, SplitLines)>, SenderError> {
     let Some(Order { log, container }) = read_order(folder)? else { return Ok(None) };
     let Some(target) = LogSettings::read(log.driver, &log.options)?.target else { return Ok(None) };
     // Without it all is sent again from the beginning.
-    let place = fs::read(place_file(folder)).ok().and_then(|text| serde_json::from_slice(&text).ok());
-    let reader = logs::read_on(dir, place.unwrap_or_default())?;
-    Ok(Some((Sink::new(target, &container), reader)))
+    let saved = fs::read(place_file(folder)).ok().and_then(|text| serde_json::from_slice::<Checkpoint>(&text).ok());
+    let Checkpoint { place, mut split } = saved.unwrap_or_default();
+    let reader = logs::read_on(dir, place)?;
+    if reader.missed_files() > 0 {
+        split.abandon();
+    }
+    Ok(Some((Sink::new(target, &container), reader, split)))
 }
 
-fn write_place(path: &Path, place: LogPlace) -> Result<(), SenderError> {
-    replace(path, &serde_json::to_vec(&place).expect("it has no maps"))
+fn write_place(path: &Path, place: Checkpoint) -> Result<(), SenderError> {
+    replace(path, &serde_json::to_vec(&place).expect("all its keys are strings"))
 }
 
 async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
     // Never aborted: it can only have panicked.
     spawn_blocking(work).await.unwrap_or_else(|failed| std::panic::resume_unwind(failed.into_panic()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_checkpoint_is_compatible_with_a_bare_position() {
+        let place = LogPlace { file: 2, offset: 7 };
+        let checkpoint: Checkpoint = serde_json::from_str(r#"{"file":2,"offset":7}"#).unwrap();
+        assert_eq!(checkpoint, Checkpoint { place, split: SplitLines::default() });
+        let written = serde_json::to_string(&checkpoint).unwrap();
+        assert_eq!(serde_json::from_str::<LogPlace>(&written).unwrap(), place);
+    }
 }

@@ -5,13 +5,13 @@ use crate::{
     fluentd::{Fluentd, acknowledges},
     gelf::{self, Gelf, TooLong},
     journald::Journal,
+    message::Message,
     socket::{ConnectError, Socket},
     syslog::Syslog,
 };
 use base64::{Engine, prelude::BASE64_STANDARD as STANDARD};
 use proto::model::log::{Compression, LogAddress, LogTarget, TlsFiles};
 use std::io;
-use worker_runtime::logs::LogEntry;
 
 /// Where the journal listens.
 const JOURNAL: &str = "/run/systemd/journal/socket";
@@ -88,7 +88,7 @@ impl Sink {
     }
 
     /// Sends entries in their order, as far as that is possible now.
-    pub async fn send(&mut self, entries: &[LogEntry]) -> Sent {
+    pub async fn send(&mut self, entries: &[Message]) -> Sent {
         let mut count = 0;
         let failure = self.send_from(entries, &mut count).await.err();
         if failure.as_ref().is_some_and(|failure| !matches!(failure, SendError::TooLong(_))) {
@@ -97,7 +97,7 @@ impl Sink {
         Sent { count, failure }
     }
 
-    async fn send_from(&mut self, entries: &[LogEntry], count: &mut usize) -> Result<(), SendError> {
+    async fn send_from(&mut self, entries: &[Message], count: &mut usize) -> Result<(), SendError> {
         // What is written to a connection whose other side has gone is lost without a word.
         if self.socket.as_mut().is_none_or(Socket::has_ended) {
             let socket = Socket::connect(&self.address, &self.tls).await;
@@ -136,12 +136,12 @@ impl Sink {
 
 impl Form {
     /// All of a piece at once: a call for each line would cost more than all the rest.
-    async fn send_stream(&self, socket: &mut Socket, entries: &[LogEntry]) -> Result<(), SendError> {
+    async fn send_stream(&self, socket: &mut Socket, entries: &[Message]) -> Result<(), SendError> {
         let message: Vec<u8> = match self {
-            Self::Syslog(form) => entries.iter().flat_map(|entry| form.message(entry)).collect(),
+            Self::Syslog(form) => entries.iter().flat_map(|it| form.message(&it.entry)).collect(),
             Self::Journald(form) => entries.iter().flat_map(|entry| form.message(entry)).collect(),
             Self::Gelf(form, _) => {
-                let messages = entries.iter().filter_map(|entry| form.message(entry));
+                let messages = entries.iter().filter_map(|it| form.message(&it.entry));
                 messages.flat_map(|message| message.into_iter().chain([0])).collect()
             }
             Self::Fluentd { form, is_acknowledged: true } => {
@@ -156,27 +156,27 @@ impl Form {
         socket.send(&message).await.map_err(SendError::Send)
     }
 
-    fn datagrams(&self, entry: &LogEntry) -> Result<Vec<Vec<u8>>, SendError> {
+    fn datagrams(&self, message: &Message) -> Result<Vec<Vec<u8>>, SendError> {
         Ok(match self {
-            Self::Syslog(form) => vec![form.message(entry)],
-            Self::Journald(form) => vec![form.message(entry)],
-            Self::Gelf(form, how) => match form.message(entry) {
+            Self::Syslog(form) => vec![form.message(&message.entry)],
+            Self::Journald(form) => vec![form.message(message)],
+            Self::Gelf(form, how) => match form.message(&message.entry) {
                 Some(message) => {
                     let message = gelf::compress(message, *how).map_err(SendError::Send)?;
                     gelf::datagrams(message, random())?
                 }
                 None => Vec::new(),
             },
-            Self::Fluentd { form, .. } => vec![form.message(std::slice::from_ref(entry), None)],
+            Self::Fluentd { form, .. } => vec![form.message(std::slice::from_ref(message), None)],
         })
     }
 }
 
 /// How many entries are sent at once, at least one. Labels may be far longer than the lines that they are sent with.
-fn piece_length(entries: &[LogEntry], common_bytes: usize) -> usize {
+fn piece_length(entries: &[Message], common_bytes: usize) -> usize {
     let mut bytes = 0;
-    let fits = entries.iter().take_while(|entry| {
-        bytes += entry.text.len() + common_bytes;
+    let fits = entries.iter().take_while(|message| {
+        bytes += message.entry.text.len() + common_bytes;
         bytes <= PIECE_BYTES
     });
     fits.count().max(1)
@@ -192,12 +192,12 @@ fn random<const N: usize>() -> [u8; N] {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::message::entry;
+    use crate::message::whole;
     use worker_runtime::logs::Stream;
 
     #[test]
     fn a_piece_is_small_however_much_each_line_has_beside_its_text() {
-        let entries = vec![entry(Stream::Stdout, "line\n"); 4096];
+        let entries = vec![whole(Stream::Stdout, "line\n"); 4096];
         let lengths = [0, 1019, PIECE_BYTES].map(|common| piece_length(&entries, common));
         assert_eq!(lengths, [4096, 64, 1]);
     }

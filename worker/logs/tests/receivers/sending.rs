@@ -225,6 +225,33 @@ async fn forwarded(stream: &mut (impl AsyncRead + Unpin)) -> (Vec<String>, Optio
 }
 
 #[tokio::test]
+async fn a_long_line_keeps_its_id_across_a_daemon_restart() {
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    let mut container = Container::start(LogDriver::Fluentd, &[("fluentd-address", address.as_str())]);
+    let mut parts = Vec::new();
+    for text in ["x".repeat(20_000), "end\n".to_owned()] {
+        let senders = Senders::default();
+        container.say(&text);
+        container.send_by(&senders);
+        let (mut stream, _) = soon("a connection", listener.accept()).await.unwrap();
+        let mut message = Vec::new();
+        let events = loop {
+            assert!(soon("a message", stream.read_buf(&mut message)).await.unwrap() > 0);
+            if let Ok((_, events, _)) = rmp_serde::from_slice::<(String, Vec<Event>, BTreeMap<String, u64>)>(&message) {
+                break events;
+            }
+        };
+        parts.extend(events.into_iter().map(|(_, record)| record));
+        senders.stop().await;
+    }
+    let field = |name: &str| parts.iter().map(|part| part[name].as_str()).collect::<Vec<_>>();
+    assert_eq!((field("partial_ordinal"), field("partial_last")), (vec!["1", "2"], vec!["false", "true"]));
+    assert_eq!(parts[0]["partial_id"], parts[1]["partial_id"]);
+    assert_eq!(field("log").concat().len(), 20_003);
+}
+
+#[tokio::test]
 async fn fluentd_is_told_again_what_it_has_not_confirmed() {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("fluentd.sock");
