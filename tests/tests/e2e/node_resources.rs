@@ -34,11 +34,17 @@ fn mounted_sockets_survive_daemon_restarts_and_the_daemons_oom_score_is_not_inhe
     cluster.shoal(&[&["run", "-d", "--name", "agent"], &options[..]].concat())?;
     let agent = cluster.ask_docker("m1", "GET /containers/agent/json", "")?;
     let agent = agent.split_once("\"Pid\":").context("no process")?.1;
-    let pids: [String; 2] =
-        [cluster.container("proxy")?.pid.to_string(), agent.chars().take_while(char::is_ascii_digit).collect()];
+    let pids: [String; 2] = [
+        cluster.container("proxy")?.pid.to_string(),
+        agent.chars().take_while(char::is_ascii_digit).collect(),
+    ];
 
     for crashes in [false, true] {
-        if crashes { cluster.on(node.kill())? } else { cluster.on(node.stop())? }
+        if crashes {
+            cluster.on(node.kill())?
+        } else {
+            cluster.on(node.stop())?
+        }
         ensure!(UnixStream::connect(node.docker_socket()).is_err(), "clients on the host must not wait");
         // Lowering the score needs a capability that test machines may lack; inheritance is the same for a higher one.
         let score = fs::read_to_string(OWN_SCORE)?;
@@ -47,17 +53,23 @@ fn mounted_sockets_survive_daemon_restarts_and_the_daemons_oom_score_is_not_inhe
         fs::write(OWN_SCORE, score)?;
         started?;
         for pid in &pids {
-            cluster.wait_until("the Docker API responds in the container", SOON, || responds(pid, "/run/docker.sock"))?;
+            cluster.wait_until("the Docker API responds in the container", SOON, || {
+                responds(pid, "/run/docker.sock")
+            })?;
             cluster.wait_until("the Shoal API accepts connections in the container", SOON, || {
                 Ok(UnixStream::connect(format!("/proc/{pid}/root/dev/shoal.sock")).is_ok())
             })?;
             let table = fs::read_to_string(format!("/proc/{pid}/mountinfo"))?;
             let mounts: Vec<_> = table.lines().filter(|line| line.contains(" /run/docker.sock ")).collect();
-            ensure!(matches!(mounts[..], [mount] if mount.contains(" ro,") && !mount.contains("shared:")), "{table}");
+            ensure!(
+                matches!(mounts[..], [mount] if mount.contains(" ro,") && !mount.contains("shared:")),
+                "{table}"
+            );
         }
     }
 
-    cluster.wait_until("the agent is back", SOON, || Ok(cluster.shoal(&["exec", "agent", "true"]).is_ok()))?;
+    cluster
+        .wait_until("the agent is back", SOON, || Ok(cluster.shoal(&["exec", "agent", "true"]).is_ok()))?;
     ensure!(cluster.shoal(&["exec", "agent", "cat", OWN_SCORE])? == "0\n");
     ensure!(cluster.shoal(&["run", "--rm", "test:1", "cat", OWN_SCORE])? == "0\n");
 

@@ -2,7 +2,10 @@
 //!
 //! See <https://github.com/fluent/fluentd/wiki/Forward-Protocol-Specification-v1>.
 
-use crate::{LoggedContainer, message::{Message, severity}};
+use crate::{
+    LoggedContainer,
+    message::{Message, severity},
+};
 use rmp::encode::{self, ValueWriteError};
 use std::collections::BTreeMap;
 use worker_runtime::logs::LogEntry;
@@ -23,7 +26,8 @@ pub(crate) struct Fluentd {
 impl Fluentd {
     pub fn new(container: &LoggedContainer, sub_second: bool) -> Self {
         // Docker's fluentd driver, unlike its others, keeps the leading slash of the name.
-        let own = [("container_id", container.id.clone()), ("container_name", format!("/{}", container.name))];
+        let own =
+            [("container_id", container.id.clone()), ("container_name", format!("/{}", container.name))];
         let mut common: BTreeMap<_, _> =
             own.into_iter().map(|(name, value)| (name.to_owned(), value)).collect();
         common.extend(container.attributes.clone());
@@ -142,9 +146,11 @@ mod tests {
     fn every_part_of_a_line_has_dockers_fields() {
         type Event = (u64, BTreeMap<String, String>);
         let message = Fluentd::new(&container(), false).message(&[false, true].map(second_part), None);
-        let (_, events, _): (String, Vec<Event>, BTreeMap<String, u64>) = rmp_serde::from_slice(&message).unwrap();
+        let (_, events, _): (String, Vec<Event>, BTreeMap<String, u64>) =
+            rmp_serde::from_slice(&message).unwrap();
         let names = ["log", "partial_message", "partial_id", "partial_ordinal", "partial_last"];
-        let found: Vec<_> = events.iter().map(|(_, record)| names.map(|name| record[name].as_str())).collect();
+        let found: Vec<_> =
+            events.iter().map(|(_, record)| names.map(|name| record[name].as_str())).collect();
         assert_eq!(found, [["half", "true", "ab", "2", "false"], ["half", "true", "ab", "2", "true"]]);
     }
 

@@ -2,7 +2,10 @@
 //!
 //! See <https://systemd.io/JOURNAL_NATIVE_PROTOCOL>.
 
-use crate::{LoggedContainer, message::{Message, severity}};
+use crate::{
+    LoggedContainer,
+    message::{Message, severity},
+};
 
 /// Writes a container's lines for the journal.
 #[derive(Debug, Clone)]

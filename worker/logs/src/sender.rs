@@ -146,7 +146,8 @@ impl Sender {
         let mut missed = 0;
         loop {
             let task = self.task;
-            let Batch { reader: read, split: after, mut entries, then } = blocking(move || next_batch(task, reader, split)).await;
+            let Batch { reader: read, split: after, mut entries, then } =
+                blocking(move || next_batch(task, reader, split)).await;
             (reader, split) = (read, after);
             if reader.missed_files() > missed {
                 let files = reader.missed_files() - missed;
@@ -159,7 +160,8 @@ impl Sender {
                 self.deliver(&mut sink, &mut entries, &mut outage).await;
                 // Of a batch that was cut short all is sent again: twice is better than never.
                 if entries.is_empty() {
-                    is_place_lost = self.keep_place(Checkpoint { place: reader.place(), split }, is_place_lost).await;
+                    is_place_lost =
+                        self.keep_place(Checkpoint { place: reader.place(), split }, is_place_lost).await;
                 }
             }
             if !matches!(then, Then::Fail(_)) {
@@ -237,7 +239,8 @@ fn open(folder: &Path, dir: &ContainerDir) -> Result<Option<(Sink, LogReader, Sp
     let Some(Order { log, container }) = read_order(folder)? else { return Ok(None) };
     let Some(target) = LogSettings::read(log.driver, &log.options)?.target else { return Ok(None) };
     // Without it all is sent again from the beginning.
-    let saved = fs::read(place_file(folder)).ok().and_then(|text| serde_json::from_slice::<Checkpoint>(&text).ok());
+    let saved =
+        fs::read(place_file(folder)).ok().and_then(|text| serde_json::from_slice::<Checkpoint>(&text).ok());
     let Checkpoint { place, mut split } = saved.unwrap_or_default();
     let reader = logs::read_on(dir, place)?;
     if reader.missed_files() > 0 {

@@ -96,7 +96,8 @@ mod tests {
         symlink("run", path("var")).unwrap();
         UnixListener::bind(path("run/ours")).unwrap();
         let sockets = DaemonSockets { api: Some(path("run/api")), docker: vec![path("run/ours")] };
-        let sources = BindSources { docker_default: path("var/docker.sock"), ..BindSources::new(sockets, false) };
+        let sources =
+            BindSources { docker_default: path("var/docker.sock"), ..BindSources::new(sockets, false) };
         (dir, sources)
     }
 
@@ -123,7 +124,9 @@ mod tests {
     #[test]
     fn no_directory_is_created_in_place_of_a_socket() {
         let (dir, sources) = node();
-        for name in ["var/api", "run/api/below", "var/docker.sock/below", "run/user/docker.sock", "run/shoal.sock"] {
+        for name in
+            ["var/api", "run/api/below", "var/docker.sock/below", "run/user/docker.sock", "run/shoal.sock"]
+        {
             let found = find(&sources, &dir.path().join(name), true);
             assert!(matches!(found, Err(ResolveError::NoSocket { .. })), "{name}: {found:?}");
         }

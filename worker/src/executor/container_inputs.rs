@@ -98,8 +98,17 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     async fn mounts(&self, config: &ImageConfig, layers: Vec<PathBuf>) -> Result<Resolved, PrepareError> {
         let (node, id, config) = (self.node.clone(), self.task.id, config.clone());
         let (spec, dir) = (self.task.spec.clone(), self.node.runtime.dir(id));
-        let resolve =
-            move || mounts::resolve(&node.volumes, &node.bind_sources, &dir, id, &spec.task.container.mounts, &config, &layers);
+        let resolve = move || {
+            mounts::resolve(
+                &node.volumes,
+                &node.bind_sources,
+                &dir,
+                id,
+                &spec.task.container.mounts,
+                &config,
+                &layers,
+            )
+        };
         Ok(blocking(resolve).await?)
     }
 

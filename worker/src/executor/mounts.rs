@@ -148,7 +148,8 @@ mod tests {
         let container = ContainerDir::at(data.join("container"));
         let task = TaskId::from_bits(1);
         let sources = BindSources::new(Default::default(), false);
-        resolve(&Volumes::new(data), &sources, &container, task, asked, image, &[]).map(|resolved| resolved.mounts)
+        resolve(&Volumes::new(data), &sources, &container, task, asked, image, &[])
+            .map(|resolved| resolved.mounts)
     }
 
     #[test]

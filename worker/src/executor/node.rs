@@ -4,9 +4,9 @@ use crate::{
     blocking::blocking,
     config::WorkerConfig,
     executor::{
-        bind_sources::BindSources,
-        credentials::CredentialStore, devices::DescribedDevices, pending_attach::PendingAttaches,
-        secret_files::SecretFiles, secrets::SecretStore, task_files::TaskFiles,
+        bind_sources::BindSources, credentials::CredentialStore, devices::DescribedDevices,
+        pending_attach::PendingAttaches, secret_files::SecretFiles, secrets::SecretStore,
+        task_files::TaskFiles,
     },
     ledger::Ledger,
     network::{

@@ -238,7 +238,9 @@ async fn a_long_line_keeps_its_id_across_a_daemon_restart() {
         let mut message = Vec::new();
         let events = loop {
             assert!(soon("a message", stream.read_buf(&mut message)).await.unwrap() > 0);
-            if let Ok((_, events, _)) = rmp_serde::from_slice::<(String, Vec<Event>, BTreeMap<String, u64>)>(&message) {
+            if let Ok((_, events, _)) =
+                rmp_serde::from_slice::<(String, Vec<Event>, BTreeMap<String, u64>)>(&message)
+            {
                 break events;
             }
         };

@@ -173,7 +173,8 @@ fn replace(process: &Path, mount: &MountEntry, socket: &LiveSocket) -> io::Resul
         Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
         _ => return Ok(false),
     };
-    let live = open_tree(CWD, &socket.path, OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC)?;
+    let live =
+        open_tree(CWD, &socket.path, OpenTreeFlags::OPEN_TREE_CLONE | OpenTreeFlags::OPEN_TREE_CLOEXEC)?;
     os::restrict_private(&live, mount.restrictions)?;
     let swap = || -> io::Result<()> {
         unshare(CloneFlags::CLONE_FS)?;

@@ -54,7 +54,12 @@ trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
 impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
 
 /// Sends a request and returns the status and body of the response, all within `limit`. Blocking.
-pub(super) fn post(address: &Address, call: &str, about: &Value, limit: Duration) -> io::Result<(u16, Vec<u8>)> {
+pub(super) fn post(
+    address: &Address,
+    call: &str,
+    about: &Value,
+    limit: Duration,
+) -> io::Result<(u16, Vec<u8>)> {
     block_on(within(limit, async { exchange(dial(address).await?, call, about).await }))
 }
 

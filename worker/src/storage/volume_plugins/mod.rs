@@ -125,7 +125,8 @@ impl VolumePlugins {
 
     /// Names those that answer and have volumes.
     pub(crate) fn names(&self) -> BTreeSet<String> {
-        let answers = self.ask_all(self.folders.names(), ACTIVATE, &Value::Null, ACTIVATE_TIMEOUT).into_iter();
+        let answers =
+            self.ask_all(self.folders.names(), ACTIVATE, &Value::Null, ACTIVATE_TIMEOUT).into_iter();
         answers.filter(|(_, answer)| answer.has_volumes()).map(|(plugin, _)| plugin).collect()
     }
 
@@ -229,7 +230,8 @@ impl VolumePlugins {
             return Ok(());
         }
         let new = json!({ "Name": volume, "Opts": plugin.options });
-        order(&plugin.name, &address, ("/VolumeDriver.Create", "create"), volume, &new, LONG_TIMEOUT).map(drop)
+        order(&plugin.name, &address, ("/VolumeDriver.Create", "create"), volume, &new, LONG_TIMEOUT)
+            .map(drop)
     }
 
     /// Has a plugin remove a volume with all that is in it.

@@ -1,6 +1,11 @@
 //! Records the Mount requests of each task on disk, so that each gets one Unmount even if the daemon restarts.
 
-use super::{FindError, LONG_TIMEOUT, PluginError, SHORT_TIMEOUT, VolumePlugins, client::{Address, post_tracked}, confirmed, decode, record_lock::RecordLock};
+use super::{
+    FindError, LONG_TIMEOUT, PluginError, SHORT_TIMEOUT, VolumePlugins,
+    client::{Address, post_tracked},
+    confirmed, decode,
+    record_lock::RecordLock,
+};
 use proto::{error_chain::Chain, model::TaskId};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
@@ -163,7 +168,12 @@ impl VolumePlugins {
         fault.map_or(Ok(()), Err)
     }
 
-    fn unmount_one(&self, task: &str, mounted: &Mounted, before_send: impl FnOnce()) -> Result<(), PluginError> {
+    fn unmount_one(
+        &self,
+        task: &str,
+        mounted: &Mounted,
+        before_send: impl FnOnce(),
+    ) -> Result<(), PluginError> {
         let Mounted { plugin, volume, is_own } = mounted;
         let address = match self.folders.find(plugin) {
             // It was removed, and its mounts with it.
@@ -171,10 +181,11 @@ impl VolumePlugins {
             found => found?,
         };
         let about = json!({ "Name": volume, "ID": task });
-        let outcome = post_tracked(&address, UNMOUNT, &about, (UNMOUNT_CONNECT_TIMEOUT, SHORT_TIMEOUT), || {
-            before_send();
-            Ok(())
-        });
+        let outcome =
+            post_tracked(&address, UNMOUNT, &about, (UNMOUNT_CONNECT_TIMEOUT, SHORT_TIMEOUT), || {
+                before_send();
+                Ok(())
+            });
         confirmed(plugin, "unmount", volume, decode(plugin, UNMOUNT, outcome)?).map(drop)
     }
 }

@@ -58,11 +58,19 @@ pub(super) fn fill_existing(
 }
 
 /// Populates a mounted directory if it is empty, under the lock of the volume in `dir`.
-pub(super) fn fill_shared((dir, name): (&Path, &str), to: Destination, origin: Origin) -> Result<(), VolumeError> {
+pub(super) fn fill_shared(
+    (dir, name): (&Path, &str),
+    to: Destination,
+    origin: Origin,
+) -> Result<(), VolumeError> {
     // If it cannot be read, the container's start reports why.
     let needs_filling = || to.needs_filling().unwrap_or(false);
     if needs_filling() {
-        let lock = locked(dir).map_err(|source| VolumeError::Make { name: name.into(), path: dir.into(), source })?;
+        let lock = locked(dir).map_err(|source| VolumeError::Make {
+            name: name.into(),
+            path: dir.into(),
+            source,
+        })?;
         if needs_filling() {
             fill(Unfilled::Shared(to), name, origin, &lock)?;
         }

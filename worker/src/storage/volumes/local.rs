@@ -30,7 +30,8 @@ pub(super) fn is_unfilled(volume: &Path) -> io::Result<bool> {
 pub(super) fn is_relocated(volume: &Path) -> bool {
     let resolve = ResolveFlag::RESOLVE_NO_XDEV | ResolveFlag::RESOLVE_NO_SYMLINKS;
     let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_CLOEXEC).resolve(resolve);
-    File::open(volume).is_ok_and(|volume| matches!(openat2(&volume, DATA, how), Err(Errno::EXDEV | Errno::ELOOP)))
+    File::open(volume)
+        .is_ok_and(|volume| matches!(openat2(&volume, DATA, how), Err(Errno::EXDEV | Errno::ELOOP)))
 }
 
 /// Copies a directory into a volume if that is empty. The caller holds the volume's lock.
