@@ -61,7 +61,7 @@ pub fn expand(
         report.unset_variable(place, path, name);
     }
     if !expander.used.is_empty() {
-        report.substituted(place, Substitution::new(template, expander.used));
+        report.substituted(place, Substitution::new(template, path, expander.used, &expander.output));
     }
     Some(expander.output)
 }

@@ -2,7 +2,7 @@
 
 use crate::{
     place::{At, KeyPath, SourceLocation},
-    redact::Substitution,
+    redact::{KnownValues, Substitution},
 };
 use std::{
     cell::{Cell, RefCell},
@@ -46,6 +46,8 @@ pub struct Report {
     unset: RefCell<BTreeSet<String>>,
     /// The variable values to redact from diagnostics at each location.
     substitutions: RefCell<BTreeMap<SourceLocation, Substitution>>,
+    /// The variable values to redact from quotes at any location.
+    known_values: RefCell<KnownValues>,
     values: Cell<usize>,
 }
 
@@ -90,6 +92,7 @@ impl Report {
 
     /// Records the variables substituted at a location, so that later diagnostics omit their values.
     pub(crate) fn substituted(&self, place: &SourceLocation, substitution: Substitution) {
+        self.known_values.borrow_mut().add(&substitution);
         self.substitutions.borrow_mut().insert(place.clone(), substitution);
     }
 
@@ -157,10 +160,11 @@ impl Report {
     }
 
     fn finding(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
-        let mut message = message.to_string();
-        if let Some(substitution) = self.substitutions.borrow().get(place) {
-            message = substitution.redact(&message);
-        }
-        Finding { place: place.clone(), path: path.clone(), message }
+        let (message, substitutions) = (message.to_string(), self.substitutions.borrow());
+        let (path, message) = match substitutions.get(place) {
+            Some(substitution) => (substitution.path(path), substitution.redact(&message)),
+            None => (path, message),
+        };
+        Finding { place: place.clone(), path: path.clone(), message: self.known_values.borrow().redact(&message) }
     }
 }

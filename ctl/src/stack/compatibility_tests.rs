@@ -101,13 +101,22 @@ fn errors_omit_the_values_of_variables() {
         "mem_limit: $S",
         "cap_add: [$S]",
         "volumes: ['/a:/b:$S']",
+        "volumes: [{type: volume, target: /b, volume: {subpath: '../$S'}}]",
         "env_file: $S",
+        "networks: [$S]",
+        "networks: {default: {aliases: ['$S!']}}",
+        "depends_on: [$S]",
+        "sysctls: ['$S=1']",
+        "extra_hosts: ['$S=x']",
     ] {
-        for value in ["hunter2 x".to_owned(), "a:hunter2,b".to_owned(), "hunter2 ".repeat(40)] {
-            let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file(key)), (".env", &format!("S={value}"))]);
-            assert!(!errors.is_empty() && !errors.concat().contains("hunter2"), "{key}: {errors:?}");
+        for value in ["qz", "qz7 x", "a:qz77,b", &"qz77 ".repeat(60)] {
+            let (_, errors, warnings) = shop_of("f.yml", &[("f.yml", &file(key)), (".env", &format!("S={value}"))]);
+            let messages = [errors, warnings].concat().concat().to_lowercase();
+            assert!(!messages.is_empty() && !messages.contains("qz"), "{key}: {messages}");
         }
     }
+    let (_, errors, _) = shop_of("f.yml", &[("f.yml", &file("env_file: a.env")), ("a.env", "KEY=qz\0")]);
+    assert!(errors.concat().contains("`KEY=...` contains a NUL"), "{errors:?}");
 }
 
 #[test]

@@ -102,7 +102,7 @@ impl<'a> Options<'a> {
             Err(problems) => {
                 for problem in &problems.0 {
                     let (place, path) = self.place_of(problem, image);
-                    report.error(place, path, &problem.message);
+                    report.error(place, path, without_env_value(problem));
                 }
                 None
             }
@@ -123,5 +123,14 @@ impl<'a> Options<'a> {
         let named = of_option().find(|(_, value, ..)| names(value));
         let found = named.or_else(|| of_option().next());
         found.map_or((&self.key.place, &self.key.path), |(_, _, place, path)| (place, path))
+    }
+}
+
+/// Omits the value from a message that quotes `NAME=VALUE`. It can come from an env file or the caller's environment.
+fn without_env_value(problem: &Problem) -> String {
+    let quoted = problem.message.rsplit_once('`').filter(|_| problem.field == "--env");
+    match quoted.and_then(|(quote, rest)| Some((quote.split_once('=')?.0, rest))) {
+        Some((name, rest)) => format!("{name}=...`{rest}"),
+        None => problem.message.clone(),
     }
 }
