@@ -38,6 +38,7 @@ fn lenient_forms_equal_their_strict_forms() {
         ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
         ("ports: ['9000-9005:90']", "ports: ['9000:90']", 1),
+        ("environment: {A: 'Hi {{ name }}'}", r#"environment: {A: 'Hi {{"{{"}} name }}'}"#, 1),
         ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),

@@ -16,7 +16,7 @@ use compose::{
     },
 };
 use proto::{
-    model::network::NETWORKS_MAX,
+    model::{Template, network::NETWORKS_MAX},
     wire::{
         self,
         probe::{Exec, Kind},
@@ -44,7 +44,7 @@ pub fn service_spec(
     deploy(service, &mut options, report);
     devices::set(&service.deploy.reservations.devices, &mut options, report);
     rules::set(&service.deploy.placement, stack, project, &mut options);
-    container(service, &mut options);
+    container(service, &mut options, report);
     options.set_own("--label", format!("{IMAGE}={}", image.value));
     options.set_own("--label", format!("{NAMESPACE}={stack}"));
     options.set_own("--container-label", format!("{NAMESPACE}={stack}"));
@@ -104,7 +104,7 @@ fn health(check: &Healthcheck, options: &mut Options) -> Option<Vec<String>> {
     Some(words().map(str::to_owned).collect())
 }
 
-fn container(service: &Service, options: &mut Options) {
+fn container(service: &Service, options: &mut Options, report: &Report) {
     if let Some(first) = service.entrypoint.first() {
         let all = words::join(service.entrypoint.iter().map(|word| word.value.as_str()));
         options.set("--entrypoint", all, first);
@@ -113,7 +113,14 @@ fn container(service: &Service, options: &mut Options) {
     let mut environment: Vec<_> = service.environment.iter().collect();
     environment.sort_by(|one, other| one.0.cmp(&other.0));
     for (name, value) in environment {
-        options.set("--env", format!("{name}={}", value.value), value);
+        let mut text = value.value.clone();
+        // Compose has no templates, so the braces can be meant for the application.
+        if Template::is_in(&text) && text.parse::<Template>().is_err() {
+            let message = "`{{` is passed literally, because the value is not a valid service template";
+            report.warn(&value.place, &value.path, message);
+            text = Template::escape(&text);
+        }
+        options.set("--env", format!("{name}={text}"), value);
     }
     for (key, value) in &service.labels {
         options.set("--container-label", format!("{key}={}", value.value), value);

@@ -6,6 +6,8 @@ use std::{fmt, str::FromStr};
 /// How an expression begins.
 const OPEN: &str = "{{";
 /// How it ends.
+/// The expression for literal opening braces, as in Go templates.
+const QUOTED_OPEN: &str = "\"{{\"";
 const CLOSE: &str = "}}";
 
 /// What an expression stands for.
@@ -92,6 +94,16 @@ impl TemplateField {
 }
 
 impl Template {
+    /// Returns a template that expands to `text`.
+    pub fn escape(text: &str) -> String {
+        text.replace(OPEN, &[OPEN, QUOTED_OPEN, CLOSE].concat())
+    }
+
+    /// Whether a template has escaped braces, which versions before feature level 8 reject.
+    pub fn has_escape(text: &str) -> bool {
+        text.contains(QUOTED_OPEN)
+    }
+
     /// Whether a text has expressions at all.
     pub fn is_in(text: &str) -> bool {
         text.contains(OPEN)
@@ -122,7 +134,10 @@ impl<F> Template<F> {
             let (expression, _) = after.split_once(CLOSE).ok_or(Fault::Open { at: begin })?;
             let unknown = Fault::Unknown { at: begin, expression: expression.trim() };
             parts.push(Part::Text(before.to_owned()));
-            parts.push(Part::Field(field(expression.trim()).ok_or(unknown)?));
+            parts.push(match expression.trim() {
+                QUOTED_OPEN => Part::Text(OPEN.to_owned()),
+                expression => Part::Field(field(expression).ok_or(unknown)?),
+            });
             at = begin + OPEN.len() + expression.len() + CLOSE.len();
         }
         parts.push(Part::Text(text[at..].to_owned()));
@@ -241,6 +256,13 @@ mod tests {
         #[test]
         fn any_text_is_survived(text in "[{}. a-zA-Z\"]{0,40}") {
             let _ = text.parse::<Template>();
+        }
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn escaped_text_expands_to_itself(text in "[{}\" a]{0,12}") {
+            proptest::prop_assert_eq!(Template::sample(&Template::escape(&text)), Ok(text));
         }
     }
 }

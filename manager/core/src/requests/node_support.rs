@@ -1,7 +1,7 @@
 //! Rejects names and options that need feature level 8 on every node, not only on the managers.
 //!
-//! An older worker cannot parse a task or a network table that has an extended name or a hostname with `_`, fails a task
-//! that clears its entrypoint, and silently drops tmpfs options.
+//! An older worker cannot parse a task or a network table that has an extended name, a hostname with `_` or an escaped
+//! template, fails a task that clears its entrypoint, and silently drops tmpfs options.
 
 use crate::state::State;
 use proto::model::{
@@ -88,6 +88,9 @@ fn features(spec: &ServiceSpec) -> Vec<String> {
     if container.entrypoint == [""] {
         features.push("an empty entrypoint".to_owned());
     }
+    if container.env.iter().any(|variable| Template::has_escape(variable)) {
+        features.push("a literal `{{` in the environment".to_owned());
+    }
     for mount in &container.mounts {
         if let MountKind::Tmpfs { options, .. } = &mount.kind {
             features.extend(options.as_slice().iter().map(|option| format!("tmpfs option `{option}`")));
@@ -114,7 +117,8 @@ mod tests {
     }
 
     fn specs() -> Vec<ServiceSpec> {
-        let edits: [fn(&mut ServiceSpec); 5] = [
+        let edits: [fn(&mut ServiceSpec); 6] = [
+ |spec| spec.task.container.env.push(Template::escape("A={{a}}")),
             |spec| spec.name = "shop.api".parse().unwrap(),
             |spec| spec.task.rules.affinities.push("service==db_".parse().unwrap()),
             |spec| spec.task.container.hostname = Some("my_host".into()),
