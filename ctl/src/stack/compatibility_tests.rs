@@ -37,7 +37,11 @@ fn lenient_forms_equal_their_strict_forms() {
         ("healthcheck: {test: x, interval: 0s, timeout: 0ms, retries: 0}", "healthcheck: {test: x}", 0),
         ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
-        ("ports: ['9000-9005:90']", "ports: ['9000:90']", 1),
+        ("ports: ['9000-9005:90']", "ports: ['9000:90']", 0),
+        ("ports: ['81-89:1', '81:2', '81-89:3']", "ports: ['82:1', '81:2', '83:3']", 0),
+        ("ports: ['0.0.0.0:81:80', '[::]:81:80', ':::81:80', 90, 90]", "ports: ['81:80', 90]", 0),
+        ("ports: ['127.0.0.1:81:80', '[::1]:81:80']", "ports: ['127.0.0.1:81:80']", 1),
+        ("ports: ['0:80', {target: 90, published: 0}]", "ports: [80, 90]", 0),
         ("environment: {A: 'Hi {{ name }}'}", r#"environment: {A: 'Hi {{"{{"}} name }}'}"#, 1),
         ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
@@ -83,6 +87,20 @@ fn every_kind_of_key_can_have_dots_and_outer_punctuation() {
 fn an_empty_entrypoint_without_a_command_runs_the_images_command() {
     let (spec, warnings) = service("entrypoint: []");
     assert_eq!((container(spec).entrypoint, warnings), (vec![String::new()], vec![]));
+}
+
+#[test]
+fn a_port_range_gets_a_free_port_and_keeps_it() {
+    let text = file("ports: ['81-84:1', '81-84:2']");
+    let chosen = |deployed: &[ServiceSpec]| {
+        let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
+        super::ports::choose_free(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project, deployed);
+        first(&spec).ports.iter().map(|port| port.published).collect::<Vec<_>>()
+    };
+    let other = ServiceSpec { name: "other".into(), ..service("ports: ['81:1', '82:1/udp']").0 };
+    assert_eq!(chosen(&[]), [81, 82]);
+    assert_eq!(chosen(&[other]), [82, 83]);
+    assert_eq!(chosen(&[service("ports: ['81:2', '84:1']").0]), [84, 81]);
 }
 
 #[test]

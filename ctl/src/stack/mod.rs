@@ -5,6 +5,7 @@ mod devices;
 mod networks;
 mod options;
 mod payloads;
+pub mod ports;
 mod rules;
 mod service;
 mod spec;

@@ -4,14 +4,14 @@ use super::{
     devices,
     networks::{Connected, Networks},
     options::Options,
-    payloads, rules,
+    payloads, ports::ChosenPorts, rules,
     spec::{NAMESPACE, scoped},
 };
 use crate::parse::{csv, duration, entrypoint, log_driver, words};
 use compose::{
     At, Report,
     model::{
-        Confinement, Healthcheck, Mount, MountKind, Port, Project, RestartPolicy, Service, UpdateConfig,
+        Confinement, Healthcheck, Mount, MountKind, Project, RestartPolicy, Service, UpdateConfig,
         Volume,
     },
 };
@@ -32,6 +32,7 @@ pub fn service_spec(
     stack: &str,
     project: &Project,
     networks: &Networks,
+    ports: &ChosenPorts,
     report: &Report,
 ) -> Option<wire::ServiceSpec> {
     let Some(image) = &service.image else {
@@ -51,9 +52,7 @@ pub fn service_spec(
     for mount in &service.mounts {
         options.set("--mount", mount_text(mount, stack, project), &mount.target);
     }
-    for port in &service.ports {
-        options.set("--publish", port_text(port, report), &port.at);
-    }
+    ports.publish(service, &mut options, report);
     if let Some(extra) = service.networks.get(NETWORKS_MAX) {
         let message = format!("a service can have at most {NETWORKS_MAX} networks: remove some");
         report.error(&extra.network.place, &extra.network.path, message);
@@ -312,40 +311,6 @@ fn volume_options(volume: &Volume) -> Vec<(&'static str, String)> {
     let driver = volume.driver.iter().map(|driver| ("volume-driver", driver.value.clone()));
     let options = [pairs("volume-opt", &volume.driver_opts), pairs("volume-label", &volume.labels)];
     driver.chain(options.concat()).collect()
-}
-
-/// The published port. Of a range for a single target, the first port is used.
-fn published(port: &Port, report: &Report) -> Option<At<String>> {
-    let published = port.published.as_ref()?;
-    let number = |text: &str| text.parse::<u16>().ok();
-    match published.split_once('-').and_then(|(first, last)| number(first).zip(number(last))) {
-        Some((first, last)) if first <= last => {
-            if first < last {
-                let message =
-                    "only the first port of the range is published: choosing a free one is not supported";
-                report.warn(&published.place, &published.path, message);
-            }
-            Some(published.with(first.to_string()))
-        }
-        _ => Some(published.clone()),
-    }
-}
-
-fn port_text(port: &Port, report: &Report) -> String {
-    let published = published(port, report);
-    let mut fields = vec![format!("target={}", port.target.value)];
-    let given = [
-        ("published", &published),
-        ("protocol", &port.protocol),
-        ("mode", &port.mode),
-        ("host-ip", &port.host_ip),
-    ];
-    for (key, value) in given {
-        fields.extend(
-            value.as_ref().filter(|value| !value.is_empty()).map(|value| format!("{key}={}", value.value)),
-        );
-    }
-    fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",")
 }
 
 /// What becomes of its output. One driver's options mean nothing to another, so that a driver that is not there takes them

@@ -3,6 +3,7 @@
 use super::{
     networks::{Networks, network_specs},
     payloads::payload_specs,
+    ports::ChosenPorts,
     service,
 };
 use compose::{
@@ -26,8 +27,9 @@ pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::Stac
         report.error(&place, &path, error);
     }
     let networks = Networks::of_project(project, stack);
+    let ports = ChosenPorts::of(project, stack, &[]);
     let stack_service = |service: &Service| {
-        let spec = service::service_spec(service, stack, project, &networks, report)?;
+        let spec = service::service_spec(service, stack, project, &networks, &ports, report)?;
         Some(wire::StackService {
             spec: Some(spec),
             keep_scale: service.deploy.replicas.is_none(),

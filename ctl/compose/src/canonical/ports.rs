@@ -82,7 +82,7 @@ fn short(text: &str) -> Result<Vec<Port<'_>>, PortsError> {
                 (Some(address), Some(published))
             }
             None => match ports.rsplit_once(':') {
-                Some((address, _)) if address.contains(':') => return Err(form()),
+                Some((address, _)) if address.contains(':') && address.parse::<std::net::Ipv6Addr>().is_err() => return Err(form()),
                 Some((address, published)) => (Some(address), Some(published)),
                 None => (None, Some(ports)),
             },
@@ -90,7 +90,7 @@ fn short(text: &str) -> Result<Vec<Port<'_>>, PortsError> {
     };
     let targets = range(target)?;
     let count = targets.len();
-    let published: Vec<Option<String>> = match published.filter(|text| !text.is_empty()) {
+    let published: Vec<Option<String>> = match published.filter(|text| !matches!(*text, "" | "0")) {
         None => vec![None; count],
         Some(text) => {
             let range = range(text)?;

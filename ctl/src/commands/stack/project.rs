@@ -100,6 +100,7 @@ impl Read {
         services: &[ServiceSpec],
     ) -> Result<(), CliError> {
         deployed::keep_binds(spec, &self.loaded.project, services);
+        crate::stack::ports::choose_free(spec, &self.loaded.project, services);
         if spec.networks.iter().any(|network| network.driver == deployed::BRIDGE) {
             let listed =
                 client.control().list_networks(ListNetworksRequest {}).await.map_err(CliError::cluster)?;
