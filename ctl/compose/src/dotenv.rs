@@ -28,9 +28,15 @@ pub fn parse(
         if !report.has_room(1, &place) {
             break;
         }
+        let source = scanner.rest;
         let statement = scanner.statement();
         let follows_quote = std::mem::replace(&mut previous_end, scanner.line) == line;
         let Some((name, value)) = report.take(&place, &root, statement) else { continue };
+        let consumed = &source[..source.len() - scanner.rest.len()];
+        if matches!(&value, Written::Template(value) if value.starts_with("# ")) && !consumed.contains('"') {
+            let message = format!("the value of {name} starts with `#`, which is no comment here: quote the value");
+            report.warn(&place, &root, message);
+        }
         let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned()).or_else(|| earlier(name));
         let value = match value {
             Written::None => {
@@ -135,9 +141,9 @@ impl<'a> Scanner<'a> {
         };
         let value = rest.trim_start_matches(is_blank);
         let Some(quote) = value.chars().next().filter(|c| matches!(c, '"' | '\'')) else {
-            self.advance(rest);
+            self.advance(value);
             let line = self.line();
-            let comment = line.find(" #").or_else(|| line.find("\t#")).unwrap_or(line.len());
+            let comment = line.find(" #").unwrap_or(line.len());
             return Ok((name, Written::Template(line[..comment].trim().to_owned())));
         };
         let body = &value[1..];
@@ -233,7 +239,7 @@ mod tests {
             ("HOME\r\nNONE\nE=\nF: x\r\nG='a\nb'", "HOME=/root|E=|F=x|G=a\nb"),
             ("\u{feff}A=é", "A=é"),
             ("3D=1\nhosts[1].name=x\nGRÖSSE=2", "3D=1|hosts[1].name=x|GRÖSSE=2"),
-            ("A=#general\nB= # comment\nC=5$", "A=#general|B=|C=5$"),
+            ("A=#general\nB= #f80 # c\nC=5$\t#x", "A=#general|B=#f80|C=5$\t#x"),
             (r#"A='o\'clock' B="\"\v\0101\q\08\\n""#, "A=o'clock|B=\"\x0bA\\q\\08\\n"),
             ("A='C:\\dir\\'\nB='x'\nC='\\'", "A=C:\\dir\\|B=x|C=\\"),
         ] {
@@ -255,9 +261,9 @@ mod tests {
     #[test]
     fn dropped_text_causes_a_warning() {
         let report = Report::default();
-        parse(".env", "A=\"x\"y\nB\nC=pa$word\n", &|_| None, &|_| None, &report);
+        parse(".env", "A=\"x\"y\nB\nC=pa$word\nD= # unset\n", &|_| None, &|_| None, &report);
         let lines: Vec<_> = report.warnings().iter().map(|warning| warning.place.line).collect();
-        assert_eq!(lines, [1, 3]);
+        assert_eq!(lines, [1, 3, 4]);
     }
 
     proptest! {

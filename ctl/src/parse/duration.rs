@@ -1,4 +1,4 @@
-//! Durations as Go writes them: `1m30s`, `1.5h`, `300ms`.
+//! Durations as Go writes them: `1m30s`, `1.5h`, `300ms`. As in Compose, `d` is a day and `w` a week.
 
 use std::time::Duration;
 
@@ -62,6 +62,8 @@ fn unit_nanos(unit: &str) -> Option<u128> {
         "s" => 1_000_000_000,
         "m" => 60_000_000_000,
         "h" => 3_600_000_000_000,
+        "d" => 86_400_000_000_000,
+        "w" => 604_800_000_000_000,
         _ => return None,
     })
 }
@@ -130,7 +132,7 @@ mod tests {
 
     #[test]
     fn a_malformed_duration_says_what_would_be_right() {
-        for bad in ["", "5", "s", "-5s", "1d", "1..5s", "5 s", "."] {
+        for bad in ["", "5", "s", "-5s", "1y", "1..5s", "5 s", "."] {
             assert!(matches!(parse_ms(bad), Err(DurationError::Form(_))), "{bad}");
         }
         assert!(parse_ms("5").unwrap_err().to_string().contains("1m30s"));

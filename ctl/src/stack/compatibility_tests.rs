@@ -43,6 +43,15 @@ fn lenient_forms_equal_their_strict_forms() {
         ("ports: ['127.0.0.1:81:80', '[::1]:81:80']", "ports: ['127.0.0.1:81:80']", 1),
         ("ports: ['0:80', {target: 90, published: 0}]", "ports: [80, 90]", 0),
         ("environment: {A: 'Hi {{ name }}'}", r#"environment: {A: 'Hi {{"{{"}} name }}'}"#, 1),
+        ("tmpfs: [/t, '/t:exec']", "tmpfs: '/t:exec'", 1),
+        ("volumes: ['/a:/b/../c:nocopy,other']", "volumes: ['/a:/c']", 2),
+        ("volumes: [{type: volume, source: '', target: /b}]", "volumes: [/b]", 0),
+        ("labels: [''], logging: {options: {max-size: ''}}, mem_limit: -1", "logging: {}", 0),
+        ("networks: {default: {aliases: ['', '*.example.com', tasks.a]}}", "", 2),
+        ("stop_grace_period: 1w1d", "stop_grace_period: 192h", 0),
+        ("deploy: {mode: global, replicas: 1}", "deploy: {mode: global}", 1),
+        ("deploy: {restart_policy: {condition: always}}", "deploy: {restart_policy: {condition: any}}", 0),
+        ("deploy: {restart_policy: {condition: 'no'}}", "deploy: {restart_policy: {condition: none}}", 0),
         ("tmpfs: '/t:noexec,rshared'", "tmpfs: /t", 1),
         ("entrypoint: [], command: [ls, -l]", "entrypoint: [ls, -l]", 0),
         ("entrypoint: '', command: ls", "entrypoint: [ls]", 0),
@@ -75,7 +84,7 @@ fn every_kind_of_key_can_have_dots_and_outer_punctuation() {
              networks: {{'{key}': {{}}}}\nvolumes: {{'{key}': {{}}}}\nconfigs: {{'{key}': {{content: x}}}}"
         );
         let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &text)]);
-        assert_eq!((errors, warnings), (vec![], vec![]), "{key}");
+        assert_eq!((errors, warnings.len()), (vec![], usize::from(key == ".base")), "{key}");
         let (name, own) = (format!("shop_{key}"), container(first(&spec)));
         let names =
             [&first(&spec).name, &spec.networks[0].name, &spec.payloads[0].name, &own.mounts[0].source];

@@ -14,7 +14,7 @@ use compose::{
     At, Report,
     model::{Network, NetworkMode, Project, Service},
 };
-use proto::wire;
+use proto::{model::Alias, wire};
 use std::collections::{BTreeMap, BTreeSet};
 
 /// The key of the network of services that name none.
@@ -46,7 +46,7 @@ impl Networks {
     }
 
     /// The networks of one service. It answers to its key in each.
-    pub fn of(&self, service: &Service) -> Vec<Connected> {
+    pub fn of(&self, service: &Service, report: &Report) -> Vec<Connected> {
         if let Some(mode) = &service.network_mode {
             let word = match mode.value {
                 NetworkMode::Bridge => "bridge",
@@ -56,28 +56,42 @@ impl Networks {
             return vec![Connected { at: mode.with(word.to_owned()), option: word.into() }];
         }
         if service.networks.is_empty() {
-            return vec![self.connected(&service.key.with(DEFAULT.to_owned()), &service.key, &[])];
+            return vec![self.connected(&service.key.with(DEFAULT.to_owned()), &service.key, &[], report)];
         }
         let connected = |attachment: &compose::model::Attachment| {
-            self.connected(&attachment.network, &service.key, &attachment.aliases)
+            self.connected(&attachment.network, &service.key, &attachment.aliases, report)
         };
         service.networks.iter().map(connected).collect()
     }
 
-    fn connected(&self, key: &At<String>, service: &str, aliases: &[At<String>]) -> Connected {
+    fn connected(&self, key: &At<String>, service: &At<String>, aliases: &[At<String>], report: &Report) -> Connected {
         let name = self.names.get(&key.value).cloned().unwrap_or_else(|| key.value.clone());
         if OWN.contains(&name.as_str()) {
             return Connected { at: key.clone(), option: name };
         }
-        // A key such as `.base` is no DNS name. The service still has its full name.
-        let service = Some(service).filter(|key| !key.starts_with('.'));
+        let usable = |alias: &&At<String>| !alias.is_empty() && is_usable(alias, report);
         let aliases: BTreeSet<&str> =
-            aliases.iter().map(|alias| alias.value.as_str()).chain(service).collect();
+            aliases.iter().chain([service]).filter(usable).map(|alias| alias.value.as_str()).collect();
         let mut fields = vec![format!("name={name}")];
         fields.extend(aliases.into_iter().map(|alias| format!("alias={alias}")));
         let option = fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",");
         Connected { at: key.clone(), option }
     }
+}
+
+/// Whether an alias can resolve, with a warning if not. Docker stores any string as an alias.
+fn is_usable(alias: &At<String>, report: &Report) -> bool {
+    let is_reserved = match alias.split_once('.') {
+        Some((first, rest)) => first.eq_ignore_ascii_case("tasks") || first.parse::<u32>().is_ok() && !rest.contains('.'),
+        None => false,
+    };
+    let reason = match alias.parse::<Alias>() {
+        Ok(_) if !is_reserved => return true,
+        Ok(_) => "the forms tasks.NAME and NUMBER.NAME are reserved for tasks",
+        Err(_) => "it is not a valid DNS name",
+    };
+    report.warn(&alias.place, &alias.path, format!("ignored as a network alias: {reason}"));
+    false
 }
 
 /// The networks that a stack makes: those that its services name, and the default one if a service names none.

@@ -58,7 +58,7 @@ pub fn service_spec(
         report.error(&extra.network.place, &extra.network.path, message);
         return None;
     }
-    for Connected { at, option } in networks.of(service) {
+    for Connected { at, option } in networks.of(service, report) {
         options.set("--network", option, &at);
     }
     payloads::used(service, stack, project, &mut options);
@@ -189,7 +189,12 @@ fn confinement(confinement: &Confinement, options: &mut Options) {
 fn deploy(service: &Service, options: &mut Options, report: &Report) {
     let deploy = &service.deploy;
     options.set_text("--mode", deploy.mode.as_ref());
-    options.set_number("--replicas", deploy.replicas.as_ref());
+    match (&deploy.replicas, deploy.mode.as_ref().map(|mode| mode.as_str())) {
+        (Some(replicas), Some("global" | "global-job")) => {
+            report.warn(&replicas.place, &replicas.path, "ignored: a global service runs one task per node");
+        }
+        (replicas, _) => options.set_number("--replicas", replicas.as_ref()),
+    }
     for (key, value) in &deploy.labels {
         options.set("--label", format!("{key}={}", value.value), value);
     }
@@ -198,8 +203,8 @@ fn deploy(service: &Service, options: &mut Options, report: &Report) {
     options.set_each("--placement-pref", &deploy.placement.preferences);
     options.set_number("--replicas-max-per-node", deploy.placement.max_replicas_per_node.as_ref());
     options.set_text("--limit-cpu", deploy.limits.cpus.as_ref());
-    options.set_text("--limit-memory", deploy.limits.memory.as_ref());
     // Docker has -1 for no limit.
+    options.set_text("--limit-memory", deploy.limits.memory.as_ref().filter(|memory| memory.value != "-1"));
     options.set_number("--limit-pids", deploy.limits.pids.as_ref().filter(|pids| pids.value != -1));
     options.set_text("--reserve-cpu", deploy.reservations.cpus.as_ref());
     options.set_text("--reserve-memory", deploy.reservations.memory.as_ref());
@@ -258,7 +263,13 @@ fn restart(word: &At<String>, options: &mut Options, report: &Report) {
 }
 
 fn restart_policy(policy: &RestartPolicy, options: &mut Options) {
-    options.set_text("--restart-condition", policy.condition.as_ref());
+    // Compose also takes the values of `restart` here.
+    let condition = policy.condition.as_ref().map(|condition| match condition.as_str() {
+        "no" => condition.with("none".to_owned()),
+        "always" | "unless-stopped" => condition.with("any".to_owned()),
+        _ => condition.clone(),
+    });
+    options.set_text("--restart-condition", condition.as_ref());
     options.set_text("--restart-delay", policy.delay.as_ref());
     options.set_number("--restart-max-attempts", policy.max_attempts.as_ref());
     options.set_text("--restart-window", policy.window.as_ref());
@@ -324,7 +335,7 @@ fn logging(service: &Service, options: &mut Options, report: &Report) {
         }
         options.set("--log-driver", driver.value.clone(), driver);
     }
-    for (name, value) in &logging.options {
+    for (name, value) in logging.options.iter().filter(|(name, value)| !(value.is_empty() && name.starts_with("max-"))) {
         options.set("--log-opt", format!("{name}={}", value.value), value);
     }
 }

@@ -143,6 +143,9 @@ fn pairs(map: &mut Map, key: &str) {
     let mut found: Vec<(Key, Node)> = Vec::new();
     for one in list {
         let Some(text) = one.scalar_text() else { return };
+        if text.is_empty() {
+ continue;
+ }
         let (name, value) = match text.split_once(separators) {
             // An IPv6 address may be in brackets.
             Some((name, value)) if key == "extra_hosts" => {

@@ -11,8 +11,6 @@ use crate::{
 enum VolumeError {
     #[error("`{0}` is not [SOURCE:]TARGET[:OPTIONS], such as data:/var/lib/data or ./conf:/etc/app:ro")]
     Form(String),
-    #[error("unknown volume option `{0}`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared")]
-    Option(String),
 }
 
 /// Writes every short volume out, and makes the paths of bind mounts absolute.
@@ -21,7 +19,11 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
     for (nth, node) in list.iter_mut().enumerate() {
         match &mut node.value {
             Value::Text(text) => {
-                let map = short(text, &node.place, home);
+                let unknown = |option: &str| {
+ let choices = "use ro, rw, z, Z, nocopy, or a propagation mode such as rshared";
+ report.warn(&node.place, &path.nth(nth), format!("ignored: unknown volume option `{option}`: {choices}"));
+};
+let map = short(text, &node.place, home, unknown);
                 if let Some(map) = report.take(&node.place, &path.nth(nth), map) {
                     node.value = Value::Map(map);
                 }
@@ -34,7 +36,7 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
     }
 }
 
-fn short(text: &str, at: &SourceLocation, home: &Home) -> Result<Map, VolumeError> {
+fn short(text: &str, at: &SourceLocation, home: &Home, unknown: impl Fn(&str)) -> Result<Map, VolumeError> {
     let key = |text: &str| Key { text: text.to_owned(), place: at.clone() };
     let node = |value| Node::new(value, at.clone());
     let form = || VolumeError::Form(text.chars().take(80).collect());
@@ -69,7 +71,7 @@ fn short(text: &str, at: &SourceLocation, home: &Home) -> Result<Map, VolumeErro
             "private" | "rprivate" | "shared" | "rshared" | "slave" | "rslave" => {
                 put_in(&mut map, "bind", "propagation", Node::text(option, at), at);
             }
-            other => return Err(VolumeError::Option(other.to_owned())),
+            other => unknown(other),
         }
     }
     Ok(map)

@@ -52,6 +52,11 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
         let Some(TmpfsOptions { size, mode, read_only, .. }) = read else { continue };
         let options =
             mount_options(options).filter_map(|option| tmpfs_option(service, text.with(option.to_owned())));
+        let same = |mount: &Mount| mount.kind.value == MountKind::Tmpfs && mount.target.value == target;
+        if let Some(earlier) = mounts.iter().position(same).map(|index| mounts.remove(index).target) {
+            let message = format!("ignored: overridden by the entry at {}", text.place);
+            service.report.warn(&earlier.place, &earlier.path, message);
+        }
         mounts.push(Mount {
             kind: text.with(MountKind::Tmpfs),
             source: None,
@@ -107,7 +112,11 @@ fn mount(fields: Fields) -> Option<Mount> {
             }
         },
     };
-    let (source, target) = (fields.text("source"), fields.text("target"));
+    let (source, target) = (fields.nonempty_text("source"), fields.text("target"));
+    let target = target.map(|target| match target.starts_with('/') && target.contains("/..") {
+        true => target.with(crate::files::join("/", &format!(".{}", target.value))),
+        false => target,
+    });
     let read_only = fields.truth("read_only").is_some_and(|read_only| read_only.value);
     let (mut tmpfs_size, mut tmpfs_mode) = (None, None);
     let mut options = Vec::new();
@@ -135,6 +144,16 @@ fn mount(fields: Fields) -> Option<Mount> {
             labels.map(|(name, value)| ("volume-label", value.with(format!("{name}={}", value.value)))),
         );
         volume.finish();
+    }
+    if let Some(kind) = &kind {
+        let prefix = match kind.value {
+            MountKind::Bind => "bind-",
+            MountKind::Volume => "volume-",
+            MountKind::Tmpfs => "tmpfs-",
+        };
+        for (_, other) in options.extract_if(.., |(name, _)| !name.starts_with(prefix)) {
+            fields.report.warn(&other.place, &other.path, "ignored: the option is for another type of mount");
+        }
     }
     fields.accepted(&["consistency"]);
     fields.not_honoured(&[("image", "image mounts are not supported")]);

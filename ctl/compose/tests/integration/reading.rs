@@ -240,7 +240,7 @@ fn everything_that_is_wrong_is_named_with_its_place() {
         "wrong.yml:6:7: services.web.environment: expected a map, or a list of NAME=VALUE, got a list",
         "wrong.yml:8:17: services.web.deploy.replicas: expected an integer, got a string",
         "wrong.yml:9:28: services.web.deploy.resources.limits.memroy: unknown key: did you mean memory?",
-        "wrong.yml:10:15: services.web.volumes[0]: unknown volume option `rx`: use ro, rw, z, Z, nocopy, or a propagation mode such as rshared",
+        "wrong.yml:10:15: services.web.volumes[0].source: volume `data` is not defined under volumes; the project has no volumes",
         "wrong.yml:10:36: services.web.volumes[1].type: `bnd` is not a mount type: use bind, volume or tmpfs",
         "wrong.yml:11:16: services.web.networks.front: network `front` is not defined under networks; the project has no networks",
         "wrong.yml:12:18: services.web.depends_on.db: service `db` is not defined under services; defined services: a, b, web",
