@@ -4,7 +4,7 @@
 //! `SHOAL_WRITE=1` writes the journal of the current level if it is missing. Existing files never change.
 
 use super::{
-    Change, State, StateSnapshot, Transaction, level_7_sample,
+    Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample,
     samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
@@ -106,6 +106,7 @@ fn eventful() -> Journal {
     harness.settle();
     level_7_sample::add(&mut harness, store, front);
     level_7_sample::add_spec_diffs(&mut harness, web);
+    level_8_sample::add(&mut harness);
     Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }
 }
 

@@ -18,6 +18,8 @@ mod ipam_index;
 mod journals;
 #[cfg(test)]
 mod level_7_sample;
+#[cfg(test)]
+mod level_8_sample;
 mod loads;
 mod part;
 mod query;

@@ -2,7 +2,7 @@
 //!
 //! `SHOAL_WRITE=1` writes the files of the current level and format if they are missing. Existing files never change.
 
-use super::{AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample};
+use super::{AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample};
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
@@ -56,6 +56,7 @@ fn sample() -> State {
     harness.edit_cluster(|cluster| cluster.people = [(eve.id, eve)].into());
     harness.apply(&audit_event());
     level_7_sample::add(&mut harness, store, front);
+    level_8_sample::add(&mut harness);
     harness.state
 }
 
@@ -182,5 +183,8 @@ fn states_of_earlier_programs_are_read_whole() {
             assert_eq!(lost_fields(&bytes, &state.to_image()), [""; 0], "level {level}");
             level_7_sample::assert_present(&state);
         }
+        if level >= 8 {
+ level_8_sample::assert_present(&state);
+ }
     }
 }
