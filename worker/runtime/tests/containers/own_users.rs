@@ -112,6 +112,15 @@ fn places_that_are_made_in_a_volume_belong_to_its_root() {
 }
 
 #[test]
+fn the_owner_of_a_tmpfs_is_a_user_of_the_container() {
+    let mut request = remapped("stat -c %u:%g /memory");
+    let options = proto::model::TmpfsMountOptions::parse(["uid=1000"]).unwrap();
+    let source = ResolvedSource::Tmpfs { size_bytes: None, mode: None, options };
+    request.mounts = vec![ResolvedMount { target: "/memory".into(), read_only: false, source }];
+    assert_eq!(Node::new().run(&request), (0, "1000:0".to_owned()));
+}
+
+#[test]
 fn it_has_its_own_ports_capabilities_and_limits() {
     let node = Node::new();
     let script = "nc -l -p 80 >/dev/null & \
