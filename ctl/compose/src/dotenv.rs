@@ -34,7 +34,8 @@ pub fn parse(
         let Some((name, value)) = report.take(&place, &root, statement) else { continue };
         let consumed = &source[..source.len() - scanner.rest.len()];
         if matches!(&value, Written::Template(value) if value.starts_with("# ")) && !consumed.contains('"') {
-            let message = format!("the value of {name} starts with `#`, which is no comment here: quote the value");
+            let message =
+                format!("the value of {name} starts with `#`, which is no comment here: quote the value");
             report.warn(&place, &root, message);
         }
         let lookup = |name: &str| outer(name).or_else(|| known.get(name).cloned()).or_else(|| earlier(name));

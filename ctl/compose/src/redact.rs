@@ -102,7 +102,9 @@ impl KnownValues {
         self.templates.entry(substitution.expanded.clone()).or_insert_with(|| substitution.template.clone());
         for (name, value) in &substitution.variables {
             let prefix = &value[..value.floor_char_boundary(PREFIX_MAX)];
-            self.names.entry(prefix.to_owned()).or_insert_with(|| (name.clone(), prefix.len() == value.len()));
+            self.names
+                .entry(prefix.to_owned())
+                .or_insert_with(|| (name.clone(), prefix.len() == value.len()));
         }
     }
 

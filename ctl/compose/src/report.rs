@@ -165,6 +165,10 @@ impl Report {
             Some(substitution) => (substitution.path(path), substitution.redact(&message)),
             None => (path, message),
         };
-        Finding { place: place.clone(), path: path.clone(), message: self.known_values.borrow().redact(&message) }
+        Finding {
+            place: place.clone(),
+            path: path.clone(),
+            message: self.known_values.borrow().redact(&message),
+        }
     }
 }

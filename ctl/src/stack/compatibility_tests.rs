@@ -138,7 +138,8 @@ fn errors_omit_the_values_of_variables() {
         "extra_hosts: ['$S=x']",
     ] {
         for value in ["qz", "qz7 x", "a:qz77,b", &"qz77 ".repeat(60)] {
-            let (_, errors, warnings) = shop_of("f.yml", &[("f.yml", &file(key)), (".env", &format!("S={value}"))]);
+            let (_, errors, warnings) =
+                shop_of("f.yml", &[("f.yml", &file(key)), (".env", &format!("S={value}"))]);
             let messages = [errors, warnings].concat().concat().to_lowercase();
             assert!(!messages.is_empty() && !messages.contains("qz"), "{key}: {messages}");
         }

@@ -64,7 +64,13 @@ impl Networks {
         service.networks.iter().map(connected).collect()
     }
 
-    fn connected(&self, key: &At<String>, service: &At<String>, aliases: &[At<String>], report: &Report) -> Connected {
+    fn connected(
+        &self,
+        key: &At<String>,
+        service: &At<String>,
+        aliases: &[At<String>],
+        report: &Report,
+    ) -> Connected {
         let name = self.names.get(&key.value).cloned().unwrap_or_else(|| key.value.clone());
         if OWN.contains(&name.as_str()) {
             return Connected { at: key.clone(), option: name };
@@ -82,7 +88,9 @@ impl Networks {
 /// Whether an alias can resolve, with a warning if not. Docker stores any string as an alias.
 fn is_usable(alias: &At<String>, report: &Report) -> bool {
     let is_reserved = match alias.split_once('.') {
-        Some((first, rest)) => first.eq_ignore_ascii_case("tasks") || first.parse::<u32>().is_ok() && !rest.contains('.'),
+        Some((first, rest)) => {
+            first.eq_ignore_ascii_case("tasks") || first.parse::<u32>().is_ok() && !rest.contains('.')
+        }
         None => false,
     };
     let reason = match alias.parse::<Alias>() {

@@ -3,7 +3,10 @@
 
 use super::{options::Options, spec::scoped};
 use crate::parse::csv;
-use compose::{Report, model::{Port, Project, Service}};
+use compose::{
+    Report,
+    model::{Port, Project, Service},
+};
 use docker_core::words;
 use proto::wire::{PublishedPort, ServiceSpec, StackSpec};
 use std::{
@@ -18,9 +21,15 @@ impl<'a> ChosenPorts<'a> {
     /// Chooses the port that the deployed service already has, or else the lowest that no service publishes. A full range
     /// gets its first port, so that the conflict is reported.
     pub fn of(project: &'a Project, stack: &str, deployed: &[ServiceSpec]) -> Self {
-        let all = || project.services.values().flat_map(|service| {
-            service.ports.iter().enumerate().map(move |(index, port)| ((service.key.as_str(), index), port))
-        });
+        let all = || {
+            project.services.values().flat_map(|service| {
+                service
+                    .ports
+                    .iter()
+                    .enumerate()
+                    .map(move |(index, port)| ((service.key.as_str(), index), port))
+            })
+        };
         let ranges = || all().filter_map(|(id, port)| Some((id, port, range(port)?)));
         let fixed = |port: &Port| Some((protocol(port), port.published.as_ref()?.parse::<u32>().ok()?));
         let mut taken: BTreeSet<_> = all().filter_map(|(_, port)| fixed(port)).collect();
@@ -29,7 +38,8 @@ impl<'a> ChosenPorts<'a> {
             let name = scoped(stack, id.0);
             let own = deployed.iter().filter(|spec| spec.name == name).flat_map(|spec| &spec.ports);
             let mut numbers = own.filter(|own| has_target(own, port)).map(|own| own.published);
-            let kept = numbers.find(|number| range.contains(number) && taken.insert((protocol(port), *number)));
+            let kept =
+                numbers.find(|number| range.contains(number) && taken.insert((protocol(port), *number)));
             chosen.extend(kept.map(|number| (id, number)));
         }
         let published = deployed.iter().flat_map(|spec| &spec.ports);
@@ -67,9 +77,12 @@ impl<'a> ChosenPorts<'a> {
             let first = &mut entries[position].2;
             match (*first, address) {
                 (first, address) if first == address => {}
-                (None, _) | (_, None) | (Some("0.0.0.0"), Some("::")) | (Some("::"), Some("0.0.0.0")) => *first = None,
+                (None, _) | (_, None) | (Some("0.0.0.0"), Some("::")) | (Some("::"), Some("0.0.0.0")) => {
+                    *first = None
+                }
                 _ => {
-                    let message = "ignored: a port can have only one host address; use a subnet, or omit the address";
+                    let message =
+                        "ignored: a port can have only one host address; use a subnet, or omit the address";
                     report.warn(&port.at.place, &port.at.path, message);
                 }
             }
@@ -83,7 +96,8 @@ impl<'a> ChosenPorts<'a> {
 
 /// Chooses the ports of a spec again, now that the cluster's services are known.
 pub fn choose_free(spec: &mut StackSpec, project: &Project, deployed: &[ServiceSpec]) {
-    let (before, after) = (ChosenPorts::of(project, &spec.name, &[]), ChosenPorts::of(project, &spec.name, deployed));
+    let (before, after) =
+        (ChosenPorts::of(project, &spec.name, &[]), ChosenPorts::of(project, &spec.name, deployed));
     for service in project.services.values() {
         let name = scoped(&spec.name, &service.key);
         let specs = spec.services.iter_mut().filter_map(|one| one.spec.as_mut());

@@ -4,15 +4,16 @@ use super::{
     devices,
     networks::{Connected, Networks},
     options::Options,
-    payloads, ports::ChosenPorts, rules,
+    payloads,
+    ports::ChosenPorts,
+    rules,
     spec::{NAMESPACE, scoped},
 };
 use crate::parse::{csv, duration, entrypoint, log_driver, words};
 use compose::{
     At, Report,
     model::{
-        Confinement, Healthcheck, Mount, MountKind, Project, RestartPolicy, Service, UpdateConfig,
-        Volume,
+        Confinement, Healthcheck, Mount, MountKind, Project, RestartPolicy, Service, UpdateConfig, Volume,
     },
 };
 use proto::{
@@ -335,7 +336,9 @@ fn logging(service: &Service, options: &mut Options, report: &Report) {
         }
         options.set("--log-driver", driver.value.clone(), driver);
     }
-    for (name, value) in logging.options.iter().filter(|(name, value)| !(value.is_empty() && name.starts_with("max-"))) {
+    for (name, value) in
+        logging.options.iter().filter(|(name, value)| !(value.is_empty() && name.starts_with("max-")))
+    {
         options.set("--log-opt", format!("{name}={}", value.value), value);
     }
 }

@@ -44,7 +44,8 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
 
     let deploy = || -> Result<String> {
         let file = file.display().to_string();
-        let output = cluster.run("m1", &["stack", "deploy", "-q", "--resolve-image", "never", "-c", &file])?;
+        let output =
+            cluster.run("m1", &["stack", "deploy", "-q", "--resolve-image", "never", "-c", &file])?;
         let warnings = String::from_utf8(output.stderr)?;
         ensure!(output.status.success(), "{warnings}");
         Ok(warnings)
@@ -55,7 +56,10 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     assert_eq!(shoal("network inspect -f {{.Driver}} my.shop_back.net my.shop_old")?, "overlay\nbridge");
     ensure!(cluster.dir().join("new/data").is_dir(), "the source of the short bind was not created");
     let ports = shoal("service inspect my.shop__client_ my.shop_shop.api")?;
-    ensure!(ports.contains(r#""PublishedPort": 8001"#) && ports.contains(r#""PublishedPort": 8002"#), "{ports}");
+    ensure!(
+        ports.contains(r#""PublishedPort": 8001"#) && ports.contains(r#""PublishedPort": 8002"#),
+        "{ports}"
+    );
 
     let script = "busybox cp /bin/busybox /run/true && /run/true && busybox hostname && busybox stat -c %u:%g /run && \
                   busybox grep ' /run ' /proc/mounts";
@@ -64,11 +68,16 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     ensure!(inside.contains("nosuid,nodev,noatime") && inside.contains("nr_inodes=1024"), "{inside}");
 
     let (api, client) = (cluster.container("my.shop_shop.api")?, cluster.container("my.shop__client_")?);
-    cluster.wait_until("shop.api resolves", Duration::from_secs(30), || Ok(!client.resolve("shop.api")?.is_empty()))?;
+    cluster.wait_until("shop.api resolves", Duration::from_secs(30), || {
+        Ok(!client.resolve("shop.api")?.is_empty())
+    })?;
     assert_eq!(client.resolve("my.shop_shop.api")?, client.resolve("shop.api")?);
 
     let warnings = deploy()?;
-    ensure!(!warnings.contains("created as an overlay") && warnings.contains("exists as a bridge"), "{warnings}");
+    ensure!(
+        !warnings.contains("created as an overlay") && warnings.contains("exists as a bridge"),
+        "{warnings}"
+    );
     assert_eq!(cluster.container("my.shop_shop.api")?.pid, api.pid, "a redeploy replaces no task");
 
     shoal("run -d --name one.off --entrypoint sleep test:1 1000")?;

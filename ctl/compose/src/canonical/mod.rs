@@ -144,8 +144,8 @@ fn pairs(map: &mut Map, key: &str) {
     for one in list {
         let Some(text) = one.scalar_text() else { return };
         if text.is_empty() {
- continue;
- }
+            continue;
+        }
         let (name, value) = match text.split_once(separators) {
             // An IPv6 address may be in brackets.
             Some((name, value)) if key == "extra_hosts" => {

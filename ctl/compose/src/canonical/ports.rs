@@ -82,7 +82,11 @@ fn short(text: &str) -> Result<Vec<Port<'_>>, PortsError> {
                 (Some(address), Some(published))
             }
             None => match ports.rsplit_once(':') {
-                Some((address, _)) if address.contains(':') && address.parse::<std::net::Ipv6Addr>().is_err() => return Err(form()),
+                Some((address, _))
+                    if address.contains(':') && address.parse::<std::net::Ipv6Addr>().is_err() =>
+                {
+                    return Err(form());
+                }
                 Some((address, published)) => (Some(address), Some(published)),
                 None => (None, Some(ports)),
             },

@@ -20,10 +20,14 @@ pub fn expand(service: &mut Map, path: &KeyPath, home: &Home, report: &Report) {
         match &mut node.value {
             Value::Text(text) => {
                 let unknown = |option: &str| {
- let choices = "use ro, rw, z, Z, nocopy, or a propagation mode such as rshared";
- report.warn(&node.place, &path.nth(nth), format!("ignored: unknown volume option `{option}`: {choices}"));
-};
-let map = short(text, &node.place, home, unknown);
+                    let choices = "use ro, rw, z, Z, nocopy, or a propagation mode such as rshared";
+                    report.warn(
+                        &node.place,
+                        &path.nth(nth),
+                        format!("ignored: unknown volume option `{option}`: {choices}"),
+                    );
+                };
+                let map = short(text, &node.place, home, unknown);
                 if let Some(map) = report.take(&node.place, &path.nth(nth), map) {
                     node.value = Value::Map(map);
                 }

@@ -118,7 +118,7 @@ mod tests {
 
     fn specs() -> Vec<ServiceSpec> {
         let edits: [fn(&mut ServiceSpec); 6] = [
- |spec| spec.task.container.env.push(Template::escape("A={{a}}")),
+            |spec| spec.task.container.env.push(Template::escape("A={{a}}")),
             |spec| spec.name = "shop.api".parse().unwrap(),
             |spec| spec.task.rules.affinities.push("service==db_".parse().unwrap()),
             |spec| spec.task.container.hostname = Some("my_host".into()),

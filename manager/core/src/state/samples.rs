@@ -184,7 +184,7 @@ fn states_of_earlier_programs_are_read_whole() {
             level_7_sample::assert_present(&state);
         }
         if level >= 8 {
- level_8_sample::assert_present(&state);
- }
+            level_8_sample::assert_present(&state);
+        }
     }
 }
