@@ -1,6 +1,10 @@
 //! What was seen on the machine, before anything is made of it.
 
-use std::{net::SocketAddr, path::PathBuf, time::Duration};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+    time::Duration,
+};
 
 /// Everything that is judged. What could not be seen is the sentence that says why.
 #[derive(Debug, Clone)]
@@ -16,6 +20,10 @@ pub struct Facts {
     pub listen: Result<(), String>,
     /// Who has the ports that a node wants.
     pub sockets: Result<Vec<Bound>, String>,
+    /// Known addresses of the cluster's nodes.
+    pub nodes: Vec<IpAddr>,
+    /// The host's interfaces; empty without root.
+    pub interfaces: Vec<worker_network::HostInterface>,
     pub clock: Clock,
     pub disk: Disk,
     pub memory: Result<Memory, String>,
@@ -43,6 +51,8 @@ pub struct Bound {
 pub enum Holder {
     /// A process; `is_daemon` if it is a daemon of this program.
     Process { pid: i32, name: String, is_daemon: bool },
+    /// The VXLAN devices of this node's overlay networks.
+    Overlay,
     /// No process at all: a device, such as one for VXLAN.
     Kernel,
     /// A process that can't be seen from here.
@@ -96,8 +106,10 @@ pub struct Memory {
 pub struct Settings {
     /// `net.ipv4.conf.all.rp_filter`
     pub rp_filter: Option<u32>,
-    /// `net.ipv4.ip_forward`
-    pub ip_forward: Option<u32>,
+    /// Whether several interfaces have a default route, and one of them has `rp_filter=1`.
+    pub has_strict_gateway: bool,
+    /// Whether `net.ipv4.ip_forward` was enabled by anyone but Shoal.
+    pub is_router: bool,
     /// `net.bridge.bridge-nf-call-iptables`
     pub bridge_calls_iptables: Option<u32>,
     /// Whether there is any bridge.

@@ -13,7 +13,10 @@ mod table;
 pub use check::{Check, State, Unfit, unfit};
 pub use table::table;
 
-use std::{net::SocketAddr, path::PathBuf};
+use std::{
+    net::{IpAddr, SocketAddr},
+    path::PathBuf,
+};
 
 /// What is looked at.
 #[derive(Debug, Clone)]
@@ -24,6 +27,8 @@ pub struct Options {
     pub listen_addr: SocketAddr,
     /// The nft program, by name or path.
     pub nft_program: PathBuf,
+    /// Known addresses of the cluster's nodes, including this one. Firewall fixes are limited to them.
+    pub nodes: Vec<IpAddr>,
 }
 
 /// Checks the machine, always in the same order; without root only what can be seen without it.

@@ -25,7 +25,8 @@ fn in_namespace<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
 
 fn look(data_dir: &Path, listen_addr: &str) -> Vec<Check> {
     let listen_addr = listen_addr.parse().expect("an address with a port");
-    let options = Options { data_dir: data_dir.to_owned(), listen_addr, nft_program: "nft".into() };
+    let nodes = vec![[192, 0, 2, 9].into()];
+    let options = Options { data_dir: data_dir.to_owned(), listen_addr, nft_program: "nft".into(), nodes };
     runtime().block_on(preflight::run(&options))
 }
 
@@ -63,7 +64,10 @@ fn a_taken_port_and_a_firewall_that_drops_are_told_with_their_owners() {
     let firewall = find(&checks, "other firewalls");
     assert!(firewall.state == State::Warning && firewall.found.contains("table inet mine"), "{firewall:?}");
     let for_nodes = checks.iter().find(|check| check.found.contains("chain in in table inet mine"));
-    assert!(for_nodes.is_some_and(|check| check.remedy.contains("udp dport 4789")), "{checks:#?}");
+    assert!(
+        for_nodes.is_some_and(|check| check.remedy.contains("ip saddr 192.0.2.9/32 udp dport 4789")),
+        "{checks:#?}"
+    );
     assert_eq!(preflight::unfit(&checks).unwrap().names, [format!("port {port}/tcp")]);
 }
 
@@ -78,4 +82,34 @@ fn an_address_that_this_machine_does_not_have_is_refused() {
         look(&data_dir, "192.0.2.7:2377")
     });
     assert_eq!(find(&checks, "listen address").state, State::Missing);
+}
+
+fn sh(script: &str) {
+    assert!(Command::new("sh").args(["-c", script]).status().expect("a shell").success(), "{script}");
+}
+
+#[test]
+fn pasted_firewall_remedies_clear_their_warnings() {
+    let directory = tempfile::tempdir().unwrap();
+    let data_dir = directory.path().to_owned();
+    let after = in_namespace(move || {
+        sh(&format!("nft '{RULES}'"));
+        let mut warnings = look(&data_dir, "0.0.0.0:2377");
+        warnings.retain(|check| check.name == "other firewalls");
+        assert_eq!(warnings.len(), 2, "{warnings:#?}");
+        warnings.iter().for_each(|check| sh(&check.remedy));
+        look(&data_dir, "0.0.0.0:2377")
+    });
+    assert_eq!(find(&after, "other firewalls").state, State::Ok, "{after:#?}");
+}
+
+#[test]
+fn another_programs_vxlan_device_is_a_warning() {
+    let directory = tempfile::tempdir().unwrap();
+    let data_dir = directory.path().to_owned();
+    let checks = in_namespace(move || {
+        sh("ip link add theirs0 type vxlan id 7 dstport 4789 && ip link set theirs0 up");
+        look(&data_dir, "0.0.0.0:2377")
+    });
+    assert_eq!(find(&checks, "port 4789/udp").state, State::Warning);
 }

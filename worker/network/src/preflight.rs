@@ -70,13 +70,13 @@ struct Probe {
 const OVERLAY_PROBES: [Probe; 2] = [
     Probe {
         name: "nf_tables balancing",
-        remedy: "enable CONFIG_NFT_NUMGEN, or load the module nft_numgen; without it services have no VIPs",
+        remedy: "enable CONFIG_NFT_NUMGEN, or run 'modprobe nft_numgen'; without it services have no VIPs",
         hook: "type nat hook prerouting priority -100",
         rule: "dnat ip to ip daddr . numgen inc mod 16 map { 192.0.2.1 . 0 : 192.0.2.2 }",
     },
     Probe {
         name: "nf_tables reject",
-        remedy: "enable CONFIG_NFT_REJECT_INET on Linux 5.9 or later, or load the module nft_reject_inet",
+        remedy: "enable CONFIG_NFT_REJECT_INET on Linux 5.9 or later, or run 'modprobe nft_reject_inet'",
         hook: "type filter hook prerouting priority -90",
         rule: "ip daddr 192.0.2.1 meta l4proto tcp reject with tcp reset",
     },
@@ -86,31 +86,31 @@ const OVERLAY_PROBES: [Probe; 2] = [
 const PROBES: [Probe; 6] = [
     Probe {
         name: "nf_tables",
-        remedy: "enable CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET, or load the module nf_tables",
+        remedy: "enable CONFIG_NF_TABLES and CONFIG_NF_TABLES_INET, or run 'modprobe nf_tables'",
         hook: "type filter hook forward priority 0",
         rule: "",
     },
     Probe {
         name: "connection tracking",
-        remedy: "enable CONFIG_NF_CONNTRACK and CONFIG_NFT_CT, or load the modules nf_conntrack and nft_ct",
+        remedy: "enable CONFIG_NF_CONNTRACK, CONFIG_NF_CONNTRACK_MARK and CONFIG_NFT_CT, or run 'modprobe -a nf_conntrack nft_ct'",
         hook: "type filter hook forward priority 0",
-        rule: "ct state new ct status & dnat == 0 drop",
+        rule: "ct mark 0 ct state new ct status & dnat == 0 drop",
     },
     Probe {
         name: "nf_tables nat",
-        remedy: "enable CONFIG_NF_NAT and CONFIG_NFT_NAT, or load the modules nf_nat, nft_nat and nft_chain_nat",
+        remedy: "enable CONFIG_NF_NAT and CONFIG_NFT_NAT, or run 'modprobe -a nf_nat nft_nat nft_chain_nat'",
         hook: "type nat hook prerouting priority -100",
         rule: "ip daddr 192.0.2.1 dnat ip to 192.0.2.2",
     },
     Probe {
         name: "nf_tables masquerade",
-        remedy: "enable CONFIG_NFT_MASQ, or load the module nft_masq",
+        remedy: "enable CONFIG_NFT_MASQ, or run 'modprobe nft_masq'",
         hook: "type nat hook postrouting priority 100",
         rule: "masquerade",
     },
     Probe {
         name: "nf_tables fib",
-        remedy: "enable CONFIG_NFT_FIB_INET, or load the module nft_fib_inet",
+        remedy: "enable CONFIG_NFT_FIB_INET, or run 'modprobe nft_fib_inet'",
         hook: "type filter hook prerouting priority 0",
         rule: "fib daddr type local accept",
     },
@@ -125,7 +125,7 @@ const PROBES: [Probe; 6] = [
 /// What has a service's first task start when somebody connects.
 const HOLD_PROBE: Probe = Probe {
     name: "nf_tables log",
-    remedy: "enable CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG, or load the modules nft_log and nfnetlink_log; without them clients on this node cannot wake a service that is scaled to zero",
+    remedy: "enable CONFIG_NFT_LOG and CONFIG_NETFILTER_NETLINK_LOG, or run 'modprobe -a nft_log nfnetlink_log'; without them clients on this node cannot wake a service that is scaled to zero",
     hook: "type filter hook prerouting priority -95",
     rule: "limit rate 1/second burst 1 packets log group 29544 snaplen 48 queue-threshold 1",
 };
@@ -187,20 +187,20 @@ async fn ways_back(nft: &Nft, namespace: &Namespace) -> Check {
 
 async fn connections(namespace: &Namespace) -> Check {
     let tried = conntrack::try_listing(namespace).await;
-    let remedy = "enable CONFIG_NF_CT_NETLINK, or load the module nf_conntrack_netlink";
+    let remedy = "enable CONFIG_NF_CT_NETLINK, or run 'modprobe nf_conntrack_netlink'";
     Check::new("conntrack over netlink", remedy, tried.map(|()| String::new()))
 }
 
 async fn veth(namespace: &Namespace) -> Check {
     let link = LinkVeth::new("probe0", "probe1").build();
     let tried = add(namespace, "probe0", link, "veth", "CONFIG_VETH").await;
-    Check::new("veth", "enable CONFIG_VETH, or load the module veth", tried)
+    Check::new("veth", "enable CONFIG_VETH, or run 'modprobe veth'", tried)
 }
 
 async fn vxlan(namespace: &Namespace) -> Check {
     let link = LinkVxlan::new("probe2", 1).port(4789).build();
     let tried = add(namespace, "probe2", link, "vxlan", "CONFIG_VXLAN").await;
-    let remedy = "enable CONFIG_VXLAN, or load the module vxlan; without it there are no overlay networks";
+    let remedy = "enable CONFIG_VXLAN, or run 'modprobe vxlan'; without it there are no overlay networks";
     Check::new("vxlan", remedy, tried)
 }
 
@@ -210,8 +210,7 @@ async fn macvlan(namespace: &Namespace) -> Check {
         let link = LinkMacVlan::new("probe3", below.index, MacVlanMode::Bridge).build();
         add(namespace, "probe3", link, "macvlan", "CONFIG_MACVLAN").await
     };
-    let remedy =
-        "enable CONFIG_MACVLAN, or load the module macvlan; without it there are no macvlan networks";
+    let remedy = "enable CONFIG_MACVLAN, or run 'modprobe macvlan'; without it there are no macvlan networks";
     Check::new("macvlan", remedy, tried.await)
 }
 
@@ -221,7 +220,7 @@ async fn vlan(namespace: &Namespace) -> Check {
         let link = LinkVlan::new("probe4", below.index, 4).build();
         add(namespace, "probe4", link, "8021q", "CONFIG_VLAN_8021Q").await
     };
-    let remedy = "enable CONFIG_VLAN_8021Q, or load the module 8021q; without it macvlan networks can only use existing VLAN interfaces";
+    let remedy = "enable CONFIG_VLAN_8021Q, or run 'modprobe 8021q'; without it macvlan networks can only use existing VLAN interfaces";
     Check::new("vlan", remedy, tried.await)
 }
 

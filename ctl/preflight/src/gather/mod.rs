@@ -15,6 +15,7 @@ use std::{
     fs,
     net::{SocketAddr, TcpListener},
 };
+use worker_network::{Survey, Switch};
 
 /// Looks at everything.
 pub async fn facts(options: &Options) -> Facts {
@@ -28,17 +29,20 @@ pub async fn facts(options: &Options) -> Facts {
         }
         network = worker_network::preflight(&options.nft_program).await;
     }
+    let survey = worker_network::survey().await.unwrap_or_default();
     Facts {
         is_root,
         containers,
         network,
         listen_addr: options.listen_addr,
         listen: may_listen(options.listen_addr),
-        sockets: ports::bound(options.listen_addr.port()),
+        sockets: ports::bound(options.listen_addr.port(), &survey),
+        nodes: options.nodes.clone(),
+        interfaces: survey.interfaces.clone(),
         clock: clock::clock(),
         disk: disk::disk(&options.data_dir, scratch),
         memory: memory(),
-        settings: settings(),
+        settings: settings(&survey),
         firewalls: firewalls::firewalls(&options.nft_program),
     }
 }
@@ -60,11 +64,15 @@ fn has_bridge() -> bool {
 }
 
 /// Below `/proc/sys/net` a thread sees the settings of its own network namespace.
-fn settings() -> Settings {
-    let read = |key: &str| fs::read_to_string(format!("/proc/sys/net/{key}")).ok()?.trim().parse().ok();
+fn settings(survey: &Survey) -> Settings {
+    let text = |key: &str| fs::read_to_string(format!("/proc/sys/net/{key}")).ok();
+    let read = |key: &str| text(key)?.trim().parse::<u32>().ok();
+    let gateways: Vec<_> = survey.interfaces.iter().filter(|interface| interface.has_default_route).collect();
+    let is_strict = |name: &str| read(&format!("ipv4/conf/{name}/rp_filter")) == Some(1);
     Settings {
         rp_filter: read("ipv4/conf/all/rp_filter"),
-        ip_forward: read("ipv4/ip_forward"),
+        has_strict_gateway: gateways.len() > 1 && gateways.iter().any(|interface| is_strict(&interface.name)),
+        is_router: text("ipv4/ip_forward").is_some_and(|value| Switch::of(&value) == Switch::Foreign),
         bridge_calls_iptables: read("bridge/bridge-nf-call-iptables"),
         has_bridge: has_bridge(),
     }

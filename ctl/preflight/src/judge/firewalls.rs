@@ -1,14 +1,28 @@
-//! Other programs' firewalls: what one of them drops stays dropped, whatever our rules accept.
+//! Other programs' firewalls: a packet that one of them drops stays dropped, whatever Shoal's rules accept.
 
+use super::{
+    firewall_commands::{Opening, allow_forwarding, allow_input},
+    ports::VXLAN,
+};
 use crate::{
     check::Check,
     facts::{ClosedChain, Firewalls, Hook, Owner},
 };
+use ipnet::IpNet;
 
 const NAME: &str = "other firewalls";
 
-/// Judges each chain that drops what is forwarded or comes in; one check if there is none.
-pub fn all(firewalls: &Result<Firewalls, String>) -> Vec<Check> {
+/// What the other nodes need to reach.
+#[derive(Debug, Clone, Copy)]
+pub struct Cluster<'a> {
+    /// The managers' TCP port.
+    pub port: u16,
+    /// The networks that nodes connect from; empty if unknown.
+    pub sources: &'a [IpNet],
+}
+
+/// Returns a warning for each chain that drops Shoal's traffic, or one passed check.
+pub fn all(firewalls: &Result<Firewalls, String>, cluster: Cluster<'_>) -> Vec<Check> {
     let firewalls = match firewalls {
         Ok(firewalls) => firewalls,
         Err(why) => {
@@ -16,12 +30,12 @@ pub fn all(firewalls: &Result<Firewalls, String>) -> Vec<Check> {
             return vec![Check::warning(NAME, why, remedy)];
         }
     };
-    let mut checks: Vec<Check> = firewalls.closed.iter().map(closed).collect();
+    let mut checks: Vec<Check> = firewalls.closed.iter().filter_map(|chain| closed(chain, cluster)).collect();
     if firewalls.has_legacy_iptables {
         checks.push(Check::warning(
             NAME,
-            "legacy iptables rules exist, which nft cannot list",
-            "check 'iptables-legacy -S FORWARD' for rules that drop packets; accept '-i sh+' and '-o sh+' there",
+            "legacy iptables rules exist, which nft cannot list; they may drop container traffic",
+            "iptables-legacy -I FORWARD -i sh+ -j ACCEPT && iptables-legacy -I FORWARD -o sh+ -j ACCEPT",
         ));
     }
     if checks.is_empty() {
@@ -30,7 +44,8 @@ pub fn all(firewalls: &Result<Firewalls, String>) -> Vec<Check> {
     checks
 }
 
-fn closed(chain: &ClosedChain) -> Check {
+/// Returns `None` for an input chain of an address family that the nodes do not use.
+fn closed(chain: &ClosedChain, cluster: Cluster<'_>) -> Option<Check> {
     let ClosedChain { hook, family, table, chain: name, owner } = chain;
     let by = match owner {
         Owner::Docker => "Docker's ",
@@ -38,56 +53,30 @@ fn closed(chain: &ClosedChain) -> Check {
         Owner::Firewalld => "firewalld's ",
         Owner::Unknown => "",
     };
-    if *hook == Hook::Input {
-        let found = format!(
-            "{by}chain {name} in table {family} {table} drops incoming packets, including those from other nodes"
-        );
-        return Check::warning(NAME, found, let_nodes_in(chain));
+    let subject = format!("{by}chain {name} in table {family} {table}");
+    if *hook == Hook::Forward {
+        let found = format!("{subject} drops forwarded packets, including container traffic");
+        return Some(Check::warning(NAME, found, allow_forwarding(chain)));
     }
-    let found = format!(
-        "{by}chain {name} in table {family} {table} drops forwarded packets, including container traffic"
-    );
-    let remedy = match owner {
-        Owner::Docker => {
-            let iptables = if family == "ip6" { "ip6tables" } else { "iptables" };
-            format!(
-                "allow it: {iptables} -I DOCKER-USER -i sh+ -j ACCEPT; {iptables} -I DOCKER-USER -o sh+ -j ACCEPT"
-            )
-        }
-        Owner::Ufw => {
-            "allow it: 'ufw route allow in on LINK' and 'ufw route allow out on LINK', where LINK is the \
-         node's interface sh...u, which 'ip link' shows once the node is running"
-                .to_owned()
-        }
-        Owner::Firewalld => {
-            "allow it: firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload"
-                .to_owned()
-        }
-        Owner::Unknown => {
-            format!(
-                "in chain {name} in table {family} {table}, accept traffic from and to interfaces named sh*"
-            )
-        }
+    let openings = openings(family, cluster);
+    let next = if cluster.sources.is_empty() {
+        format!("check again after nodes have joined, to open {VXLAN}/udp for their addresses")
+    } else {
+        "repeat the fix for nodes and remote clients in other subnets".to_owned()
     };
-    Check::warning(NAME, found, remedy)
+    let found = format!("{subject} drops incoming packets, including those from other nodes; {next}");
+    (!openings.is_empty()).then(|| Check::warning(NAME, found, allow_input(chain, &openings)))
 }
 
-/// What opens a machine to the other nodes: managers to all of them, tunnels to those with containers.
-fn let_nodes_in(chain: &ClosedChain) -> String {
-    let ClosedChain { family, table, chain: name, owner, .. } = chain;
-    match owner {
-        Owner::Ufw => "allow them: 'ufw allow 4789/udp', and 'ufw allow 2377/tcp' on managers".to_owned(),
-        Owner::Firewalld => {
-            "allow them: firewall-cmd --permanent --add-port=4789/udp && firewall-cmd --reload, and \
-             --add-port=2377/tcp on managers"
-                .to_owned()
-        }
-        Owner::Docker | Owner::Unknown => format!(
-            "in chain {name} in table {family} {table}, accept udp dport 4789 from the other nodes, tcp \
-             dport 2377 on managers, and traffic from interfaces named sh* for containers with \
-             host-gateway"
-        ),
+/// The managers' port authenticates its clients. VXLAN does not, so it is never opened to every source.
+fn openings(family: &str, cluster: Cluster<'_>) -> Vec<Opening> {
+    let managers = |source| Opening { source, protocol: "tcp", port: cluster.port };
+    if cluster.sources.is_empty() {
+        return vec![managers(None)];
     }
+    let other_family = |source: &IpNet| family == if source.addr().is_ipv4() { "ip6" } else { "ip" };
+    let sources = cluster.sources.iter().copied().filter(|source| !other_family(source)).map(Some);
+    sources.flat_map(|source| [managers(source), Opening { source, protocol: "udp", port: VXLAN }]).collect()
 }
 
 #[cfg(test)]
@@ -95,48 +84,65 @@ mod tests {
     use super::*;
     use crate::check::State;
 
-    fn remedy(owner: Owner, family: &str) -> String {
-        let (table, chain) = ("filter".into(), "FORWARD".into());
-        let chain = ClosedChain { hook: Hook::Forward, family: family.into(), table, chain, owner };
-        let checks = all(&Ok(Firewalls { closed: vec![chain], has_legacy_iptables: false }));
-        assert_eq!((checks.len(), checks[0].state), (1, State::Warning));
-        checks[0].remedy.clone()
+    const UNKNOWN: Cluster<'static> = Cluster { port: 2377, sources: &[] };
+
+    fn remedy(owner: Owner, family: &str, hook: Hook, sources: &[&str]) -> String {
+        let name = if hook == Hook::Input { "INPUT" } else { "FORWARD" };
+        let chain =
+            ClosedChain { hook, family: family.into(), table: "filter".into(), chain: name.into(), owner };
+        let sources: Vec<IpNet> = sources.iter().map(|source| source.parse().unwrap()).collect();
+        let firewalls = Ok(Firewalls { closed: vec![chain], has_legacy_iptables: false });
+        all(&firewalls, Cluster { port: 2400, sources: &sources }).remove(0).remedy
     }
 
     #[test]
-    fn each_firewall_has_its_own_way_of_letting_packets_pass() {
-        assert!(remedy(Owner::Docker, "ip").contains("iptables -I DOCKER-USER -i sh+ -j ACCEPT"));
-        assert!(remedy(Owner::Docker, "ip6").contains("ip6tables -I"));
-        assert!(remedy(Owner::Ufw, "ip").contains("ufw route allow in"));
-        assert!(remedy(Owner::Firewalld, "inet").contains("--add-interface=sh+"));
-        assert!(remedy(Owner::Unknown, "inet").contains("chain FORWARD in table inet filter"));
+    fn forwarding_is_allowed_for_every_interface_of_ours() {
+        let of = |owner, family| remedy(owner, family, Hook::Forward, &[]);
+        assert_eq!(of(Owner::Ufw, "ip"), "ufw route allow in on sh+ && ufw route allow out on sh+");
+        assert_eq!(
+            of(Owner::Firewalld, "inet"),
+            "firewall-cmd --permanent --zone=trusted --add-interface=sh+ && firewall-cmd --reload"
+        );
+        assert_eq!(
+            of(Owner::Docker, "ip6"),
+            "ip6tables -I DOCKER-USER -i sh+ -j ACCEPT && ip6tables -I DOCKER-USER -o sh+ -j ACCEPT"
+        );
+        assert!(of(Owner::Unknown, "ip").starts_with("iptables -I FORWARD -i sh+ -j ACCEPT && "));
     }
 
     #[test]
-    fn what_comes_in_is_let_in_by_ports() {
-        for (owner, words) in [
-            (Owner::Ufw, "ufw allow 4789/udp"),
-            (Owner::Firewalld, "--add-port=4789/udp"),
-            (Owner::Unknown, "udp dport 4789"),
-        ] {
-            let (family, table, chain) = ("inet".into(), "filter".into(), "INPUT".into());
-            let chain = ClosedChain { hook: Hook::Input, family, table, chain, owner };
-            let check = &all(&Ok(Firewalls { closed: vec![chain], has_legacy_iptables: false }))[0];
-            assert!(check.found.contains("drops incoming packets"), "{}", check.found);
-            assert!(check.remedy.contains(words) && check.remedy.contains("2377"), "{}", check.remedy);
-        }
+    fn cluster_ports_are_opened_for_the_nodes_only() {
+        let of = |owner, family| remedy(owner, family, Hook::Input, &["10.0.0.0/24"]);
+        assert_eq!(
+            of(Owner::Ufw, "ip"),
+            "ufw allow from 10.0.0.0/24 to any port 2400 proto tcp && \
+             ufw allow from 10.0.0.0/24 to any port 4789 proto udp"
+        );
+        assert!(of(Owner::Firewalld, "inet").ends_with(
+            "'rule family=ipv4 source address=10.0.0.0/24 port port=4789 protocol=udp accept' && firewall-cmd --reload"
+        ));
+        assert!(
+            of(Owner::Unknown, "ip")
+                .ends_with("iptables -I INPUT -s 10.0.0.0/24 -p udp --dport 4789 -j ACCEPT")
+        );
+        assert_eq!(of(Owner::Ufw, "ip6"), "");
     }
 
     #[test]
-    fn without_one_that_drops_there_is_one_good_word() {
-        let checks = all(&Ok(Firewalls::default()));
+    fn vxlan_stays_closed_while_the_nodes_are_unknown() {
+        assert_eq!(remedy(Owner::Ufw, "ip", Hook::Input, &[]), "ufw allow 2400/tcp");
+    }
+
+    #[test]
+    fn without_a_closed_chain_the_check_passes() {
+        let checks = all(&Ok(Firewalls::default()), UNKNOWN);
         assert_eq!(checks, [Check::ok(NAME, "none blocks cluster traffic")]);
     }
 
     #[test]
     fn rules_that_cannot_be_seen_are_a_warning() {
-        let legacy = all(&Ok(Firewalls { closed: vec![], has_legacy_iptables: true }));
+        let legacy = all(&Ok(Firewalls { closed: vec![], has_legacy_iptables: true }), UNKNOWN);
         assert_eq!(legacy[0].state, State::Warning);
-        assert_eq!(all(&Err("no nft".into()))[0].state, State::Warning);
+        assert_eq!(all(&Err("no nft".into()), UNKNOWN)[0].state, State::Warning);
     }
 }

@@ -25,6 +25,8 @@ pub fn facts() -> Facts {
         listen_addr: "0.0.0.0:2377".parse().expect("an address"),
         listen: Ok(()),
         sockets: Ok(Vec::new()),
+        nodes: Vec::new(),
+        interfaces: Vec::new(),
         clock: Clock {
             unix_seconds: 1_775_000_000,
             discipline: Ok(Discipline { is_synchronised: true, error_max: Duration::from_millis(12) }),
@@ -38,7 +40,8 @@ pub fn facts() -> Facts {
         memory: Ok(Memory { total: 8 * GIB, available: 6 * GIB }),
         settings: Settings {
             rp_filter: Some(2),
-            ip_forward: Some(0),
+            has_strict_gateway: false,
+            is_router: false,
             bridge_calls_iptables: None,
             has_bridge: true,
         },

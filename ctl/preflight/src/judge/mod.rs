@@ -2,11 +2,13 @@
 
 mod clock;
 mod disk;
+mod firewall_commands;
 mod firewalls;
 #[cfg(test)]
 pub mod fixtures;
 mod memory;
 mod parts;
+mod peers;
 pub mod ports;
 mod settings;
 mod sizes;
@@ -24,6 +26,9 @@ pub fn all(facts: &Facts) -> Vec<Check> {
     checks.extend(disk::all(&facts.disk));
     checks.push(memory::memory(&facts.memory));
     checks.extend(settings::all(&facts.settings));
-    checks.extend(firewalls::all(&facts.firewalls));
+    let nodes = [facts.nodes.as_slice(), &[facts.listen_addr.ip()]].concat();
+    let sources = peers::sources(&nodes, &facts.interfaces);
+    let cluster = firewalls::Cluster { port: facts.listen_addr.port(), sources: &sources };
+    checks.extend(firewalls::all(&facts.firewalls, cluster));
     checks
 }

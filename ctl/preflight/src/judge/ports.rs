@@ -62,12 +62,12 @@ fn judge(port: &Wanted, sockets: &Result<Vec<Bound>, String>) -> Check {
         Holder::Process { pid, is_daemon: true, .. } => {
             return Check::ok(name, format!("used by the local daemon (process {pid})"));
         }
+        Holder::Overlay => return Check::ok(name, "used by this node's overlay networks"),
         Holder::Kernel if port.protocol == Protocol::Udp => {
             return Check::warning(
                 name,
-                format!("used by the kernel at {at}, probably for a VXLAN device"),
-                "ignore this if the device is Shoal's; otherwise stop the other overlay network, whose \
-                 VNIs may collide",
+                format!("used by another program's VXLAN device at {at}; its VNIs may collide with Shoal's"),
+                "ip -details link show type vxlan",
             );
         }
         Holder::Process { pid, name, .. } => format!("used by {name} (process {pid}) at {at}"),
@@ -104,6 +104,7 @@ mod tests {
         use State::Ok;
         assert_eq!(states("0.0.0.0:2377", Protocol::Tcp, "0.0.0.0:22", process(false)), [Ok; 2]);
         assert_eq!(states("0.0.0.0:2377", Protocol::Tcp, "0.0.0.0:2377", process(true)), [Ok; 2]);
+        assert_eq!(states("0.0.0.0:2377", Protocol::Udp, "0.0.0.0:4789", Holder::Overlay), [Ok; 2]);
     }
 
     #[test]

@@ -14,6 +14,12 @@ pub fn file_system_of(mountinfo: &[u8], path: &Path) -> Option<String> {
     above.max_by_key(|(point, _)| point.components().count()).map(|(_, kind)| kind)
 }
 
+/// Returns the files that namespaces are bound to.
+pub fn namespaces(mountinfo: &[u8]) -> Vec<PathBuf> {
+    let mounts = mountinfo.split(|byte| *byte == b'\n').filter_map(mount);
+    mounts.filter(|(_, kind)| kind == "nsfs").map(|(point, _)| point).collect()
+}
+
 /// Reads a line (proc(5)): `ID PARENT DEVICE ROOT POINT OPTIONS ... - KIND SOURCE ...`.
 fn mount(line: &[u8]) -> Option<(PathBuf, String)> {
     let mut fields = line.split(|byte| *byte == b' ');

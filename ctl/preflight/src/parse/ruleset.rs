@@ -2,7 +2,7 @@
 
 use crate::facts::{ClosedChain, Hook, Owner};
 use serde::Deserialize;
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Where nodes receive each other's containers' packets: a firewall that knows the port was told of nodes.
 const TUNNELS_PORT: u64 = 4789;
@@ -52,7 +52,10 @@ pub fn closed_chains(json: &[u8]) -> Result<Vec<ClosedChain>, serde_json::Error>
     let closed = chains.iter().filter(|chain| is_closed(chain, &rules));
     Ok(closed
         .filter_map(|chain| Some((hook(chain)?, chain)))
-        .filter(|(hook, chain)| *hook == Hook::Forward || !knows_tunnels(chain, &rules))
+        .filter(|(hook, chain)| match hook {
+            Hook::Forward => !accepts_own_interfaces(chain, &rules),
+            Hook::Input => !knows_tunnels(chain, &rules),
+        })
         .map(|(hook, chain)| ClosedChain {
             hook,
             family: chain.family.clone(),
@@ -72,6 +75,40 @@ fn hook(chain: &Chain) -> Option<Hook> {
         Some("input") if of_packets && filters => Some(Hook::Input),
         _ => None,
     }
+}
+
+/// Returns whether a forward chain, or a chain that it jumps to, accepts all traffic of Shoal's interfaces.
+fn accepts_own_interfaces(chain: &Chain, rules: &[Rule]) -> bool {
+    let mut names = vec![chain.name.as_str()];
+    let mut reachable: Vec<&Rule> = Vec::new();
+    let mut next = 0;
+    while let Some(&name) = names.get(next) {
+        next += 1;
+        let is_its =
+            |rule: &&Rule| rule.family == chain.family && rule.table == chain.table && rule.chain == name;
+        for rule in rules.iter().filter(is_its) {
+            let unseen = rule.expr.last().and_then(target).filter(|target| !names.contains(target));
+            names.extend(unseen);
+            reachable.push(rule);
+        }
+    }
+    let accepts = |key: &str| reachable.iter().any(|rule| accepts_interfaces(&rule.expr, key));
+    // firewalld accepts the inbound direction because it was translated by DNAT.
+    accepts("iifname") && (chain.table == "firewalld" || accepts("oifname"))
+}
+
+/// Returns the chain that a statement jumps to.
+fn target(statement: &Value) -> Option<&str> {
+    statement.get("jump").or_else(|| statement.get("goto"))?.get("target")?.as_str()
+}
+
+/// Returns whether a rule accepts every packet whose `key` matches `sh*`, directly or through firewalld's trusted zone.
+fn accepts_interfaces(statements: &[Value], key: &str) -> bool {
+    let Some((verdict, before)) = statements.split_last() else { return false };
+    let wanted = json!({"match": {"op": "==", "left": {"meta": {"key": key}}, "right": "sh*"}});
+    let accepts =
+        verdict.get("accept").is_some() || target(verdict).is_some_and(|name| name.ends_with("_trusted"));
+    accepts && before.iter().filter(|statement| statement.get("counter").is_none()).eq([&wanted])
 }
 
 /// Whether any rule beside a chain names the port of tunnels.
@@ -126,7 +163,6 @@ fn owner(chain: &Chain, all: &[Chain]) -> Owner {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
 
     fn chain(table: &str, name: &str, policy: Option<&str>) -> Value {
         match policy {
@@ -186,6 +222,22 @@ mod tests {
         let port = json!([{"match": {"op": "==", "left": {"payload": {"protocol": "udp", "field": "dport"}},
             "right": {"set": [4789, 7946]}}}, {"accept": null}]);
         assert_eq!(closed(&[input, rule("filter", "INPUT", port)]), []);
+    }
+
+    #[test]
+    fn a_forward_chain_is_open_once_it_accepts_both_directions_of_our_interfaces() {
+        let accept = |key: &str| {
+            let matches = json!({"match": {"op": "==", "left": {"meta": {"key": key}}, "right": "sh*"}});
+            rule("filter", "user", json!([matches, {"counter": {"packets": 0}}, {"accept": null}]))
+        };
+        let jump = |from| rule("filter", from, json!([{"jump": {"target": "user"}}]));
+        let forward = || chain("filter", "FORWARD", Some("drop"));
+        assert_eq!(closed(&[forward(), jump("FORWARD"), accept("iifname")]).len(), 1);
+        assert_eq!(closed(&[forward(), jump("INPUT"), accept("iifname"), accept("oifname")]).len(), 1);
+        assert_eq!(
+            closed(&[forward(), jump("FORWARD"), jump("user"), accept("iifname"), accept("oifname")]),
+            []
+        );
     }
 
     #[test]

@@ -4,24 +4,70 @@ use super::Session;
 use crate::{args::system::CheckArgs, commands::inspection, error::CliError, host::Host};
 use preflight::Options;
 use proto::model::Problems;
+use proto::wire::{InfoRequest, ListNodesRequest, Role};
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+use tokio::time::timeout;
 
-/// Shows what this machine lacks for being a node; fails if that is more than nothing.
+/// How long to wait for the local daemon. The check also works without it.
+const DAEMON_TIMEOUT: Duration = Duration::from_secs(3);
+
+/// The addresses that the local daemon reports.
+#[derive(Debug, Default)]
+struct Membership {
+    /// This node's advertised port.
+    port: Option<u16>,
+    /// Addresses of this and other nodes.
+    nodes: Vec<IpAddr>,
+}
+
+/// Checks this host against the requirements for a node, and fails if one is not met.
 pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
     match &session.host {
         Host::Usual | Host::Unix(_) => {}
         elsewhere => return Err(CliError::Elsewhere(elsewhere.clone())),
     }
-    let listen_addr =
+    let mut listen_addr =
         daemon::listen_addr(args.listen_addr.as_deref().unwrap_or_default()).map_err(|error| {
             let mut problems = Problems::default();
             problems.add("--listen-addr", error.to_string());
             problems
         })?;
-    let options = Options { data_dir: args.data_dir, listen_addr, nft_program: "nft".into() };
+    let mut membership = Membership::default();
+    // Whatever was learned before an error or the timeout is used.
+    let _ = timeout(DAEMON_TIMEOUT, ask_daemon(session, &mut membership)).await;
+    if let (None, Some(port)) = (&args.listen_addr, membership.port) {
+        listen_addr.set_port(port);
+    }
+    let options =
+        Options { data_dir: args.data_dir, listen_addr, nft_program: "nft".into(), nodes: membership.nodes };
     let checks = preflight::run(&options).await;
     match args.format.as_deref() {
         None => session.printer.data(preflight::table(&checks))?,
         format => inspection::print(session, &checks, format)?,
     }
     preflight::unfit(&checks).map_or(Ok(()), |unfit| Err(unfit.into()))
+}
+
+/// Collects the addresses of this node and the managers and, on a manager, of all nodes.
+async fn ask_daemon(session: &Session, membership: &mut Membership) -> Option<()> {
+    let client = session.client().await.ok()?;
+    let info = client.node().info(InfoRequest {}).await.ok()?.into_inner();
+    membership.port = info.advertise_addr.parse::<SocketAddr>().ok().map(|addr| addr.port());
+    membership.nodes.extend(ip_of(&info.advertise_addr));
+    membership.nodes.extend(info.description.as_ref().and_then(|own| ip_of(&own.data_path_addr)));
+    membership.nodes.extend(info.managers.iter().filter_map(|manager| ip_of(&manager.addr)));
+    if info.role() == Role::Manager {
+        let nodes = client.control().list_nodes(ListNodesRequest {}).await.ok()?.into_inner().nodes;
+        for node in nodes {
+            membership.nodes.extend(node.status.and_then(|status| ip_of(&status.addr)));
+            membership.nodes.extend(node.description.and_then(|other| ip_of(&other.data_path_addr)));
+        }
+    }
+    Some(())
+}
+
+/// Parses `ADDRESS` or `ADDRESS:PORT`.
+fn ip_of(text: &str) -> Option<IpAddr> {
+    text.parse::<SocketAddr>().map(|addr| addr.ip()).or_else(|_| text.parse::<IpAddr>()).ok()
 }
