@@ -9,6 +9,7 @@ use ipnet::IpNet;
 
 use super::nft_table::Table;
 use super::ports::Opening;
+use super::reply_route;
 use super::uplink::UplinkAddresses;
 
 /// The chain to jump to from those that translate addresses.
@@ -52,6 +53,18 @@ impl Set {
         }
     }
 
+    /// Returns the match for packets whose destination is in this set.
+    fn lookup(self) -> String {
+        // In a set of ranges, nft 1.0.6 byte-swaps `meta l4proto` as if it had two bytes, which Linux 7.3 rejects.
+        // `ct protocol` has the same value for every packet that is translated.
+        let key = match self {
+            Self::Everywhere => "meta l4proto",
+            Self::AtIpv4 => "ip daddr . ct protocol",
+            Self::AtIpv6 => "ip6 daddr . ct protocol",
+        };
+        format!("{key} . th dport @{}", self.name())
+    }
+
     fn kind(self) -> Vec<String> {
         match self {
             Self::Everywhere => vec!["type inet_proto . inet_service".into()],
@@ -81,18 +94,22 @@ impl PortDnat<'_> {
             // route_localnet on the link would otherwise let a container speak to the host's 127.0.0.1.
             &[format!("{local} iifname {:?} drop", self.link)],
         );
+        // What the host itself sends to 127.0.0.1 is translated on output. Other hosts must not reach ports that are
+        // published only there, and the kernel would drop their packets too late.
+        let mut prerouting = vec![format!("{local} return")];
+        prerouting.extend(self.sets().into_iter().map(|set| reply_route::mark_rule(&set.lookup())));
+        prerouting.push(format!("jump {CHAIN}"));
         table.chain(
             "nat_prerouting",
             Some("type nat hook prerouting priority dstnat; policy accept;"),
-            // What the host itself sends there is translated as it leaves. From elsewhere nobody may reach what is
-            // published at 127.0.0.1 only, and the kernel drops such packets too late.
-            &[format!("{local} return"), format!("jump {CHAIN}")],
+            &prerouting,
         );
         table.chain(
             "nat_output",
             Some("type nat hook output priority -100; policy accept;"),
             &[format!("jump {CHAIN}")],
         );
+        reply_route::add_chains(table, self.link, self.addresses, self.ipv6);
     }
 
     /// Adds a statement that publishes a port.
@@ -123,22 +140,18 @@ impl PortDnat<'_> {
     }
 
     fn rules(&self) -> Vec<String> {
-        let port = "meta l4proto . th dport";
-        // For a set of ranges nft 1.0.6 has the one byte of `meta l4proto` swapped as if it were two, which Linux 7.3 refuses.
-        // Whatever is translated has a connection, of the same protocol.
-        let in_ranges = "ct protocol . th dport";
-        let (everywhere, at_ipv4, at_ipv6) = (Set::Everywhere.name(), Set::AtIpv4.name(), Set::AtIpv6.name());
+        let [everywhere, at_ipv4, at_ipv6] = [Set::Everywhere, Set::AtIpv4, Set::AtIpv6].map(Set::lookup);
         let to = format!("dnat ip to {}", self.addresses.sandbox_ipv4());
         let mut rules = vec![
-            format!("meta nfproto ipv4 fib daddr type local {port} @{everywhere} {to}"),
-            format!("fib daddr type local ip daddr . {in_ranges} @{at_ipv4} {to}"),
+            format!("meta nfproto ipv4 fib daddr type local {everywhere} {to}"),
+            format!("fib daddr type local {at_ipv4} {to}"),
         ];
         if self.ipv6 {
             // IPv6 knows no route_localnet: a packet from ::1 cannot leave the loopback.
             let local = "ip6 daddr != ::1 fib daddr type local";
             let to = format!("dnat ip6 to {}", self.addresses.sandbox_ipv6());
-            rules.push(format!("{local} {port} @{everywhere} {to}"));
-            rules.push(format!("{local} ip6 daddr . {in_ranges} @{at_ipv6} {to}"));
+            rules.push(format!("{local} {everywhere} {to}"));
+            rules.push(format!("{local} {at_ipv6} {to}"));
         }
         rules
     }

@@ -11,6 +11,7 @@ mod isolation;
 mod lifetime;
 mod macvlan;
 mod moves;
+mod multihomed;
 mod node_access;
 mod overlay;
 mod published;

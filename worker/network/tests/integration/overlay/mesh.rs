@@ -7,6 +7,7 @@ use std::num::NonZeroU16;
 use proto::model::{NetworkTable, PortProtocol, PublishedPort};
 use worker_network::{Interface, Namespace, Network};
 
+use crate::multihomed::{ADDRESSES, assert_replies_return, second_gateway};
 use crate::overlay::balancing::{say_number, use_port_again};
 use crate::overlay::cluster::{Cluster, Member, data_path, put_service, table, task};
 use crate::sockets::{
@@ -70,6 +71,20 @@ async fn every_host_answers_and_the_server_sees_the_clients_own_address() {
             assert_eq!(seen_over_tcp(&client, at(host, ipv6, 8080), &tcp).await, own, "host {host}");
             assert_eq!(seen_over_udp(&client, at(host, ipv6, 5353), &udp).await, own, "host {host}");
         }
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn replies_leave_by_the_interface_that_was_asked_wherever_the_server_runs() {
+    let cluster = Cluster::new().await;
+    let mut table = ingress();
+    cluster.apply(&table).await;
+    let server = server(&cluster, &table, 1, 32).await;
+    publish(&cluster, &mut table, &[&server], &[&server]).await;
+    for host in [0, 1] {
+        let client = cluster.outsider(OUTSIDER + host).await;
+        second_gateway(&cluster.hosts[host].namespace, &client).await;
+        assert_replies_return(&client, &server.namespace, &ADDRESSES[..2]).await;
     }
 }
 
