@@ -25,10 +25,10 @@ pub(crate) async fn make_bare(attachment: &Attachment) -> Result<Namespace, Netw
     Ok(namespace)
 }
 
-/// The settings that keep a container in several networks from passing packets on between them: a new namespace takes after
-/// the host, which forwards.
+/// Returns the sysctls that keep a container from routing between its networks. A new namespace inherits the host's.
 pub(crate) fn no_router() -> Vec<Setting> {
-    let mut settings = vec![Setting::new("ipv4/ip_forward", "0")];
+    let mut settings =
+        vec![Setting::new("ipv4/ip_forward", "0"), Setting::new("ipv4/conf/default/forwarding", "0")];
     if sysctl::kernel_has_ipv6() {
         settings.push(Setting::new("ipv6/conf/all/forwarding", "0"));
     }

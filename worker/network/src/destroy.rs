@@ -18,7 +18,7 @@ use crate::network::Network;
 use crate::nft::Nft;
 use crate::open::names_in;
 use crate::overlay::remove_tunnel;
-use crate::uplink::{check_owner, guard_of_others, guard_of_own};
+use crate::uplink::check_owner;
 
 impl Network {
     /// Removes namespaces, uplink and table of a node, after a crash too; containers that still run lose their network.
@@ -29,6 +29,7 @@ impl Network {
         let host = Namespace::open(config.host())?;
         let links = Links::of(&host).await?;
         let present = links.list().await?;
+        forwarding::adopt_from_older_version(&host, &present).await?;
         for name in [node.uplink(), node.mesh_uplink()] {
             if let Some(link) = present.iter().find(|link| link.name == name) {
                 check_owner(config, &host, link)?;
@@ -36,9 +37,8 @@ impl Network {
             }
         }
         remove_vlans(&links, &config.node_id).await?;
-        forwarding::switch_off(&host, guard_of_own(&present, &node), guard_of_others(&present, &node))
-            .await?;
-        // Forwarding is off by now if it was off before us: there is no moment in which foreign forwards pass.
+        // Before the guard is removed, so that foreign traffic is never forwarded.
+        forwarding::release(&host, &links).await?;
         let nft = Nft::new(&config.nft);
         nft.load(&host, &node.mesh_table(), Gate::removal(&node)).await?;
         nft.load(&host, &node.table(), Ruleset::removal(&node)).await?;

@@ -18,6 +18,7 @@ use tracing::warn;
 
 use crate::error::NetworkError;
 use crate::faults::Faults;
+use crate::forwarding::Ipv6Switch;
 use crate::netlink_watch::ChangeScope;
 use crate::network::Network;
 
@@ -37,10 +38,17 @@ impl Network {
         let (mut audit, mut files) = (ticks(AUDIT), ticks(FILES));
         let (mut faults, mut file_faults, mut inside_faults) = (Faults::new(), Faults::new(), Faults::new());
         let mut hold_faults = Faults::new();
+        let mut ipv6_switch = Ipv6Switch::open(&self.host).await;
         loop {
             let places = tokio::select! {
                 () = &mut stop => return,
-                () = self.alarms.wait() => None,
+                () = self.alarms.wait() => {
+                    if self.alarms.is_raised(ChangeScope::Host) && !faults.has(&ChangeScope::Sandbox) {
+                        // Traffic may be dropped until this is done, so it skips the pause. The repair reports errors.
+                        let _ = self.sync_forwarding().await;
+                    }
+                    None
+                }
                 _ = audit.tick() => {
                     self.renew_watches().await;
                     self.look_inside(&mut inside_faults).await;
@@ -48,6 +56,9 @@ impl Network {
                     None
                 }
                 _ = files.tick() => {
+                    if ipv6_switch.has_changed() {
+                        self.alarms.raise(ChangeScope::Host);
+                    }
                     self.put_namespaces_back(&mut file_faults).await;
                     self.hold_again(&mut hold_faults).await;
                     Some(faults.due(Instant::now()))
@@ -128,7 +139,9 @@ impl Network {
                 return Looked::Stopped;
             }
             let repaired = match place {
-                ChangeScope::Host | ChangeScope::Sandbox => self.repair().await,
+                ChangeScope::Host | ChangeScope::Sandbox => {
+                    self.sync_forwarding().await.and(self.repair().await)
+                }
                 ChangeScope::Network(network) => {
                     self.overlays.repair(network).await.map_err(NetworkError::from)
                 }

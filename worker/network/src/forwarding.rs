@@ -1,68 +1,167 @@
-//! Forwarding in the host's namespace: switched on when it is off, guarded while we were the ones, switched off at the end.
+//! IP forwarding in the host's namespace, as decided by [`worker_core::network::forwarding`].
 
-use tracing::{info, warn};
-use worker_core::network::Guard;
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs::File;
+use std::os::unix::fs::FileExt;
 
-use crate::config::NetworkConfig;
+use tracing::info;
+use worker_core::network::forwarding::{GLOBAL_IPV4, GLOBAL_IPV6, HostForwarding, OWN, Switch, Switches};
+use worker_core::network::{Exempt, Guard, NodeShort, Ruleset};
+
 use crate::error::NetworkError;
-use crate::links::Link;
+use crate::link_error::LinkError;
+use crate::links::{Link, Links};
 use crate::namespace::Namespace;
-use crate::sysctl::{self, Setting, SysctlError};
-use crate::uplink::{guard_of_others, guard_of_own};
+use crate::network::{Network, NodeTables};
+use crate::open::load_table;
+use crate::sysctl::{self, Setting, SysctlError, kernel_has_ipv6};
+use crate::uplink::is_from_older_version;
 
-const IPV4: &str = "ipv4/ip_forward";
-const IPV6: &str = "ipv6/conf/all/forwarding";
+impl Network {
+    /// Adapts the guard to the forwarding sysctls, and enables again what another program disabled.
+    pub(crate) async fn sync_forwarding(&self) -> Result<(), NetworkError> {
+        let disabled = self.apply_forwarding(&mut *self.tables.lock().await).await?;
+        self.note_repairs(&disabled);
+        Ok(())
+    }
 
-/// Decides which families this daemon guards: those that forward for us alone, by its own record or another daemon's,
-/// and those that do not forward yet.
-pub(crate) async fn guard(
-    config: &NetworkConfig,
-    host: &Namespace,
-    links: &[Link],
-    ipv6: bool,
-) -> Result<Guard, NetworkError> {
-    let own = config.node()?;
-    let off = Guard {
-        ipv4: sysctl::read(host, IPV4).await? == "0",
-        ipv6: ipv6 && sysctl::read(host, IPV6).await? == "0",
+    /// Does the work of [`Network::sync_forwarding`] under the caller's lock, and returns what had been disabled.
+    pub(crate) async fn apply_forwarding(
+        &self,
+        tables: &mut NodeTables,
+    ) -> Result<Vec<String>, NetworkError> {
+        let state = read(&self.host).await?;
+        let (guard, exempt) = (state.guard(), exempt(&state, &self.host_links).await?);
+        let rules = Ruleset { guard, exempt, ..tables.rules.clone() };
+        if rules != tables.rules {
+            let forwards: Vec<_> = self.ledger().forwards().into_iter().cloned().collect();
+            let script = rules.host_table(&forwards.iter().collect::<Vec<_>>());
+            tables.host = load_table(&self.nft, &self.host, &rules.node.table(), || script.clone()).await?;
+            tables.rules = rules;
+            if let Some(uplink) = self.host_links.find(&tables.rules.node.uplink()).await? {
+                self.host_links.set_group(&uplink, guard.link_group()).await?;
+            }
+            info!(
+                drop_ipv4 = guard.ipv4,
+                drop_ipv6 = guard.ipv6,
+                "filter for foreign forwarded traffic changed"
+            );
+        }
+        enable(&self.host, &state).await?;
+        Ok(differences(&state))
+    }
+}
+
+/// Reads the host's forwarding sysctls.
+pub(crate) async fn read(host: &Namespace) -> Result<HostForwarding, SysctlError> {
+    let ipv4 = read_family(host, GLOBAL_IPV4, "ipv4/conf", "forwarding").await?;
+    let ipv6 = if kernel_has_ipv6() {
+        Some(read_family(host, GLOBAL_IPV6, "ipv6/conf", "force_forwarding").await?)
+    } else {
+        None
     };
-    Ok(off.union(guard_of_own(links, &own)).union(guard_of_others(links, &own)))
+    Ok(HostForwarding { ipv4, ipv6 })
 }
 
-/// Switches forwarding on; the rules that guard it are loaded by then.
-pub(crate) async fn switch_on(host: &Namespace, ipv6: bool) -> Result<(), NetworkError> {
-    if sysctl::read(host, IPV4).await? == "0" {
-        sysctl::apply(host, vec![Setting::new(IPV4, "1")]).await?;
-        info!("ipv4 forwarding enabled");
+async fn read_family(
+    host: &Namespace,
+    global: &str,
+    directory: &'static str,
+    key: &'static str,
+) -> Result<Switches, SysctlError> {
+    let global = Switch::of(&sysctl::read(host, global).await?);
+    let mut interfaces = BTreeMap::new();
+    if global != Switch::Foreign {
+        let values = sysctl::read_per_interface(host, directory, key).await?;
+        interfaces.extend(values.into_iter().map(|(name, value)| (name, Switch::of(&value))));
     }
-    if ipv6 && sysctl::read(host, IPV6).await? == "0" {
-        // A router ignores advertisements unless told otherwise, and the host would lose its addresses.
+    Ok(Switches { global, interfaces })
+}
+
+/// Looks up the interfaces for which another program enabled forwarding.
+pub(crate) async fn exempt(state: &HostForwarding, links: &Links) -> Result<Exempt, LinkError> {
+    let ipv4: BTreeSet<&str> = state.ipv4.foreign_interfaces().collect();
+    let ipv6: BTreeSet<&str> = state.ipv6.iter().flat_map(Switches::foreign_interfaces).collect();
+    if ipv4.is_empty() && ipv6.is_empty() {
+        return Ok(Exempt::default());
+    }
+    let links = links.list().await?;
+    let indexes = |names: BTreeSet<&str>| -> BTreeSet<u32> {
+        links.iter().filter(|link| names.contains(link.name.as_str())).map(|link| link.index).collect()
+    };
+    Ok(Exempt { ipv4: indexes(ipv4), ipv6: indexes(ipv6) })
+}
+
+/// Enables what is disabled in `state`. The guard for that state must be loaded.
+async fn enable(host: &Namespace, state: &HostForwarding) -> Result<(), SysctlError> {
+    let keys = state.to_enable();
+    if keys.is_empty() {
+        return Ok(());
+    }
+    if keys.iter().any(|key| key == GLOBAL_IPV6) {
+        // By default a router ignores router advertisements, and the host would lose its addresses.
         sysctl::keep_router_advertisements(host).await?;
-        sysctl::apply(host, vec![Setting::new(IPV6, "1")]).await?;
-        info!("ipv6 forwarding enabled");
+    }
+    sysctl::replace(host, "0", keys.into_iter().map(|key| Setting::new(key, OWN)).collect()).await?;
+    info!("ip forwarding enabled for containers");
+    Ok(())
+}
+
+/// Describes the sysctls that are disabled and should not be.
+pub(crate) fn differences(state: &HostForwarding) -> Vec<String> {
+    state.to_enable().iter().map(|key| format!("the host sysctl net/{key} is 0")).collect()
+}
+
+/// Marks the global switches as Shoal's where an older version enabled them. That version wrote 1, and recorded it only in
+/// its uplink's link group. Forwarding is not interrupted.
+pub(crate) async fn adopt_from_older_version(host: &Namespace, links: &[Link]) -> Result<(), SysctlError> {
+    for link in links {
+        let Some(guard) = Guard::of_link_group(link.group) else { continue };
+        if NodeShort::is_uplink(&link.name) && is_from_older_version(host, link).await {
+            let switches = [(GLOBAL_IPV4, guard.ipv4), (GLOBAL_IPV6, guard.ipv6)];
+            let own: Vec<Setting> = switches
+                .into_iter()
+                .filter(|(_, is_own)| *is_own)
+                .map(|(key, _)| Setting::new(key, OWN))
+                .collect();
+            sysctl::replace(host, "1", own).await?;
+        }
     }
     Ok(())
 }
 
-/// Says what is switched off that should not be.
-pub(crate) async fn differences(host: &Namespace, ipv6: bool) -> Result<Vec<String>, SysctlError> {
-    let mut told = Vec::new();
-    for key in [IPV4].into_iter().chain(ipv6.then_some(IPV6)) {
-        // Whatever else it is, it is on.
-        if sysctl::read(host, key).await? == "0" {
-            told.push(format!("the host sysctl net/{key} is 0 instead of 1"));
-        }
+/// Disables what only Shoal had enabled, unless another daemon on this host still has an uplink.
+pub(crate) async fn release(host: &Namespace, links: &Links) -> Result<(), NetworkError> {
+    if links.list().await?.iter().any(|link| Guard::of_link_group(link.group).is_some()) {
+        return Ok(());
     }
-    Ok(told)
-}
-
-/// Switches off again what was on for `released` only and no other daemon needs.
-pub(crate) async fn switch_off(host: &Namespace, released: Guard, others: Guard) -> Result<(), NetworkError> {
-    for (key, ours, needed) in [(IPV4, released.ipv4, others.ipv4), (IPV6, released.ipv6, others.ipv6)] {
-        if ours && !needed {
-            sysctl::apply(host, vec![Setting::new(key, "0")]).await?;
-            warn!(setting = key, "forwarding disabled again");
-        }
+    let keys = read(host).await?.to_disable();
+    if !keys.is_empty() {
+        sysctl::replace(host, OWN, keys.into_iter().map(|key| Setting::new(key, "0")).collect()).await?;
+        info!("ip forwarding for containers disabled");
     }
     Ok(())
+}
+
+/// Polls the global IPv6 switch: the kernel sends no notification when it changes from one nonzero value to another.
+#[derive(Debug)]
+pub(crate) struct Ipv6Switch {
+    /// `None` on a kernel without IPv6.
+    file: Option<File>,
+    last: Option<u8>,
+}
+
+impl Ipv6Switch {
+    pub(crate) async fn open(host: &Namespace) -> Self {
+        let mut switch = Self { file: sysctl::open(host, GLOBAL_IPV6).await, last: None };
+        switch.has_changed();
+        switch
+    }
+
+    /// Returns whether the value changed since the previous call.
+    pub(crate) fn has_changed(&mut self) -> bool {
+        let mut value = [0; 16];
+        let now = self.file.as_ref().and_then(|file| file.read_at(&mut value, 0).ok()).map(|_| value[0]);
+        std::mem::replace(&mut self.last, now) != now
+    }
 }

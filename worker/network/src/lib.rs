@@ -17,7 +17,7 @@
 //!   `overlay::audit` and `kept_table` put it back, `faults` and `repairs` remember what failed and what was done
 //! - the kernel: [`namespace`], `links`, `routes`, `present`, `dump`, `policy`, `marked`, `neighbours`, `sysctl`, `nft`,
 //!   `nft_change`, `nft_dump`, `nft_counters`, `conntrack`, `conntrack_filter`, `tracked`, `challenge`; `traffic` counts what is sent there
-//! - [`preflight`]: what the machine lacks
+//! - [`preflight`]: what the machine lacks; [`survey()`]: its interfaces
 //!
 //! # What is never done
 //!
@@ -67,6 +67,7 @@ mod routes;
 mod sandbox;
 mod sock_diag;
 mod spare;
+mod survey;
 mod sysctl;
 mod tracked;
 mod traffic;
@@ -87,7 +88,9 @@ pub use overlay::{Counted, OverlayError, OverlayFault, Overlays};
 pub use preflight::{Check, Outcome, preflight};
 pub use repairs::{Inspection, Repairs};
 pub use sock_diag::{SocketsError, tcp_sockets};
+pub use survey::{HostInterface, Survey, is_overlay_sandbox, survey};
 pub use sysctl::SysctlError;
 pub use traffic::Traffic;
+pub use worker_core::network::forwarding::Switch;
 pub use worker_core::network::{Access, Attachment, HostPort, InterfaceAddress, NodeAccess, Protocol};
 pub use worker_core::overlay::{Container, Interface, Mac};

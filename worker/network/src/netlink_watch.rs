@@ -77,6 +77,11 @@ impl NetlinkChanges {
         self.wake.notified().await;
     }
 
+    /// Returns whether a change in this place is pending.
+    pub(crate) fn is_raised(&self, place: ChangeScope) -> bool {
+        self.raised.lock().unwrap_or_else(PoisonError::into_inner).contains(&place)
+    }
+
     /// Takes the places where something changed.
     pub(crate) fn take(&self) -> BTreeSet<ChangeScope> {
         std::mem::take(&mut *self.raised.lock().unwrap_or_else(PoisonError::into_inner))

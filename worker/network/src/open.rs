@@ -52,7 +52,9 @@ impl Network {
         ];
         sandbox::prepare(&sandbox, &sandbox_links, &subnets).await?;
 
-        let guard = forwarding::guard(&config, &host, &host_links.list().await?, ipv6).await?;
+        forwarding::adopt_from_older_version(&host, &host_links.list().await?).await?;
+        let switches = forwarding::read(&host).await?;
+        let (guard, exempt) = (switches.guard(), forwarding::exempt(&switches, &host_links).await?);
         let place = UplinkPlace {
             config: &config,
             name: &node.uplink(),
@@ -67,11 +69,10 @@ impl Network {
         let uplink = place.ensure().await?;
 
         let node_access = config.node_access.clone();
-        let rules = Ruleset { node, uplink: uplink.addresses, subnets, node_access, guard };
+        let rules = Ruleset { node, uplink: uplink.addresses, subnets, node_access, guard, exempt };
         let node = rules.node.clone();
         let forwards: Vec<_> = ledger.forwards().into_iter().cloned().collect();
         let tables = load_tables(&nft, rules, uplink.mtu, &forwards, (&sandbox, &host)).await?;
-        forwarding::switch_on(&host, ipv6).await?;
 
         for held in kept.iter().filter(|held| !held.attachment.addresses.is_empty()) {
             let short = TaskShort::of(&held.attachment.task)?;
@@ -112,6 +113,7 @@ impl Network {
             journal: Mutex::default(),
             watches: tokio::sync::Mutex::new(watches),
         };
+        network.apply_forwarding(&mut *network.tables.lock().await).await?;
         Ok(Opened { network, lost })
     }
 }
@@ -180,7 +182,7 @@ pub(crate) async fn load_tables(
     Ok(NodeTables { rules, mtu, sandbox, host })
 }
 
-async fn load_table(
+pub(crate) async fn load_table(
     nft: &Nft,
     namespace: &Namespace,
     table: &str,

@@ -107,7 +107,7 @@ impl Network {
             let namespaces = (&self.sandbox, &self.host);
             *tables = load_tables(&self.nft, rules, uplink.mtu, &forwards, namespaces).await?;
         }
-        forwarding::switch_on(&self.host, ipv6).await?;
+        self.apply_forwarding(tables).await?;
         for attachment in self.attachments().iter().filter(|held| !held.addresses.is_empty()) {
             let short = TaskShort::of(&attachment.task)?;
             if let Err(error) = container::rejoin(attachment, &short, &self.sandbox_links, tables.mtu).await {
@@ -132,7 +132,7 @@ impl Network {
         let end = PairEnd { mtu: tables.mtu, group: rules.guard.link_group() };
         let on_host = Wiring::of_host(&uplink, end, &rules.uplink, ipv6);
         told.extend(on_host.missing_in(&self.host_links.wiring_by(&uplink).await?));
-        told.extend(forwarding::differences(&self.host, ipv6).await?);
+        told.extend(forwarding::differences(&forwarding::read(&self.host).await?));
         told.extend(uplink::setting_differences(&self.host, &uplink, ipv6).await?);
         let (wanted, found) = (self.inside(tables), self.sandbox_links.wiring().await?);
         told.extend(wanted.missing_in(&found));

@@ -1,6 +1,6 @@
 //! Kernel settings below `/proc/sys/net`, which shows each thread the namespace it is in.
 
-use std::fs;
+use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 
@@ -104,9 +104,55 @@ pub(crate) async fn differences(
 }
 
 /// Reads one setting in a namespace, without the line's end.
-pub(crate) async fn read(namespace: &Namespace, key: &'static str) -> Result<String, SysctlError> {
+pub(crate) async fn read(namespace: &Namespace, key: &str) -> Result<String, SysctlError> {
+    let (name, path) = (namespace.path().to_owned(), Path::new(ROOT).join(key));
+    namespace.run(move || get(&path, &name)).await?
+}
+
+/// Reads one setting of each interface in a `conf` directory, and of `default`. Skips interfaces that do not have it.
+pub(crate) async fn read_per_interface(
+    namespace: &Namespace,
+    directory: &'static str,
+    key: &'static str,
+) -> Result<Vec<(String, String)>, SysctlError> {
     let name = namespace.path().to_owned();
-    namespace.run(move || get(&Path::new(ROOT).join(key), &name)).await?
+    let list = move || {
+        let path = Path::new(ROOT).join(directory);
+        let entries =
+            fs::read_dir(&path).map_err(|source| SysctlError::Read { path, namespace: name, source })?;
+        let value = |entry: fs::DirEntry| {
+            let interface = entry.file_name().into_string().ok().filter(|interface| interface != "all")?;
+            Some((interface, fs::read_to_string(entry.path().join(key)).ok()?))
+        };
+        Ok(entries.flatten().filter_map(value).collect())
+    };
+    namespace.run(list).await?
+}
+
+/// Applies the settings that currently have the value `old`. Skips those whose interface has been removed.
+pub(crate) async fn replace(
+    namespace: &Namespace,
+    old: &'static str,
+    settings: Vec<Setting>,
+) -> Result<(), SysctlError> {
+    let name = namespace.path().to_owned();
+    let change = move || {
+        for Setting { key, value } in settings {
+            let path = Path::new(ROOT).join(key);
+            let changed = get(&path, &name)
+                .and_then(|found| if found == old { write(&path, value, &name) } else { Ok(()) });
+            if changed.is_err() && path.exists() {
+                return changed;
+            }
+        }
+        Ok(())
+    };
+    namespace.run(change).await?
+}
+
+/// Opens a setting for reading, if it exists. The file refers to this namespace on any thread.
+pub(crate) async fn open(namespace: &Namespace, key: &'static str) -> Option<File> {
+    namespace.run(move || File::open(Path::new(ROOT).join(key))).await.ok()?.ok()
 }
 
 /// Tells whether the kernel has a setting in a namespace.

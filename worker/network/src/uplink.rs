@@ -3,9 +3,10 @@
 use std::net::IpAddr;
 
 use tracing::info;
+use worker_core::network::forwarding::OWN;
 use worker_core::network::names::SANDBOX_UPLINK;
 use worker_core::network::uplink::{PREFIX_IPV4, PREFIX_IPV6};
-use worker_core::network::{Guard, NodeShort, Occupied, UplinkAddresses};
+use worker_core::network::{Guard, Occupied, UplinkAddresses};
 
 use crate::config::NetworkConfig;
 use crate::error::NetworkError;
@@ -177,10 +178,24 @@ pub(crate) async fn setting_differences(
     sysctl::differences(host, host_settings(link, ipv6)).await
 }
 
-/// Settings of the host's end: 127.0.0.1 reaches published ports through it, nothing is learned from it.
+/// Returns whether an older version was the last to set up this uplink: it writes 1 where this one writes [`OWN`].
+pub(crate) async fn is_from_older_version(host: &Namespace, link: &Link) -> bool {
+    let key = format!("ipv4/conf/{}/route_localnet", link.name);
+    sysctl::read(host, &key).await.is_ok_and(|value| value == "1")
+}
+
+/// Returns the sysctls of the host's end.
 fn host_settings(link: &str, ipv6: bool) -> Vec<Setting> {
     let ipv6_conf = |key: &str, value| Setting::new(format!("ipv6/conf/{link}/{key}"), value);
-    let mut settings = vec![Setting::new(format!("ipv4/conf/{link}/route_localnet"), "1")];
+    let ipv4_conf = |key: &str, value| Setting::new(format!("ipv4/conf/{link}/{key}"), value);
+    let mut settings = vec![
+        // Lets 127.0.0.1 reach published ports.
+        ipv4_conf("route_localnet", OWN),
+        // Replies from published ports have one of the host's addresses as their source when they are routed. The kernel
+        // uses the higher `rp_filter` of this one and `all`, so loose mode (2) overrides strict mode (1).
+        ipv4_conf("accept_local", "1"),
+        ipv4_conf("rp_filter", "2"),
+    ];
     if ipv6 {
         settings.push(ipv6_conf("disable_ipv6", "0"));
         settings.push(ipv6_conf("accept_ra", "0"));
@@ -226,21 +241,4 @@ async fn host_mtu(links: &Links) -> Result<u32, NetworkError> {
     let present = links.list().await?;
     let mtus = present.iter().filter(|link| ways_out.contains(&link.index)).map(|link| link.mtu);
     Ok(mtus.min().unwrap_or(MTU_UNKNOWN))
-}
-
-/// Returns what the uplinks of other daemons in this namespace guard.
-pub(crate) fn guard_of_others(links: &[Link], own: &NodeShort) -> Guard {
-    let own = [own.uplink(), own.mesh_uplink()];
-    links
-        .iter()
-        .filter(|link| !own.contains(&link.name))
-        .filter_map(|link| Guard::of_link_group(link.group))
-        .fold(Guard::default(), Guard::union)
-}
-
-/// Returns what an uplink guards by its own record.
-pub(crate) fn guard_of_own(links: &[Link], own: &NodeShort) -> Guard {
-    let name = own.uplink();
-    let link = links.iter().find(|link| link.name == name);
-    link.and_then(|link| Guard::of_link_group(link.group)).unwrap_or_default()
 }

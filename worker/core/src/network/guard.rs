@@ -1,16 +1,16 @@
-//! Whether the host's foreign forwards are dropped, and how the kernel remembers it.
+//! The address families in which the host drops forwarded traffic that is not Shoal's.
 
 use super::names::LINK_GROUP;
 
-/// For which address families this node's daemons switched forwarding on, so that foreign forwards are dropped.
+/// The address families for which only Shoal enabled forwarding, so that foreign traffic is dropped.
 ///
-/// The uplink's link group records it ([`LINK_GROUP`] plus two bits): a restarted daemon, and other daemons on the same
-/// host, read it from the kernel.
+/// The uplink's link group mirrors it ([`LINK_GROUP`] plus two bits). Older versions have no other record: the group carries
+/// the guard through an upgrade and a rollback.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Guard {
-    /// IPv4 forwarding was off before.
+    /// Foreign IPv4 traffic is dropped.
     pub ipv4: bool,
-    /// IPv6 forwarding was off before.
+    /// Foreign IPv6 traffic is dropped.
     pub ipv6: bool,
 }
 
@@ -24,11 +24,6 @@ impl Guard {
     pub fn of_link_group(group: u32) -> Option<Self> {
         let bits = group.checked_sub(LINK_GROUP).filter(|bits| *bits < 4)?;
         Some(Self { ipv4: bits & 1 != 0, ipv6: bits & 2 != 0 })
-    }
-
-    /// Returns what both guard together.
-    pub fn union(self, other: Self) -> Self {
-        Self { ipv4: self.ipv4 || other.ipv4, ipv6: self.ipv6 || other.ipv6 }
     }
 }
 

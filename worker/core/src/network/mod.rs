@@ -12,8 +12,9 @@
 //! | [`lease`] | which host number a task gets |
 //! | [`ports`] | which published ports are added and removed |
 //! | [`ledger`], [`refusal`] | what each task holds, and why it cannot have more |
-//! | [`guard`] | whether foreign forwards are dropped |
+//! | [`forwarding`], [`guard`] | which forwarding sysctls are set, and whether foreign traffic is dropped |
 //! | [`port_dnat`] | how the host hands published ports to a sandbox |
+//! | `reply_route` | how replies from published ports are routed |
 //! | [`flow`] | which connections are to be forgotten as ports change |
 //! | [`wiring`] | which links, addresses and routes are missing |
 //! | `isolation` | which rules keep containers from what is not theirs |
@@ -25,6 +26,7 @@ pub mod attachment;
 pub mod choice;
 pub mod conntrack_query;
 pub mod flow;
+pub mod forwarding;
 pub mod guard;
 mod isolation;
 pub mod lease;
@@ -35,6 +37,7 @@ pub mod node_access;
 pub(crate) mod port_dnat;
 pub mod ports;
 pub mod refusal;
+mod reply_route;
 pub mod ruleset;
 pub mod subnet;
 pub mod uplink;
@@ -45,6 +48,7 @@ pub use attachment::{Access, Attachment, InterfaceAddress};
 pub use choice::OwnSubnets;
 pub use conntrack_query::ConntrackQuery;
 pub use flow::Flow;
+pub use forwarding::Exempt;
 pub use guard::Guard;
 pub use ledger::Ledger;
 pub use names::{NameError, NodeShort, TaskShort};

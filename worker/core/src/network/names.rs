@@ -67,6 +67,11 @@ impl NodeShort {
         format!("sh{}u", self.0)
     }
 
+    /// Returns whether a link is named like the uplink of some node.
+    pub fn is_uplink(link: &str) -> bool {
+        link.starts_with("sh") && link.ends_with('u')
+    }
+
     /// Returns the name of the host's end of the link to the ingress network's sandbox, at most 11 characters.
     pub fn mesh_uplink(&self) -> String {
         format!("sh{}m", self.0)

@@ -6,6 +6,7 @@
 use std::fmt::Write as _;
 
 use super::addressing::Subnets;
+use super::forwarding::Exempt;
 use super::guard::Guard;
 use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK, VXLAN_PORT};
 use super::nft_table::Table;
@@ -29,6 +30,8 @@ pub struct Ruleset {
     pub node_access: NodeAccess,
     /// Which foreign forwards the host drops.
     pub guard: Guard,
+    /// The interfaces that the guard does not apply to.
+    pub exempt: Exempt,
 }
 
 impl Ruleset {
@@ -177,14 +180,19 @@ impl Ruleset {
 
     fn guard_rules(&self) -> Vec<String> {
         let groups = format!("{LINK_GROUP}-{}", Guard { ipv4: true, ipv6: true }.link_group());
-        let families = [(self.guard.ipv4, "ipv4"), (self.guard.ipv6, "ipv6")];
-        families
-            .into_iter()
-            .filter(|(guarded, _)| *guarded)
-            .map(|(_, family)| {
-                format!("meta nfproto {family} meta iifgroup != {groups} meta oifgroup != {groups} drop")
-            })
-            .collect()
+        let families =
+            [(self.guard.ipv4, "ipv4", &self.exempt.ipv4), (self.guard.ipv6, "ipv6", &self.exempt.ipv6)];
+        let mut rules = Vec::new();
+        for (_, family, exempt) in families.into_iter().filter(|(guarded, ..)| *guarded) {
+            if !exempt.is_empty() {
+                let indexes: Vec<String> = exempt.iter().map(u32::to_string).collect();
+                rules.push(format!("meta nfproto {family} meta iif {{ {} }} accept", indexes.join(", ")));
+            }
+            rules.push(format!(
+                "meta nfproto {family} meta iifgroup != {groups} meta oifgroup != {groups} drop"
+            ));
+        }
+        rules
     }
 
     fn put_in(&self, script: &mut String, set: &str, element: &str) {

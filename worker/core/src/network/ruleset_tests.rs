@@ -12,7 +12,7 @@ fn ruleset(ipv6: bool, guard: Guard) -> Ruleset {
     let node = NodeShort::of("ab12cd34ef56gh78ij90kl12m").unwrap();
     let uplink = UplinkAddresses::candidates(&node).next().unwrap();
     let subnets = Subnets { ipv4: Ipv4Subnet::default(), ipv6: ipv6.then(Ipv6Subnet::default) };
-    Ruleset { node, uplink, subnets, node_access: NodeAccess::default(), guard }
+    Ruleset { node, uplink, subnets, node_access: NodeAccess::default(), guard, exempt: Exempt::default() }
 }
 
 fn port(protocol: Protocol, published: u16, target: u16) -> HostPort {
@@ -51,7 +51,8 @@ fn the_hosts_table_hands_published_ports_to_the_sandbox() {
 
 #[test]
 fn the_hosts_table_drops_foreign_forwards_when_we_switched_forwarding_on() {
-    let rules = ruleset(true, Guard { ipv4: true, ipv6: true });
+    let mut rules = ruleset(true, Guard { ipv4: true, ipv6: true });
+    rules.exempt.ipv4 = [2, 7].into();
     assert_golden!("host_guarded.nft", &rules.host_table(&[]));
 }
 

@@ -17,7 +17,7 @@ pub(crate) struct HostSide {
     pub(crate) alarms: NetlinkChanges,
     /// The namespaces of the node's containers.
     pub(crate) containers: HeldNamespaces,
-    /// Which foreign forwards the host drops.
+    /// The guard when the network was opened; it selects the link group of the ingress uplink.
     pub(crate) guard: Guard,
     /// Where the node's own containers have their addresses from.
     pub(crate) subnets: Subnets,

@@ -1,11 +1,12 @@
 //! The host as a router: for containers always, for others only if it was one before.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 
-use worker_network::{Namespace, Network};
+use worker_network::{Namespace, Network, Protocol};
 
+use crate::repair::{kept, until_same};
 use crate::sockets::{is_silent, listen, seen_over_tcp};
-use crate::world::{MTU, PEER_IPV4, PEER_IPV6, World, ip, read_sysctl, sysctl};
+use crate::world::{MTU, PEER_IPV4, PEER_IPV6, World, inside, ip, port, read_sysctl, run, sysctl};
 
 /// A second neighbour of the host, whose way to the first leads through the host.
 async fn stranger(world: &World) -> Namespace {
@@ -59,10 +60,10 @@ async fn forwarding_and_its_guard_last_as_long_as_any_daemon_needs_them() {
     let _tcp = listen(&world.peer, 7000).await;
     let (_first, _second) = (world.open("node1").await, world.open("node2").await);
     Network::destroy(&world.config("node1")).await.unwrap();
-    assert_eq!(read_sysctl(&world.host, "ipv4/ip_forward").await, "1");
+    assert_eq!(read_sysctl(&world.host, "ipv4/conf/wan0/forwarding").await, "3");
     assert!(is_silent(&stranger, SocketAddr::new(PEER_IPV4, 7000)).await);
     Network::destroy(&world.config("node2")).await.unwrap();
-    assert_eq!(read_sysctl(&world.host, "ipv4/ip_forward").await, "0");
+    assert_eq!(read_sysctl(&world.host, "ipv4/conf/wan0/forwarding").await, "0");
 }
 
 #[tokio::test(flavor = "multi_thread")]
@@ -70,6 +71,113 @@ async fn a_host_that_takes_router_advertisements_goes_on_taking_them() {
     let world = World::new().await;
     sysctl(&world.host, "ipv6/conf/wan0/accept_ra", "1").await;
     let _network = world.open("node1").await;
-    assert_eq!(read_sysctl(&world.host, "ipv6/conf/all/forwarding").await, "1");
+    assert_eq!(read_sysctl(&world.host, "ipv6/conf/all/forwarding").await, "3");
     assert_eq!(read_sysctl(&world.host, "ipv6/conf/wan0/accept_ra").await, "2");
+}
+
+const GLOBAL: [&str; 2] = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"];
+const PEERS: [IpAddr; 2] = [PEER_IPV4, PEER_IPV6];
+
+async fn assert_no_router(stranger: &Namespace) {
+    for peer in PEERS {
+        assert!(is_silent(stranger, SocketAddr::new(peer, 7000)).await, "{peer}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn foreign_traffic_passes_while_another_program_has_forwarding_enabled() {
+    let world = World::new().await;
+    let network = world.open("node1").await;
+    // Its interface appears after the daemon has started.
+    let stranger = stranger(&world).await;
+    let web = inside(&network.attach("web").await.unwrap());
+    network.publish("web", &[port(Protocol::Tcp, 8080, 80)]).await.unwrap();
+    let (service, outside) = (listen(&web, 80).await, listen(&world.peer, 7000).await);
+    let published: [SocketAddr; 2] =
+        ["198.51.100.1:8080", "[2001:db8:2::1]:8080"].map(|to| to.parse().unwrap());
+    seen_over_tcp(&stranger, published[0], &service).await;
+    assert_eq!(read_sysctl(&world.host, GLOBAL[0]).await, "0");
+    kept(&network, async {
+        assert_no_router(&stranger).await;
+        for (key, peer) in GLOBAL.into_iter().zip(PEERS) {
+            sysctl(&world.host, key, "1").await;
+            seen_over_tcp(&stranger, SocketAddr::new(peer, 7000), &outside).await;
+        }
+        assert_eq!(network.inspect().await.unwrap().repairs.count, 0);
+        for key in GLOBAL {
+            sysctl(&world.host, key, "0").await;
+        }
+        for to in published {
+            seen_over_tcp(&stranger, to, &service).await;
+        }
+        assert_no_router(&stranger).await;
+    })
+    .await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn forwarding_that_is_enabled_while_the_daemon_is_stopped_is_respected() {
+    let world = World::new().await;
+    let stranger = stranger(&world).await;
+    let outside = listen(&world.peer, 7000).await;
+    drop(world.open("node1").await);
+    for key in GLOBAL {
+        sysctl(&world.host, key, "1").await;
+    }
+    drop(world.open("node1").await);
+    for peer in PEERS {
+        seen_over_tcp(&stranger, SocketAddr::new(peer, 7000), &outside).await;
+    }
+    Network::destroy(&world.config("node1")).await.unwrap();
+    for key in GLOBAL {
+        assert_eq!(read_sysctl(&world.host, key).await, "1", "{key}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn interfaces_that_another_program_enabled_forward_and_stay_enabled() {
+    let world = World::new().await;
+    let stranger = stranger(&world).await;
+    let outside = listen(&world.peer, 7000).await;
+    let keys = ["ipv4/conf/wan0/forwarding", "ipv4/conf/lan0/forwarding"];
+    sysctl(&world.host, keys[0], "1").await;
+    let network = world.open("node1").await;
+    kept(&network, async {
+        assert_no_router(&stranger).await;
+        sysctl(&world.host, keys[1], "1").await;
+        seen_over_tcp(&stranger, SocketAddr::new(PEER_IPV4, 7000), &outside).await;
+    })
+    .await;
+    Network::destroy(&world.config("node1")).await.unwrap();
+    for key in keys {
+        assert_eq!(read_sysctl(&world.host, key).await, "1", "{key}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn global_switches_that_an_older_version_enabled_stay_guarded() {
+    let world = World::new().await;
+    let stranger = stranger(&world).await;
+    let outside = listen(&world.peer, 7000).await;
+    drop(world.open("node1").await);
+    // The older version sets the same link group, and these.
+    for key in GLOBAL.into_iter().chain(["ipv4/conf/shnode1u/route_localnet"]) {
+        sysctl(&world.host, key, "1").await;
+    }
+    drop(world.open("node1").await);
+    let network = world.open("node1").await;
+    assert_no_router(&stranger).await;
+    kept(&network, async {
+        sysctl(&world.host, GLOBAL[0], "1").await;
+        seen_over_tcp(&stranger, SocketAddr::new(PEER_IPV4, 7000), &outside).await;
+        // After a rollback, the link group is the only record: IPv6 is still guarded.
+        let group = async || {
+            let link = run(&world.host, "ip -o link show shnode1u").await;
+            link.split_whitespace().skip_while(|word| *word != "group").nth(1).unwrap().to_owned()
+        };
+        until_same("enabling IPv4", "1936224002", group).await;
+    })
+    .await;
+    Network::destroy(&world.config("node1")).await.unwrap();
+    assert_eq!(read_sysctl(&world.host, GLOBAL[1]).await, "0");
 }

@@ -200,10 +200,11 @@ async fn packets_of_tunnels_do_not_come_from_containers() {
 async fn a_container_is_no_router_even_if_new_namespaces_are() {
     let world = World::new().await;
     let network = world.open("node1").await;
-    let keys = ["ipv4/ip_forward", "ipv6/conf/all/forwarding"];
+    let keys = ["ipv4/ip_forward", "ipv4/conf/default/forwarding", "ipv6/conf/all/forwarding"];
     for task in ["web", "job"] {
         let made = Namespace::create(&world.config("node1").run_dir.join("netns").join(task)).await.unwrap();
-        for key in keys {
+        // "job" inherits from a host that forwards per interface.
+        for key in keys.into_iter().skip(usize::from(task == "job")) {
             sysctl(&made, key, "1").await;
         }
         match task {

@@ -96,7 +96,9 @@ async fn destroying_after_a_crash_leaves_nothing_in_the_host() {
         assert_eq!(ip(&world.host, "route show table all").await, routes_before);
         assert!(!web.netns.exists());
         assert!(!world.config("node1").run_dir.join("netns").exists());
-        assert_eq!(read_sysctl(&world.host, "ipv4/ip_forward").await, "0");
+        for key in ["ipv4/ip_forward", "ipv4/conf/default/forwarding", "ipv4/conf/wan0/forwarding"] {
+            assert_eq!(read_sysctl(&world.host, key).await, "0", "{key}");
+        }
         assert_eq!(read_sysctl(&world.host, "ipv6/conf/all/forwarding").await, "0");
         assert_refused(&world.peer, SocketAddr::new(HOST_IPV6, 8080)).await;
     }

@@ -122,7 +122,7 @@ async fn what_is_taken_from_the_nodes_own_network_is_back_soon() {
             "ip link set shnode1u mtu 600",
             "ip link set shnode1u arp off",
             "ip link set shnode1u master theirs0",
-            "sysctl -qw net.ipv4.ip_forward=0",
+            "sysctl -qw net.ipv4.conf.shnode1u.forwarding=0",
             "sysctl -qw net.ipv6.conf.all.forwarding=0",
             "nft add table inet shoal-node1 { flags dormant; }",
             "ip link delete shnode1u",
@@ -266,7 +266,7 @@ async fn a_look_tells_of_settings_that_nobody_is_told_of() {
         (
             network.host(),
             "sysctl -qw net.ipv4.conf.shnode1u.route_localnet=0",
-            "the sysctl net/ipv4/conf/shnode1u/route_localnet is 0 instead of 1",
+            "the sysctl net/ipv4/conf/shnode1u/route_localnet is 0 instead of 3",
         ),
         (
             network.sandbox(),
