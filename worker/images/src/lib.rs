@@ -6,7 +6,8 @@
 //! root/  index.json       names -> manifests -> image ids, layers and sizes; replaced atomically
 //!        lock             flock, exclusive: held while the index, leases or holds change and while collecting
 //!        blobs/sha256/    manifests, configs and layer archives as received, each named by its digest
-//!        layers/          one unpacked folder for each diff id, ready to be an overlayfs lower directory
+//!        layers/          one unpacked folder for each diff id, ready to be an overlayfs lower directory, and
+//!                         a fixup layer for each image whose layers depend on each other
 //!        turns/           flock files: who unpacks a layer that several want at once
 //!        holds/           one file for each container: the layers it needs, until it is released
 //!        tmp/             one flocked scratch folder for each running load, pull or collection

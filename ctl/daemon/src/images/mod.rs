@@ -176,13 +176,12 @@ pub async fn inspect(
 ) -> Result<InspectImageResponse, Status> {
     let found = store.inspect(&request.image).await.map_err(|error| of_store(&error))?;
     let details = found.ok_or_else(|| Status::not_found(format!("no such image: {}", request.image)))?;
-    let layers = details.image.layers.iter().rev().filter_map(|layer| layer.file_name());
     Ok(InspectImageResponse {
         summary: Some(summary(&details.summary)),
         os: details.image.platform.os.clone(),
         arch: details.image.platform.architecture.clone(),
         config_json: details.raw_config.clone(),
-        layer_digests: layers.map(|name| format!("sha256:{}", name.to_string_lossy())).collect(),
+        layer_digests: details.diff_ids.iter().map(ToString::to_string).collect(),
         layer_sizes: details.layer_sizes,
     })
 }

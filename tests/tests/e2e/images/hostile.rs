@@ -40,9 +40,6 @@ fn a_layer_that_reaches_out_of_its_folder_is_refused() -> Result<()> {
         (vec![file("../x")], "../x", "escapes its directory"),
         (vec![file("a/../../x")], "a/../../x", "escapes its directory"),
         (vec![file("/../../../tmp/x")], "/../../../tmp/x", "escapes its directory"),
-        (vec![out(), file("out/victim")], "out/victim", "link out of the layer"),
-        (vec![out(), file("out/.wh.victim")], "out/.wh.victim", "link out of the layer"),
-        (vec![out(), link("out/victim")], "mine", "link out of the layer"),
         (vec![link("../../../../../victim")], "mine", "escapes its directory"),
         (vec![file(".wh...")], ".wh...", "escapes its directory"),
     ] {
@@ -53,6 +50,12 @@ fn a_layer_that_reaches_out_of_its_folder_is_refused() -> Result<()> {
             "{entry}"
         );
     }
+    // A symlink is resolved with the layer as the root directory.
+    images::archive(&path, "hostile:1", &with(Builder::new(Vec::new()), [out(), link("out/victim")])?, json!({}))?;
+    says(&load_refused(&cluster, &path)?, &["`mine`", "`out/victim` is not a file in this or a lower layer"])?;
+    images::archive(&path, "hostile:1", &with(Builder::new(Vec::new()), [out(), file("out/victim")])?, json!({}))?;
+    load(&cluster, &path)?;
+    ensure!(fs::read_to_string(&victim)? == "untouched" && fs::metadata(&victim)?.nlink() == 1);
     cluster.finish()
 }
 
@@ -88,15 +91,17 @@ fn an_image_that_is_made_to_fill_the_disk_or_the_memory_is_refused() -> Result<(
         let mut packing = GzEncoder::new(Vec::new(), Compression::best());
         packing.write_all(bytes).and_then(|()| packing.finish())
     };
-    let mut zeros = header(EntryType::Regular, "zeros", "");
-    zeros.set_size(2 << 30);
-    zeros.set_cksum();
+    let mut ones = header(EntryType::Regular, "ones", "");
+    ones.set_size(2 << 30);
+    ones.set_cksum();
     // Members of gzip follow each other as if they were one.
-    let bomb = [packed(zeros.as_bytes())?, packed(&vec![0; 1 << 20])?.repeat(2 << 10)].concat();
-    says(&refused(&bomb, json!({}))?, &["ratio limit of 100", "`zeros`", "malicious"])?;
+    let bomb = [packed(ones.as_bytes())?, packed(&vec![1; 1 << 20])?.repeat(2 << 10)].concat();
+    says(&refused(&bomb, json!({}))?, &["ratio limit of 100", "`ones`", "malicious"])?;
 
-    let sparse = with(Builder::new(Vec::new()), [header(EntryType::GNUSparse, "giant", "")])?;
-    says(&refused(&sparse, json!({}))?, &["`giant` is a sparse file"])?;
+    let mut giant = header(EntryType::GNUSparse, "giant", "");
+    giant.as_gnu_mut().expect("the header has the GNU format").set_real_size(1 << 40);
+    let sparse = with(Builder::new(Vec::new()), [giant])?;
+    says(&refused(&sparse, json!({}))?, &["limit of 68719476736 bytes at entry `giant`"])?;
     let long = json!({ "Env": [format!("A={}", "a".repeat(5 << 20))] });
     says(&refused(&images::layer_of_file("hello", b"hello")?, long)?, &["at most 4194304 are accepted"])?;
     cluster.finish()

@@ -13,8 +13,11 @@ use super::fs::{
 };
 use super::scratch::Scratch;
 use crate::rules::digest::{DiffId, Digest, DigestingReader};
+use crate::rules::index::Layer;
+use crate::rules::recipe::{fixup_id, stack};
 use crate::unpack::{
     self, UnpackError, decompress,
+    fixup::{self, FixupError},
     limits::{Allowance, Limits},
 };
 
@@ -113,11 +116,7 @@ impl Layers {
         limits: &Limits,
         allowance: Allowance,
     ) -> Result<(), LayerError> {
-        let made = scratch.fresh_path();
-        fs::create_dir(&made).map_err(FsError::at("create directory", &made))?;
-        // Not what the daemon's umask leaves: this is the root folder that containers see.
-        let open_to_all = Permissions::from_mode(0o755);
-        fs::set_permissions(&made, open_to_all).map_err(FsError::at("set the mode of", &made))?;
+        let made = create_root(scratch)?;
         match unpack_into(&made, blobs, layer, diff_id, limits, allowance) {
             Ok(()) => {}
             Err(error @ LayerError::Fs(_)) => return Err(error),
@@ -130,6 +129,32 @@ impl Layers {
         self.publish(&made, diff_id)?;
         debug!(%layer, %diff_id, "layer unpacked");
         Ok(())
+    }
+
+    /// Builds the [fixup layer](fixup) for the unpacked layers of an image, the lowest first, if they need one.
+    pub(crate) fn ensure_fixup(&self, scratch: &Scratch, layers: &[Layer]) -> Result<(), LayerError> {
+        let id = fixup_id(layers.iter().map(|layer| layer.diff_id));
+        if self.has(id) {
+            return Ok(());
+        }
+        let paths: Vec<PathBuf> = layers.iter().map(|layer| self.path(layer.diff_id)).collect();
+        let (made, staging) = (create_root(scratch)?, create_root(scratch)?);
+        let is_needed = fixup::build(&paths, &made, &staging).map_err(|error| match error {
+            FixupError::Fs(error) | FixupError::Layer(_, UnpackError::Fs(error)) => LayerError::Fs(error),
+            FixupError::Layer(index, source) => LayerError::Unpack { layer: layers[index].blob, source },
+        })?;
+        // The staged names would add to the link counts that containers see.
+        worker_files::remove_tree(&staging).map_err(FsError::at("remove", &staging))?;
+        if is_needed {
+            self.publish(&made, id)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the layers to mount for an image, the topmost first, including its fixup layer if it has one.
+    pub(crate) fn to_mount(&self, layers: &[Layer]) -> Vec<DiffId> {
+        let diff_ids = || layers.iter().map(|layer| layer.diff_id);
+        stack(diff_ids().chain(Some(fixup_id(diff_ids())).filter(|id| self.has(*id))))
     }
 
     /// Syncs everything in one go, which is far cheaper than file by file, and gives the layer its name.
@@ -161,6 +186,14 @@ impl Layers {
         fs::rename(&path, to).map_err(FsError::at("move", &path))?;
         remove_if_there(&self.turn(diff_id))
     }
+}
+
+/// Creates the root directory of a new layer, with mode 0755 whatever the daemon's umask.
+fn create_root(scratch: &Scratch) -> Result<PathBuf, FsError> {
+    let root = scratch.fresh_path();
+    fs::create_dir(&root).map_err(FsError::at("create directory", &root))?;
+    fs::set_permissions(&root, Permissions::from_mode(0o755)).map_err(FsError::at("set the mode of", &root))?;
+    Ok(root)
 }
 
 fn unpack_into(

@@ -202,6 +202,7 @@ impl Core {
             }
             layers.push(self.unpack(scratch, part, &surplus)?);
         }
+        self.layers.ensure_fixup(scratch, &layers)?;
         Ok(layers)
     }
 }

@@ -17,6 +17,7 @@ use crate::rules::document;
 use crate::unpack::Kind;
 use crate::unpack::decompress;
 use crate::unpack::limits::Limits;
+use crate::unpack::sparse::{FileMap, Segment};
 use crate::unpack::tar_stream::{Member, TarStream};
 
 /// How many links in a row are followed within an archive.
@@ -49,7 +50,7 @@ impl Source {
         while let Some(member) = stream.next()? {
             let path = normal("", &String::from_utf8_lossy(&member.path));
             match member.kind {
-                Kind::File => files.insert(path, Spooled::File(receive(scratch, &mut stream)?)),
+                Kind::File => files.insert(path, Spooled::File(receive(scratch, &member.map, &mut stream)?)),
                 Kind::Symlink | Kind::HardLink => {
                     let target = link_target(&member, &path);
                     files.insert(path, Spooled::Link(target))
@@ -85,16 +86,26 @@ impl Source {
     }
 }
 
-fn receive<R: Read>(scratch: &Scratch, stream: &mut TarStream<R>) -> Result<Arc<Received>, LoadError> {
+fn receive<R: Read>(scratch: &Scratch, map: &FileMap, stream: &mut TarStream<R>) -> Result<Arc<Received>, LoadError> {
     let mut receiver = Receiver::new(scratch)?;
     let mut buffer = vec![0; 1 << 16];
-    loop {
-        let count = stream.read_content(&mut buffer)?;
-        if count == 0 {
-            return Ok(Arc::new(receiver.finish()));
+    // The empty segment at the end fills a trailing hole.
+    for segment in map.segments.iter().chain([&Segment { offset: map.size, length: 0 }]) {
+        let end = segment.offset + segment.length;
+        while receiver.size() < end {
+            let is_hole = receiver.size() < segment.offset;
+            let left = if is_hole { segment.offset } else { end } - receiver.size();
+            let length = left.min(buffer.len() as u64) as usize;
+            let chunk = &mut buffer[..length];
+            if is_hole {
+                chunk.fill(0);
+            } else {
+                stream.read_content(chunk)?;
+            }
+            receiver.write(chunk)?;
         }
-        receiver.write(&buffer[..count])?;
     }
+    Ok(Arc::new(receiver.finish()))
 }
 
 fn copy(scratch: &Scratch, mut file: File, path: &std::path::Path) -> Result<Arc<Received>, LoadError> {

@@ -95,7 +95,9 @@ impl Pull {
                 .try_collect()
                 .await?;
         layers.sort_unstable_by_key(|(nth, _)| *nth);
-        let layers = layers.into_iter().map(|(_, layer)| layer).collect();
+        let layers: Vec<Layer> = layers.into_iter().map(|(_, layer)| layer).collect();
+        let (core, scratch, unpacked) = (self.core.clone(), self.scratch.share(), layers.clone());
+        blocking(move || core.layers.ensure_fixup(&scratch, &unpacked).map_err(PullError::from)).await?;
         self.finish(bytes, asked_digest, recipe, layers).await
     }
 

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 
 use super::digest::{DiffId, Digest, ImageId};
+use super::recipe::fixup_id;
 use super::reference::Reference;
 
 /// The format of the index; a program refuses one from a later version.
@@ -106,6 +107,11 @@ impl Index {
             needs.layers.extend(record.layers.iter().map(|layer| layer.diff_id));
         }
         needs
+    }
+
+    /// Returns the IDs of the fixup layers that images may have.
+    pub(crate) fn fixups(&self) -> impl Iterator<Item = DiffId> {
+        self.manifests.values().map(|record| fixup_id(record.layers.iter().map(|layer| layer.diff_id)))
     }
 
     /// Returns what an image takes on disk in all, and how much of it no other image shares, in bytes.

@@ -42,11 +42,20 @@ impl Recipe {
 
     /// Returns what must not be collected while the image is being brought in.
     pub(crate) fn needs(&self) -> Needs {
+        let diff_ids = || self.parts.iter().map(|part| part.diff_id);
         Needs {
             blobs: self.parts.iter().map(|part| part.blob.digest).chain([self.manifest, self.id.0]).collect(),
-            layers: self.parts.iter().map(|part| part.diff_id).collect(),
+            layers: diff_ids().chain([fixup_id(diff_ids())]).collect(),
         }
     }
+}
+
+/// Returns the ID under which the fixup layer for these layers is stored. It is part of the store's format.
+///
+/// The hashed text is not a tar archive, so no real layer can have this ID.
+pub(crate) fn fixup_id(lowest_first: impl Iterator<Item = DiffId>) -> DiffId {
+    let text = lowest_first.fold("fixup".to_owned(), |text, diff_id| text + " " + &diff_id.to_string());
+    DiffId(Digest::of(text.as_bytes()))
 }
 
 /// Orders layers for overlayfs: the topmost first, each once.

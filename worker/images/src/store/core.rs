@@ -18,7 +18,7 @@ use crate::rules::digest::{Digest, ImageId};
 use crate::rules::index::{Index, Layer, Needs, Record};
 use crate::rules::lookup::{self, Ambiguous, Target};
 use crate::rules::platform::Platform;
-use crate::rules::recipe::{Part, Recipe, stack};
+use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
 use crate::unpack::limits::{Allowance, Limits, Surplus};
 
@@ -127,7 +127,7 @@ impl Core {
     }
 
     fn to_image(&self, index: &Index, manifest: Digest, record: &Record, parsed: ParsedConfig) -> Image {
-        let layers = stack(record.layers.iter().map(|layer| layer.diff_id));
+        let layers = self.layers.to_mount(&record.layers);
         Image {
             id: record.id,
             manifest,
@@ -171,6 +171,7 @@ impl Core {
         let found = index.image(id).zip(self.config(id)?);
         Ok(found.map(|((manifest, record), (parsed, bytes))| ImageDetails {
             summary: summary(&index, id, parsed.config.created.clone()),
+            diff_ids: record.layers.iter().map(|layer| layer.diff_id).collect(),
             layer_sizes: record.layers.iter().map(|layer| layer.unpacked_size).collect(),
             image: self.to_image(&index, manifest, record, parsed),
             raw_config: String::from_utf8_lossy(&bytes).into_owned(),

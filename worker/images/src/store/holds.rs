@@ -13,7 +13,6 @@ use crate::disk::fs::{
 };
 use crate::disk::scratch::StoreLock;
 use crate::rules::digest::{DiffId, ImageId};
-use crate::rules::recipe::stack;
 
 /// The longest name of an owner, in bytes.
 const MAX_OWNER: usize = 128;
@@ -47,7 +46,7 @@ impl Core {
         let lock = self.lock()?;
         let index = self.catalog.read()?;
         let (_, record) = index.image(id).ok_or_else(|| StoreError::NotFound { query: id.to_string() })?;
-        let layers = stack(record.layers.iter().map(|layer| layer.diff_id));
+        let layers = self.layers.to_mount(&record.layers);
         if let Some(missing) = layers.iter().find(|diff_id| !self.layers.has(**diff_id)) {
             return Err(StoreError::LayerMissing { id, layer: *missing });
         }

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use crate::rules::config::ImageConfig;
-use crate::rules::digest::{Digest, ImageId};
+use crate::rules::digest::{DiffId, Digest, ImageId};
 use crate::rules::platform::Platform;
 use crate::rules::reference::Reference;
 
@@ -52,6 +52,8 @@ pub struct ImageDetails {
     pub image: Image,
     /// The image's config exactly as its builder wrote it: JSON with history, author and the like.
     pub raw_config: String,
+    /// The diff ID of each layer, the lowest first.
+    pub diff_ids: Vec<DiffId>,
     /// What each layer takes unpacked, in bytes, the lowest first.
     pub layer_sizes: Vec<u64>,
 }

@@ -137,7 +137,9 @@ impl Core {
 
     /// Removes every blob and layer that no image, no hold and no running load or pull needs.
     pub(crate) fn collect(&self, lock: StoreLock) -> Result<u64, StoreError> {
-        let mut needs = self.catalog.read()?.needs();
+        let index = self.catalog.read()?;
+        let mut needs = index.needs();
+        needs.layers.extend(index.fixups());
         needs.merge(sweep(&self.root, &lock)?);
         needs.layers.extend(self.held_layers(&lock)?);
         let (mut blobs, mut layers) = (self.blobs.all()?, self.layers.all()?);

@@ -1,10 +1,12 @@
 //! Every way in which a hostile layer tries to leave its folder.
 
 use std::fs;
+use std::os::unix::fs::MetadataExt;
 
 use tar::EntryType;
 
 use super::archives::{Layer, TestImage};
+use super::unpacking::UnpackDir;
 use crate::store::core::Core;
 use crate::{LayerError, Limits, LoadError, UnpackError};
 
@@ -45,20 +47,33 @@ fn an_absolute_path_stays_inside() {
 }
 
 #[test]
-fn a_planted_symbolic_link_that_leads_out_is_not_followed() {
-    for target in ["/", "..", "../../../..", "/proc/self/root", "/proc/self/cwd"] {
-        let layer = Layer::new().symlink("out", target).file("out/victim", b"evil");
-        assert_eq!(refused(layer), "out/victim", "{target}");
-        let layer = Layer::new().symlink("out", target).folder("out/made");
-        assert_eq!(refused(layer), "out/made", "{target}");
+fn symlinks_never_lead_out_of_the_layer() {
+    let entries: [fn(Layer) -> Layer; 6] = [
+        |layer| layer.file("out/victim", b"evil"),
+        |layer| layer.folder("out/new/dir"),
+        |layer| layer.file("out/.wh.victim", b""),
+        |layer| layer.file("out/.wh..wh..opq", b""),
+        |layer| layer.hard_link("mine", "out/victim"),
+        |layer| layer.entry(EntryType::Link, "mine", "direct", b"", |header| header.set_mode(0o777)),
+    ];
+    for target in [None, Some(".."), Some("../../../.."), Some("a/up/.."), Some("gone/../../a/../..")] {
+        for add_entry in entries {
+            let place = UnpackDir::new();
+            let (outside, victim) = (place.0.path(), place.0.path().join("victim"));
+            fs::write(&victim, "untouched").unwrap();
+            let state = || {
+                let found = victim.metadata().unwrap();
+                let names = fs::read_dir(outside).unwrap().count();
+                let xattrs = xattr::list(outside).unwrap().count();
+                (fs::read(&victim).unwrap(), found.mode(), found.nlink(), names, xattrs)
+            };
+            let before = state();
+            let layer = Layer::new().symlink("a/up", "..").symlink("direct", victim.to_str().unwrap());
+            let layer = layer.symlink("out", target.or(outside.to_str()).unwrap());
+            place.unpack(&add_entry(layer).build()).unwrap();
+            assert_eq!(state(), before, "{target:?}");
+        }
     }
-}
-
-#[test]
-fn a_chain_of_harmless_looking_links_is_not_followed_out() {
-    let layer =
-        Layer::new().folder("a/").symlink("a/up", "..").symlink("b", "a/up/..").file("b/victim", b"evil");
-    assert_eq!(refused(layer), "b/victim");
 }
 
 #[test]
@@ -70,8 +85,6 @@ fn links_in_a_circle_are_refused() {
 #[test]
 fn a_hard_link_to_something_outside_is_refused() {
     assert_eq!(refused(Layer::new().hard_link("mine", "../../../victim")), "mine");
-    assert_eq!(refused(Layer::new().symlink("out", "..").hard_link("mine", "out/victim")), "mine");
-    assert_eq!(refused(Layer::new().symlink("out", "/").hard_link("mine", "out/etc/passwd")), "mine");
 }
 
 #[test]
@@ -79,8 +92,6 @@ fn a_whiteout_cannot_name_something_outside() {
     assert_eq!(refused(Layer::new().file(".wh...", b"")), ".wh...");
     assert_eq!(refused(Layer::new().file(".wh..", b"")), ".wh..");
     assert_eq!(refused(Layer::new().file(".wh.", b"")), ".wh.");
-    assert_eq!(refused(Layer::new().symlink("out", "..").file("out/.wh.victim", b"")), "out/.wh.victim");
-    assert_eq!(refused(Layer::new().symlink("out", "..").file("out/.wh..wh..opq", b"")), "out/.wh..wh..opq");
 }
 
 #[test]

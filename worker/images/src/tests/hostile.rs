@@ -87,12 +87,12 @@ async fn indexes_may_lie_within_each_other_but_not_without_end() {
 #[test]
 fn all_layers_of_an_image_share_what_they_may_have_beyond_their_ratio() {
     let limits = Limits { ratio: 10, surplus: 4 << 20, ..Limits::default() };
-    let empty = |name: &str| Layer::new().file(name, &vec![0; 3 << 20]).build();
+    let ones = |name: &str| Layer::new().file(name, &vec![1; 3 << 20]).build();
     let load = |layers: &[Vec<u8>]| {
         load_within(limits, &TestImage::packed(layers, Packing::Gzip).oci_archive(&["app:1"]))
     };
-    load(&[empty("a")]).unwrap();
-    match load(&[empty("a"), empty("b")]) {
+    load(&[ones("a")]).unwrap();
+    match load(&[ones("a"), ones("b")]) {
         Err(LoadError::Layer(LayerError::Unpack { source: UnpackError::Archive(bomb), .. })) => {
             assert!(bomb.to_string().contains("ratio limit of 10 at entry `b`"), "{bomb}");
         }
@@ -100,10 +100,20 @@ fn all_layers_of_an_image_share_what_they_may_have_beyond_their_ratio() {
     }
 }
 
+#[test]
+fn all_layers_of_an_image_share_the_limit_on_zeros() {
+    let limits = Limits { zeros: 4 << 20, ..Limits::default() };
+    let layers = ["a", "b"].map(|name| Layer::new().file(name, &vec![0; 3 << 20]).build());
+    let load = |layers: &[Vec<u8>]| load_within(limits, &TestImage::new(layers).oci_archive(&["app:1"]));
+    load(&layers[..1]).unwrap();
+    let error = proto::error_chain::full_chain(&load(&layers).unwrap_err());
+    assert!(error.contains("limit of 4194304 bytes of zeros per image at entry `b`"), "{error}");
+}
+
 #[tokio::test]
-async fn so_do_layers_that_come_at_once_however_often_the_image_is_pulled() {
+async fn layers_that_are_pulled_in_parallel_share_the_surplus_on_every_attempt() {
     let limits = Limits { ratio: 10, surplus: 4 << 20, ..Limits::default() };
-    let layers = ["a", "b", "c"].map(|name| Layer::new().file(name, &vec![0; 3 << 20]).build());
+    let layers = ["a", "b", "c"].map(|name| Layer::new().file(name, &vec![1; 3 << 20]).build());
     let (folder, registry) = (tempfile::tempdir().unwrap(), Registry::start().await);
     registry.push("1", &TestImage::packed(&layers, Packing::Gzip));
     let store = ImageStore::open_with(folder.path(), limits).await.unwrap();

@@ -3,6 +3,7 @@
 mod archives;
 mod damaged;
 mod escaping;
+mod fixups;
 mod full_disk;
 mod golden;
 mod hostile;
@@ -19,4 +20,5 @@ mod registry;
 mod removing;
 mod saving;
 mod sharing;
+mod sparse;
 mod unpacking;

@@ -31,17 +31,17 @@ impl UnpackDir {
         self.unpack_within(archive, &Limits::default())
     }
 
-    fn unpack_within(&self, archive: &[u8], limits: &Limits) -> Result<(), UnpackError> {
+    pub fn unpack_within(&self, archive: &[u8], limits: &Limits) -> Result<(), UnpackError> {
         let reader = decompress::reader(archive)?;
         let allowance = Allowance::new(archive.len() as u64, *limits, &Surplus::default());
         unpack(reader, &self.root(), limits, allowance)
     }
 
-    fn look(&self, path: &str) -> Metadata {
+    pub fn look(&self, path: &str) -> Metadata {
         self.root().join(path).symlink_metadata().unwrap()
     }
 
-    fn read(&self, path: &str) -> String {
+    pub fn read(&self, path: &str) -> String {
         fs::read_to_string(self.root().join(path)).unwrap()
     }
 }
@@ -172,6 +172,62 @@ fn a_path_may_pass_through_a_link_that_stays_inside() {
 }
 
 #[test]
+fn absolute_and_dangling_symlinks_resolve_inside_the_layer() {
+    let place = UnpackDir::new();
+    let layer = Layer::new()
+        .folder("run/")
+        .symlink("var/run", "/run")
+        .file("var/run/pid", b"1")
+        .symlink("var/lock", "../../../gone/../srv/./lock")
+        .file("var/lock/deep/file", b"2")
+        .hard_link("same", "var/run/pid")
+        .file("var/run/.wh..wh..opq", b"");
+    place.unpack(&layer.build()).unwrap();
+    assert_eq!(["run/pid", "srv/lock/deep/file", "same"].map(|path| place.read(path)), ["1", "2", "1"]);
+    assert!(!place.root().join("gone").exists());
+    assert!(xattr::get(place.root().join("run"), "trusted.overlay.opaque").unwrap().is_some());
+}
+
+#[test]
+fn user_attributes_on_symlinks_and_fifos_are_skipped() {
+    let place = UnpackDir::new();
+    let attribute: &[(&str, &[u8])] = &[("SCHILY.xattr.user.a", b"b")];
+    let layer = Layer::new().extended(attribute).symlink("link", "fifo").extended(attribute);
+    place.unpack(&layer.entry(EntryType::Fifo, "fifo", "", b"", |_| {}).build()).unwrap();
+    assert!(place.look("link").is_symlink() && place.look("fifo").file_type().is_fifo());
+}
+
+#[test]
+fn the_header_of_a_hard_link_sets_the_attributes_of_the_file() {
+    let place = UnpackDir::new();
+    let layer = Layer::new().file("a", b"1").entry(EntryType::Link, "b", "a", b"", |header| {
+        header.set_mode(0o4750);
+        header.set_uid(7);
+    });
+    place.unpack(&layer.build()).unwrap();
+    assert_eq!((place.look("a").mode() & 0o7777, place.look("a").uid()), (0o4750, 7));
+}
+
+#[test]
+fn an_archive_may_end_without_padding() {
+    let archive = Layer::new().file("f", b"ok").build();
+    for length in [514, 600, 1024, 1536] {
+        let place = UnpackDir::new();
+        place.unpack(&archive[..length]).unwrap();
+        assert_eq!(place.read("f"), "ok");
+    }
+    assert!(UnpackDir::new().unpack(&archive[..513]).is_err());
+}
+
+#[test]
+fn a_zstd_stream_may_start_with_a_skippable_frame() {
+    let place = UnpackDir::new();
+    let frame = vec![0x50, 0x2a, 0x4d, 0x18, 1, 0, 0, 0, 9];
+    place.unpack(&[frame, pack(&Layer::new().file("f", b"1").build(), Packing::Zstd)].concat()).unwrap();
+    assert_eq!(place.read("f"), "1");
+}
+
+#[test]
 fn missing_folders_are_made_whatever_the_umask() {
     let place = UnpackDir::new();
     place.unpack(&Layer::new().file("a/b/c", b"1").build()).unwrap();
@@ -231,29 +287,16 @@ fn an_archive_beyond_a_limit_is_refused_with_the_limit() {
 }
 
 #[test]
-fn a_sparse_file_is_refused_instead_of_being_unpacked_wrongly() {
-    let extended = Layer::new().extended(&[("GNU.sparse.major", b"1")]).file("f", b"1");
-    let old = Layer::new().entry(EntryType::GNUSparse, "f", "", b"1", |_| {});
-    for layer in [extended, old] {
-        let error = UnpackDir::new().unpack(&layer.build()).unwrap_err();
-        assert_eq!(
-            error.to_string(),
-            "entry `f` is a sparse file, which is not supported: build the image without it"
-        );
-    }
-}
-
-#[test]
 fn an_archive_that_is_made_to_fill_the_disk_is_refused_before_it_does() {
-    let bomb = pack(&Layer::new().file("zeros", &vec![0; 8 << 20]).build(), Packing::Zstd);
+    let bomb = pack(&Layer::new().file("ones", &vec![1; 8 << 20]).build(), Packing::Zstd);
     let limits = Limits { ratio: 100, surplus: 1 << 20, ..Limits::default() };
     let place = UnpackDir::new();
     let refused = place.unpack_within(&bomb, &limits).unwrap_err().to_string();
-    assert!(refused.contains("ratio limit of 100 at entry `zeros`"), "{refused}");
-    let written = place.look("zeros").len();
+    assert!(refused.contains("ratio limit of 100 at entry `ones`"), "{refused}");
+    let written = place.look("ones").len();
     let allowed = bomb.len() as u64 * limits.ratio + limits.surplus;
     assert!(written <= allowed, "{written} bytes are more than is allowed");
-    // What is small may be as empty as it likes.
+    // The ratio does not apply to a small archive.
     let limits = Limits { surplus: 8 << 20, ..limits };
     UnpackDir::new().unpack_within(&bomb, &limits).unwrap();
 }

@@ -14,11 +14,16 @@ pub(crate) fn reader<'a>(mut input: impl Read + 'a) -> Result<Box<dyn Read + 'a>
     let fail = |source| ArchiveError::read("the beginning", source);
     let mut head = Vec::new();
     input.by_ref().take(ZSTD.len() as u64).read_to_end(&mut head).map_err(fail)?;
-    let (is_gzip, is_zstd) = (head.starts_with(&GZIP), head.starts_with(&ZSTD));
+    let (is_gzip, is_zstd) = (head.starts_with(&GZIP), head.starts_with(&ZSTD) || is_skippable_frame(&head));
     let whole = BufReader::with_capacity(1 << 16, Cursor::new(head).chain(input));
     Ok(match (is_gzip, is_zstd) {
         (true, _) => Box::new(MultiGzDecoder::new(whole)),
         (_, true) => Box::new(zstd::stream::read::Decoder::with_buffer(whole).map_err(fail)?),
         _ => Box::new(whole),
     })
+}
+
+/// Whether the bytes are the magic number of a skippable frame, with which a zstd stream may start (RFC 8878).
+fn is_skippable_frame(head: &[u8]) -> bool {
+    matches!(head, [0x50..=0x5f, 0x2a, 0x4d, 0x18])
 }

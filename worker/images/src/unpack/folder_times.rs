@@ -56,7 +56,7 @@ fn set_time(tree: &Tree, folder: &Path, time: Time) -> nix::Result<()> {
     match tree.spot(folder).and_then(|spot| Ok((spot.found()?, spot))) {
         Ok((ExistingEntry::Folder, spot)) => spot.set_time(time),
         // A later entry has put something else there, or above it.
-        Ok(_) | Err(Errno::ENOENT | Errno::ENOTDIR | Errno::EXDEV | Errno::ELOOP) => Ok(()),
+        Ok(_) | Err(Errno::ENOENT | Errno::ENOTDIR | Errno::ELOOP) => Ok(()),
         Err(errno) => Err(errno),
     }
 }

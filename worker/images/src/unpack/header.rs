@@ -51,7 +51,7 @@ impl Numbers {
 /// Reads a number: octal digits, nothing at all for zero, or binary if the first bit is set.
 ///
 /// The `tar` crate refuses blank numbers, which old tools write, and knows no negative times.
-fn number<T: TryFrom<i128>>(field: &[u8]) -> Result<T, &'static str> {
+pub(super) fn number<T: TryFrom<i128>>(field: &[u8]) -> Result<T, &'static str> {
     let value = if field[0] & 0x80 == 0 { octal(field) } else { binary(field) };
     value
         .and_then(|value| T::try_from(value).ok())
@@ -78,18 +78,20 @@ pub(crate) fn has_magic(header: &Header) -> bool {
     header.as_ustar().is_some() || header.as_gnu().is_some()
 }
 
-/// Says whether the header's checksum is right; it is taken with its own field as blanks.
+/// Verifies the checksum, in which its own field counts as spaces. Some old tools add the bytes as signed numbers.
 pub(crate) fn has_right_sum(header: &Header) -> bool {
     let bytes = header.as_bytes();
-    let sum: u32 = bytes[..148].iter().chain(&bytes[156..]).map(|byte| u32::from(*byte)).sum();
-    number(&header.as_old().cksum) == Ok(sum + 8 * u32::from(b' '))
+    let counted = || bytes[..148].iter().chain(&[b' '; 8]).chain(&bytes[156..]);
+    number::<i32>(&header.as_old().cksum).is_ok_and(|stated| {
+        stated == counted().map(|byte| i32::from(*byte)).sum::<i32>()
+            || stated == counted().map(|byte| i32::from(byte.cast_signed())).sum::<i32>()
+    })
 }
 
 /// Returns what a member makes; the error says what it is instead.
-pub(crate) fn kind(header: &Header, path: &[u8], is_sparse: bool) -> Result<Kind, String> {
+pub(crate) fn kind(header: &Header, path: &[u8]) -> Result<Kind, String> {
     match header.entry_type() {
-        EntryType::GNUSparse => Err("a sparse file".to_owned()),
-        _ if is_sparse => Err("a sparse file".to_owned()),
+        EntryType::GNUSparse => Ok(Kind::File),
         // The oldest archives mark a folder by a slash at the end of its name only.
         EntryType::Regular | EntryType::Continuous if path.ends_with(b"/") => Ok(Kind::Folder),
         EntryType::Regular | EntryType::Continuous => Ok(Kind::File),
@@ -118,6 +120,16 @@ mod tests {
         assert!(number::<u32>(b"12x\0\0\0\0\0").is_err());
         assert!(number::<u64>(&[0xff; 12]).is_err(), "a size is never negative");
         assert!(number::<u64>(&[0xbf; 12]).is_err(), "a size has at most 64 bits");
+    }
+
+    #[test]
+    fn a_checksum_of_signed_bytes_is_accepted() {
+        let mut header = Header::new_gnu();
+        header.as_mut_bytes()[0] = 0xe9;
+        header.set_cksum();
+        let signed = format!("{:07o}\0", header.cksum().unwrap() - 256);
+        header.as_old_mut().cksum.copy_from_slice(signed.as_bytes());
+        assert!(has_right_sum(&header));
     }
 
     #[test]

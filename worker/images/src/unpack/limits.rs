@@ -9,11 +9,14 @@ use std::sync::atomic::{AtomicU64, Ordering};
 pub struct Limits {
     /// Bytes of the uncompressed archive. The default, 64 GiB, leaves room for machine-learning images.
     pub bytes: u64,
-    /// How many times its compressed size an archive may have, or take on a disk. The default is 100: layers of programs have
-    /// 2 to 5, and disks of virtual machines that are mostly empty some 30.
+    /// Largest ratio of an archive's disk usage to its compressed size. The default is 100; typical layers have 2 to 5.
+    /// Blocks of zeros are stored as holes and do not count.
     pub ratio: u64,
     /// Bytes that all layers of an image may have beyond that together. The default is 1 GiB.
     pub surplus: u64,
+    /// Bytes of zeros in the files of all layers of an image. They take no space, but decompressing and hashing them
+    /// takes time. The default is 64 GiB.
+    pub zeros: u64,
     /// Members of the archive. The default is two million; large real layers have a tenth of it.
     pub entries: u64,
     /// Bytes of a path. The default is the kernel's own limit, 4096.
@@ -22,12 +25,20 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { bytes: 64 << 30, ratio: 100, surplus: 1 << 30, entries: 2_000_000, path: 4096 }
+        Self { bytes: 64 << 30, ratio: 100, surplus: 1 << 30, zeros: 64 << 30, entries: 2_000_000, path: 4096 }
     }
 }
 
-/// What all layers of an image have taken beyond their ratios so far, in bytes. Several are unpacked at once.
-pub(crate) type Surplus = Arc<AtomicU64>;
+/// Usage that all layers of an image share. Several layers are unpacked at once.
+pub(crate) type Surplus = Arc<SharedUsage>;
+
+/// Counters behind [`Surplus`], in bytes.
+#[derive(Debug, Default)]
+pub(crate) struct SharedUsage {
+    /// Disk usage beyond the ratio of each layer.
+    bytes: AtomicU64,
+    zeros: AtomicU64,
+}
 
 /// What one archive may still take.
 #[derive(Debug)]
@@ -50,9 +61,18 @@ impl Allowance {
     pub(crate) fn take(&mut self, bytes: u64, place: &str) -> Result<(), ArchiveError> {
         let beyond = bytes.saturating_sub(self.own);
         self.own = self.own.saturating_sub(bytes);
-        if beyond > 0 && self.surplus.fetch_add(beyond, Ordering::Relaxed) + beyond > self.limits.surplus {
+        if beyond > 0 && self.surplus.bytes.fetch_add(beyond, Ordering::Relaxed) + beyond > self.limits.surplus {
             let (packed, ratio) = (self.packed, self.limits.ratio);
             return Err(ArchiveError::Inflated { place: place.to_owned(), packed, ratio });
+        }
+        Ok(())
+    }
+
+    /// Accounts for zeros that are stored as a hole.
+    pub(crate) fn take_zeros(&self, bytes: u64, place: &str) -> Result<(), ArchiveError> {
+        let limit = self.limits.zeros;
+        if self.surplus.zeros.fetch_add(bytes, Ordering::Relaxed) + bytes > limit {
+            return Err(ArchiveError::TooLarge { place: place.to_owned(), what: "bytes of zeros per image", limit });
         }
         Ok(())
     }
@@ -103,7 +123,7 @@ pub enum ArchiveError {
     /// It is much larger than what came, as archives are that are made to fill disks.
     #[error(
         "the archive of {packed} bytes exceeds the compression ratio limit of {ratio} at {place}: the \
-         image is malicious, or contains large empty files"
+         image is malicious, or contains large files of repeated data"
     )]
     Inflated {
         /// The entry that was being read, in words.

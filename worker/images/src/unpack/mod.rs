@@ -1,11 +1,17 @@
 //! Unpacks the archive of a layer into a folder that overlayfs can use as it is.
 
+mod attributes;
+mod content;
 pub(crate) mod decompress;
+pub(crate) mod fixup;
 mod folder_times;
 mod header;
+mod layer_stack;
 pub mod limits;
+mod marker;
 mod paths;
 mod pax;
+pub(crate) mod sparse;
 pub(crate) mod tar_stream;
 mod tree;
 mod whiteout;
@@ -19,9 +25,12 @@ use nix::errno::Errno;
 use nix::sys::stat::SFlag;
 use tracing::warn;
 
+use attributes::Attributes;
+use content::ContentError;
 use folder_times::FolderTimes;
 pub(crate) use header::Kind;
 use limits::{Allowance, ArchiveError, Limits};
+use marker::Marker;
 use paths::{plain_name, relative};
 use tar_stream::{Member, TarStream};
 use tree::{ExistingEntry, Spot, Tree};
@@ -103,7 +112,7 @@ impl Unpacker<'_> {
         self.room.take(made * ENTRY + member.path.len() as u64, made)?;
         stream.take(made * ENTRY)?;
         let Some(name) = path.file_name() else {
-            return self.take_root(member, &entry, stream);
+            return self.take_root(member, &entry);
         };
         match whiteout::parse(name.as_bytes()) {
             Some(Whiteout::Opaque) => self.make_opaque(&path).map_err(|error| self.explain(error, &entry)),
@@ -116,15 +125,11 @@ impl Unpacker<'_> {
         }
     }
 
-    /// The layer's own folder is there already and only gets its attributes.
-    fn take_root<R: Read>(
-        &mut self,
-        member: &Member,
-        entry: &str,
-        stream: &TarStream<R>,
-    ) -> Result<(), UnpackError> {
+    /// Applies an entry for the layer's root, which already exists.
+    fn take_root(&mut self, member: &Member, entry: &str) -> Result<(), UnpackError> {
         if member.kind != Kind::Folder {
-            return Err(stream.corrupt("the root of a layer must be a directory").into());
+            warn!(entry, "skipped entry that would replace the root directory of a layer");
+            return Ok(());
         }
         let spot = self.tree.root_spot().map_err(|errno| self.explain(errno.into(), entry))?;
         self.dress(&spot, member, Path::new("")).map_err(|error| self.explain(error, entry))
@@ -144,7 +149,12 @@ impl Unpacker<'_> {
         let spot = self.make_room(member.kind, path).map_err(|error| self.explain(error, entry))?;
         if member.kind == Kind::File {
             let file = spot.make_file().map_err(|errno| self.explain(errno.into(), entry))?;
-            self.fill(file, entry, stream)?;
+            let written = content::write(&file, &member.map, stream, &mut self.room, &mut self.buffer);
+            written.map_err(|error| match error {
+                ContentError::Archive(error) => error.into(),
+                ContentError::Space(error) => error.into(),
+                ContentError::Write(error) => self.explain(error, entry),
+            })?;
         } else {
             make_node(&spot, member).map_err(|errno| self.explain(errno.into(), entry))?;
         }
@@ -155,50 +165,45 @@ impl Unpacker<'_> {
     fn make_room(&self, kind: Kind, path: &Path) -> io::Result<Spot> {
         let spot = self.tree.spot_making_folders(path)?;
         match (spot.found()?, kind) {
-            (ExistingEntry::Nothing | ExistingEntry::Folder, Kind::Folder) => {}
+            (ExistingEntry::Nothing, _) => {}
+            (ExistingEntry::Folder, Kind::Folder) => Marker::Implicit.clear(&spot)?,
             (ExistingEntry::Whiteout, Kind::Folder) => spot.replace_whiteout_by_folder()?,
             _ => spot.clear()?,
         }
         Ok(spot)
     }
 
-    fn fill<R: Read>(
-        &mut self,
-        mut file: std::fs::File,
-        entry: &str,
-        stream: &mut TarStream<R>,
-    ) -> Result<(), UnpackError> {
-        loop {
-            let count = stream.read_content(&mut self.buffer)?;
-            if count == 0 {
-                return Ok(());
-            }
-            self.room.take(count as u64, 0)?;
-            file.write_all(&self.buffer[..count]).map_err(|error| self.explain(error, entry))?;
-        }
-    }
-
-    /// Adds a name to a file of this layer; owner, mode and the rest came with the file's own entry.
+    /// Creates a hard link. As in containerd, the attributes in its header apply to the file.
     fn place_link(&mut self, member: &Member, path: &Path, entry: &str) -> Result<(), UnpackError> {
         let target = relative(&member.link)
             .map_err(|reason| UnpackError::Escape { entry: entry.to_owned(), reason })?;
-        let link = || -> io::Result<()> {
-            let from = self.tree.spot(&target)?;
-            if target == path || from.found()? == ExistingEntry::Nothing {
-                return Err(Errno::ENOENT.into());
-            }
-            let spot = self.tree.spot_making_folders(path)?;
-            spot.clear()?;
-            Ok(spot.make_hard_link(&from)?)
-        };
-        link().map_err(|error| self.explain(error, entry))
+        let linked = self.link(path, &target).and_then(|spot| self.dress(&spot, member, path));
+        linked.map_err(|error| self.explain(error, entry))
     }
 
+    /// Links `path` to `target`, or creates a placeholder if the target can only be in a lower layer.
+    fn link(&self, path: &Path, target: &Path) -> io::Result<Spot> {
+        let source = match self.tree.spot(target).and_then(|spot| Ok((spot.found()?, spot))) {
+            Ok((ExistingEntry::Nothing, _)) | Err(Errno::ENOENT) => None,
+            Ok((ExistingEntry::Whiteout, _)) => return Err(Errno::ENOENT.into()),
+            Ok((_, source)) => Some(source),
+            Err(errno) => return Err(errno.into()),
+        };
+        let spot = self.tree.spot_making_folders(path)?;
+        spot.clear()?;
+        if let Some(source) = source {
+            spot.make_hard_link(&source)?;
+        } else {
+            spot.make_file()?.write_all(target.as_os_str().as_bytes())?;
+            Marker::Link.set(&spot)?;
+            Marker::HasLinks.set(&self.tree.root_spot()?)?;
+        }
+        Ok(spot)
+    }
+
+    /// Applies the opaque whiteout at `path` to the directory that contains it.
     fn make_opaque(&self, path: &Path) -> io::Result<()> {
-        let folder = path.parent().unwrap_or(Path::new(""));
-        // Reaching the marker's own spot makes the folder that it marks.
-        self.tree.spot_making_folders(path)?;
-        Ok(self.tree.spot(folder)?.make_opaque()?)
+        Ok(self.tree.spot_making_folders(path)?.into_parent().make_opaque()?)
     }
 
     /// Hides a name of lower layers. What this layer itself has under that name stays.
@@ -211,35 +216,29 @@ impl Unpacker<'_> {
         }
     }
 
-    /// Gives a new entry its attributes, in the order in which one does not undo another.
+    /// Sets the attributes and the timestamp of an entry.
     fn dress(&mut self, spot: &Spot, member: &Member, path: &Path) -> io::Result<()> {
-        // A change of owner takes away setuid bits and capabilities.
-        spot.set_owner(member.uid, member.gid)?;
-        if member.kind != Kind::Symlink {
-            spot.set_mode(member.mode)?;
-        }
-        for (name, value) in &member.xattrs {
-            set_xattr(spot, OsStr::from_bytes(name), value, path)?;
-        }
+        Attributes::of_member(member).apply(spot, path)?;
         if member.kind == Kind::Folder {
             return self.folder_times.note(path, member.mtime);
         }
         Ok(spot.set_time(member.mtime)?)
     }
 
-    /// Tells apart what the image did wrong, what the disk lacks, and the rest.
     fn explain(&self, error: io::Error, entry: &str) -> UnpackError {
-        let entry = entry.to_owned();
-        if is_full(&error) {
-            return FsError::new("unpack into", self.root, error).into();
-        }
-        match error.raw_os_error().map(Errno::from_raw) {
-            Some(Errno::EXDEV) => {
-                UnpackError::Escape { entry, reason: "it follows a symbolic link out of the layer" }
-            }
-            Some(Errno::ELOOP) => UnpackError::Escape { entry, reason: "it follows a symbolic link loop" },
-            _ => UnpackError::Entry { entry, source: error },
-        }
+        explain(error, entry, self.root)
+    }
+}
+
+/// Classifies an error of an entry below `root`: a full disk, a malformed image, or anything else.
+fn explain(error: io::Error, entry: &str, root: &Path) -> UnpackError {
+    let entry = entry.to_owned();
+    if is_full(&error) {
+        return FsError::new("unpack into", root, error).into();
+    }
+    match error.raw_os_error().map(Errno::from_raw) {
+        Some(Errno::ELOOP) => UnpackError::Escape { entry, reason: "it follows a symbolic link loop" },
+        _ => UnpackError::Entry { entry, source: error },
     }
 }
 
@@ -252,20 +251,5 @@ fn make_node(spot: &Spot, member: &Member) -> nix::Result<()> {
         Kind::BlockDevice => spot.make_node(SFlag::S_IFBLK, member.device),
         Kind::Fifo => spot.make_node(SFlag::S_IFIFO, (0, 0)),
         Kind::File | Kind::HardLink => unreachable!("files and hard links are placed by their own functions"),
-    }
-}
-
-fn set_xattr(spot: &Spot, name: &OsStr, value: &[u8], path: &Path) -> io::Result<()> {
-    // These steer overlayfs itself. From an image they could join it to files it has no right to.
-    if name.as_bytes().starts_with(b"trusted.") {
-        warn!(path = %path.display(), name = %name.display(), "skipped trusted xattr in image");
-        return Ok(());
-    }
-    match spot.set_xattr(name, value) {
-        Err(error) if error.raw_os_error() == Some(Errno::ENOTSUP as i32) => {
-            warn!(path = %path.display(), name = %name.display(), "skipped xattr that the file system does not support");
-            Ok(())
-        }
-        done => done,
     }
 }

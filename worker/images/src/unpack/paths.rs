@@ -13,8 +13,10 @@ const MAX_NAME: usize = 255;
 pub(crate) fn relative(path: &[u8]) -> Result<PathBuf, &'static str> {
     let mut relative = PathBuf::new();
     for component in path.split(|byte| *byte == b'/') {
-        if !matches!(component, b"" | b".") {
-            relative.push(plain_name(component)?);
+        match component {
+            b"" | b"." => {}
+            b".." if relative.pop() => {}
+            name => relative.push(plain_name(name)?),
         }
     }
     Ok(relative)
@@ -39,7 +41,7 @@ mod tests {
 
     #[test]
     fn a_path_counts_from_the_layers_root_however_it_begins() {
-        for path in ["a/b", "./a/b", "/a/b", "//a/./b/"] {
+        for path in ["a/b", "./a/b", "/a/b", "//a/./b/", "a/c/../b", "c/../a/b"] {
             assert_eq!(relative(path.as_bytes()), Ok(PathBuf::from("a/b")), "{path}");
         }
         for root in ["", "/", "./", "."] {
@@ -48,8 +50,8 @@ mod tests {
     }
 
     #[test]
-    fn a_path_that_climbs_is_refused_even_if_it_comes_back() {
-        for path in ["..", "../a", "a/../b", "/../a"] {
+    fn a_path_that_climbs_above_the_root_is_rejected() {
+        for path in ["..", "../a", "a/../../b", "/../a"] {
             assert!(relative(path.as_bytes()).is_err(), "{path}");
         }
     }

@@ -3,6 +3,8 @@
 //! Records are read by their stated length. The `tar` crate splits them at line ends instead, which breaks
 //! binary values such as `security.capability` whenever they hold the byte 10.
 
+use super::sparse::PaxRecords;
+
 /// Is the beginning of the keys that hold extended attributes.
 const XATTR: &[u8] = b"SCHILY.xattr.";
 
@@ -17,8 +19,8 @@ pub(crate) struct Extended {
     pub mtime: Option<Time>,
     /// Names and values, in the order they came.
     pub xattrs: Vec<(Vec<u8>, Vec<u8>)>,
-    /// The member is stored as a map of its holes.
-    pub is_sparse: bool,
+    /// Present if the member is a sparse file.
+    pub sparse: Option<PaxRecords>,
 }
 
 /// Is a time since the epoch; the nanoseconds always count forward.
@@ -55,11 +57,11 @@ impl Extended {
             self.xattrs.push((name.to_vec(), value.to_vec()));
             return Ok(());
         }
-        if key.starts_with(b"GNU.sparse.") {
-            self.is_sparse = true;
-        }
         if value.is_empty() {
             return Ok(());
+        }
+        if let Some(key) = key.strip_prefix(b"GNU.sparse.") {
+            return self.sparse.get_or_insert_default().add(key, value);
         }
         match key {
             b"path" => self.path = Some(value.to_vec()),

@@ -10,6 +10,7 @@ use tar::{EntryType, Header};
 use super::header::{self, Kind, Numbers};
 use super::limits::{Allowance, ArchiveError, Limits};
 use super::pax::{self, Extended, Time};
+use super::sparse::{self, FileMap, InlineMap, PaxRecords};
 
 const BLOCK: usize = 512;
 /// The most that a long name or an extended header may hold; real ones have a few hundred bytes.
@@ -29,6 +30,8 @@ pub(crate) struct Member {
     pub xattrs: Vec<(Vec<u8>, Vec<u8>)>,
     /// Major and minor number.
     pub device: (u32, u32),
+    /// The positions in a file at which the stored content belongs.
+    pub map: FileMap,
 }
 
 /// Reads the members of an archive one after the other.
@@ -65,9 +68,14 @@ impl<R: Read> TarStream<R> {
         Self { allowance: Some(allowance), ..self }
     }
 
-    /// Counts what is taken besides the bytes that are read.
+    /// Accounts for disk usage. Headers and skipped content are counted automatically.
     pub(crate) fn take(&mut self, bytes: u64) -> Result<(), ArchiveError> {
         self.allowance.as_mut().map_or(Ok(()), |allowance| allowance.take(bytes, &self.place))
+    }
+
+    /// Accounts for content that is stored as a hole.
+    pub(crate) fn take_zeros(&self, bytes: u64) -> Result<(), ArchiveError> {
+        self.allowance.as_ref().map_or(Ok(()), |allowance| allowance.take_zeros(bytes, &self.place))
     }
 
     /// Returns the next member, or `None` at the end of the archive.
@@ -105,17 +113,25 @@ impl<R: Read> TarStream<R> {
         }
     }
 
-    /// Reads a piece of the current member's content; 0 is its end.
+    /// Fills `buffer` from the stored content of the current member, and returns the count, which is smaller only at
+    /// the end of the content. The caller accounts for the bytes with [`Self::take`] or [`Self::take_zeros`].
     pub(crate) fn read_content(&mut self, buffer: &mut [u8]) -> Result<usize, ArchiveError> {
         let wanted = usize::try_from(self.content).unwrap_or(usize::MAX).min(buffer.len());
-        if wanted == 0 {
-            return Ok(0);
+        let mut filled = 0;
+        while filled < wanted {
+            match self.read_input(&mut buffer[filled..wanted])? {
+                0 => return Err(ArchiveError::read(&self.place, io::ErrorKind::UnexpectedEof.into())),
+                count => filled += count,
+            }
         }
-        let count = self.read_some(&mut buffer[..wanted])?;
-        if count == 0 {
-            return Err(ArchiveError::read(&self.place, io::ErrorKind::UnexpectedEof.into()));
-        }
-        self.content -= count as u64;
+        self.content -= wanted as u64;
+        Ok(wanted)
+    }
+
+    /// Reads content that is not written to a file.
+    fn read_counted(&mut self, buffer: &mut [u8]) -> Result<usize, ArchiveError> {
+        let count = self.read_content(buffer)?;
+        self.take(count as u64)?;
         Ok(count)
     }
 
@@ -133,8 +149,10 @@ impl<R: Read> TarStream<R> {
         numbers: Numbers,
         preface: Preface,
     ) -> Result<Member, ArchiveError> {
-        let extended = preface.extended.unwrap_or_default();
-        let path = preface.name.or(extended.path).unwrap_or_else(|| header.path_bytes().into_owned());
+        let mut extended = preface.extended.unwrap_or_default();
+        let sparse_name = extended.sparse.as_mut().and_then(|sparse| sparse.name.take());
+        let path = sparse_name.or(preface.name).or(extended.path);
+        let path = path.unwrap_or_else(|| header.path_bytes().into_owned());
         self.place = format!("entry `{}`", String::from_utf8_lossy(&path));
         self.entries += 1;
         if self.entries > self.limits.entries {
@@ -145,10 +163,13 @@ impl<R: Read> TarStream<R> {
         if path.len().max(link.len()) > self.limits.path {
             return Err(self.too_large("bytes in a path", self.limits.path as u64));
         }
-        let kind = header::kind(header, &path, extended.is_sparse)
+        let kind = header::kind(header, &path)
             .map_err(|kind| ArchiveError::Unsupported { place: self.place.clone(), kind })?;
         // Only files have content. Links may state the size of what they point to.
-        self.expect_content(if kind == Kind::File { extended.size.unwrap_or(numbers.size) } else { 0 });
+        let map = match kind {
+            Kind::File => self.start_file(header, extended.size.unwrap_or(numbers.size), extended.sparse)?,
+            _ => FileMap::default(),
+        };
         Ok(Member {
             kind,
             path,
@@ -159,7 +180,71 @@ impl<R: Read> TarStream<R> {
             mtime: extended.mtime.unwrap_or(Time { seconds: numbers.mtime, nanoseconds: 0 }),
             xattrs: extended.xattrs,
             device: numbers.device,
+            map,
         })
+    }
+
+    /// Reads the map of a file with `stored` bytes in the archive, and leaves the stream at its data.
+    fn start_file(&mut self, header: &Header, stored: u64, pax: Option<PaxRecords>) -> Result<FileMap, ArchiveError> {
+        let is_gnu_sparse = header.entry_type() == EntryType::GNUSparse;
+        let gnu = if is_gnu_sparse { Some(self.gnu_sparse_map(header)?) } else { None };
+        self.expect_content(stored);
+        let sparse = match pax {
+            Some(pax) if gnu.is_none() => Some(self.pax_sparse_map(pax)?),
+            _ => gnu,
+        };
+        let map = match sparse {
+            Some((size, numbers)) => {
+                FileMap::sparse(size, &numbers, self.content).map_err(|reason| self.corrupt(reason))?
+            }
+            None => FileMap::dense(stored),
+        };
+        if self.bytes.saturating_add(map.size) > self.limits.bytes {
+            return Err(self.too_large("bytes", self.limits.bytes));
+        }
+        // Holes count toward the size limit although they are never read.
+        self.bytes += map.size - self.content;
+        Ok(map)
+    }
+
+    /// Returns the size, offsets and lengths of an old GNU sparse file, from its header and any extension blocks.
+    fn gnu_sparse_map(&mut self, header: &Header) -> Result<(u64, Vec<u64>), ArchiveError> {
+        let gnu = header.as_gnu().ok_or_else(|| self.corrupt("a sparse file has no GNU header"))?;
+        let size = header::number(&gnu.realsize).map_err(|reason| self.corrupt(reason))?;
+        // The header has 4 entries and an extension block 21, each followed by a flag for a further block.
+        let (mut entries, mut numbers) = (header.as_bytes()[386..=482].to_vec(), Vec::new());
+        for _ in 0..MAX_METADATA / BLOCK as u64 {
+            sparse::read_gnu_entries(&entries, &mut numbers).map_err(|reason| self.corrupt(reason))?;
+            if entries.last() == Some(&0) {
+                return Ok((size, numbers));
+            }
+            entries = self.metadata(BLOCK as u64)?;
+            entries.truncate(505);
+        }
+        Err(self.too_large("bytes in a sparse file map", MAX_METADATA))
+    }
+
+    /// Returns the size, offsets and lengths of a PAX sparse file.
+    fn pax_sparse_map(&mut self, pax: PaxRecords) -> Result<(u64, Vec<u64>), ArchiveError> {
+        let size = pax.size.ok_or_else(|| self.corrupt("a sparse file has no size"))?;
+        match pax.version {
+            (0, 0 | 1) => return Ok((size, pax.numbers)),
+            (1, 0) => {}
+            (major, minor) => {
+                let kind = format!("a sparse file of format {major}.{minor}");
+                return Err(ArchiveError::Unsupported { place: self.place.clone(), kind });
+            }
+        }
+        let (mut map, mut block) = (InlineMap::default(), [0; BLOCK]);
+        for _ in 0..MAX_METADATA / BLOCK as u64 {
+            if self.read_counted(&mut block)? < BLOCK {
+                return Err(self.corrupt("incomplete sparse file map"));
+            }
+            if map.feed(&block).map_err(|reason| self.corrupt(reason))? {
+                return Ok((size, map.numbers));
+            }
+        }
+        Err(self.too_large("bytes in a sparse file map", MAX_METADATA))
     }
 
     /// Reads one header, or `None` at the marker that ends an archive or where the input simply ends.
@@ -177,11 +262,9 @@ impl<R: Read> TarStream<R> {
     }
 
     fn owner(&self, id: u64) -> Result<u32, ArchiveError> {
-        // The largest number means "leave it as it is" to chown.
-        u32::try_from(id)
-            .ok()
-            .filter(|id| *id != u32::MAX)
-            .ok_or_else(|| self.corrupt("its owner is out of range"))
+        let id = u32::try_from(id).map_err(|_| self.corrupt("its owner is out of range"))?;
+        // To chown the largest ID means "unchanged", which for a new file is root.
+        Ok(if id == u32::MAX { 0 } else { id })
     }
 
     /// Reads a long name, which ends at its first zero byte.
@@ -199,10 +282,7 @@ impl<R: Read> TarStream<R> {
         }
         self.expect_content(size);
         let mut bytes = vec![0; size as usize];
-        let mut filled = 0;
-        while filled < bytes.len() {
-            filled += self.read_content(&mut bytes[filled..])?;
-        }
+        self.read_counted(&mut bytes)?;
         self.skip_rest()?;
         Ok(bytes)
     }
@@ -214,13 +294,25 @@ impl<R: Read> TarStream<R> {
 
     fn skip_rest(&mut self) -> Result<(), ArchiveError> {
         let mut buffer = [0; 8192];
-        while self.read_content(&mut buffer)? > 0 {}
-        self.content = std::mem::take(&mut self.padding);
-        while self.read_content(&mut buffer)? > 0 {}
+        while self.read_counted(&mut buffer)? > 0 {}
+        // Some tools end the archive right after the last file, without padding. The digest detects real truncation.
+        let mut padding = std::mem::take(&mut self.padding) as usize;
+        while padding > 0 {
+            match self.read_some(&mut buffer[..padding])? {
+                0 => break,
+                count => padding -= count,
+            }
+        }
         Ok(())
     }
 
     fn read_some(&mut self, buffer: &mut [u8]) -> Result<usize, ArchiveError> {
+        let count = self.read_input(buffer)?;
+        self.take(count as u64)?;
+        Ok(count)
+    }
+
+    fn read_input(&mut self, buffer: &mut [u8]) -> Result<usize, ArchiveError> {
         loop {
             match self.input.read(buffer) {
                 Ok(count) => {
@@ -228,7 +320,6 @@ impl<R: Read> TarStream<R> {
                     if self.bytes > self.limits.bytes {
                         return Err(self.too_large("bytes", self.limits.bytes));
                     }
-                    self.take(count as u64)?;
                     return Ok(count);
                 }
                 Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
@@ -237,7 +328,7 @@ impl<R: Read> TarStream<R> {
         }
     }
 
-    pub(crate) fn corrupt(&self, reason: &'static str) -> ArchiveError {
+    fn corrupt(&self, reason: &'static str) -> ArchiveError {
         ArchiveError::Corrupt { place: self.place.clone(), reason }
     }
 
