@@ -51,6 +51,7 @@ pub use identity::{IdentityError, identify};
 pub use interfaces::{InterfaceUsage, Traffic};
 pub use left_files::LeftFilesError;
 pub use output::Output;
+pub use overlay::{OverlayError, mount_read_only};
 pub use preflight::{Check, preflight};
 pub use probe::Executed;
 pub use processes::ContainerProcess;

@@ -1,15 +1,22 @@
 //! A container's root: the image's layers, and above them what the container changes.
 
 use nix::{
-    errno::Errno,
     fcntl::{OFlag, open},
     mount::{MsFlags, mount},
+    sched::{CloneFlags, unshare},
     sys::stat::Mode,
+    unistd::{chdir, fchdir},
 };
 use std::{
     os::fd::{AsRawFd, OwnedFd},
     path::{Path, PathBuf},
 };
+
+/// The most lower directories in one overlayfs mount (`OVL_MAX_STACK`).
+const MAX_LOWER_DIRS: usize = 500;
+/// The kernel truncates mount options to one page. This is the smallest page size, in bytes.
+const MAX_OPTIONS: usize = 4096;
+const DESCRIPTORS: &str = "/proc/self/fd/";
 
 /// Says why a root can't be mounted.
 #[derive(Debug, thiserror::Error)]
@@ -75,6 +82,11 @@ pub(crate) fn mount_layers(
     mount_opened(&open_layers(lower_dirs)?, changes, target)
 }
 
+/// Mounts two or more layers, the lowest first, read-only.
+pub fn mount_read_only(lower_dirs: &[PathBuf], target: &Path) -> Result<(), OverlayError> {
+    mount_layers(lower_dirs, None, target)
+}
+
 /// Does so with layers that are open.
 pub(crate) fn mount_opened(
     layers: &[OwnedFd],
@@ -84,36 +96,92 @@ pub(crate) fn mount_opened(
     if layers.is_empty() {
         return Err(OverlayError::NoLayers);
     }
-    // The kernel wants the highest first.
-    let paths: Vec<String> = layers.iter().rev().map(short_path).collect();
-    let mut options = format!("lowerdir={}", paths.join(":"));
-    let mut kept_open = Vec::new();
-    let mount_with =
-        |options: &str| mount(Some("overlay"), target, Some("overlay"), MsFlags::empty(), Some(options));
-    if let Some(Changes { upper, work }) = changes {
-        for (option, path) in [("upperdir", upper), ("workdir", work)] {
-            let folder =
-                open_folder(path).map_err(|source| OverlayError::Upper { path: path.into(), source })?;
-            options.push_str(&format!(",{option}={}", short_path(&folder)));
-            kept_open.push(folder);
+    let failed = |source| OverlayError::Mount { layers: layers.len(), target: target.into(), source };
+    let writable = match changes {
+        Some(Changes { upper, work }) => {
+            let opened = |path: &Path| {
+                open_folder(path).map_err(|source| OverlayError::Upper { path: path.into(), source })
+            };
+            Some([opened(upper)?, opened(work)?])
         }
-    }
-    // A container never goes on after a power cut, so nobody needs its changes then. Without this word the kernel writes out
-    // all of the disk's file system when a container ends, and waits for that. Linux before 5.10 does not know it.
-    let volatile = if kept_open.is_empty() { options.clone() } else { format!("{options},volatile") };
-    let mounted = match mount_with(&volatile) {
-        Err(Errno::EINVAL) => mount_with(&options),
-        mounted => mounted,
+        None => None,
     };
-    mounted.map_err(|source| OverlayError::Mount { layers: layers.len(), target: target.into(), source })
+    if layers.len() <= MAX_LOWER_DIRS {
+        return mount_overlay(&Vec::from_iter(layers), writable.as_ref(), target).map_err(failed);
+    }
+    // An image with the most layers can get more: its fixup layer, or the files of a stopped container. The lowest
+    // ones then form an overlay of their own, which the kernel accepts as one layer.
+    let (lowest, rest) = layers.split_at(MAX_LOWER_DIRS);
+    mount_overlay(&Vec::from_iter(lowest), None, target).map_err(failed)?;
+    let merged = open_folder(target).map_err(failed)?;
+    mount_overlay(&Vec::from_iter([&merged].into_iter().chain(rest)), writable.as_ref(), target).map_err(failed)
+}
+
+/// Mounts one overlay. `writable` holds the upper and the work directory.
+fn mount_overlay(layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>, target: &Path) -> nix::Result<()> {
+    let mount_with = |options: &str, target: &Path| {
+        mount(Some("overlay"), target, Some("overlay"), MsFlags::empty(), Some(options))
+    };
+    let absolute = options(DESCRIPTORS, layers, writable);
+    if absolute.len() < MAX_OPTIONS {
+        return mount_with(&absolute, target);
+    }
+    // Relative to the descriptor directory, a layer takes only a few bytes. Other threads keep their working directory.
+    unshare(CloneFlags::CLONE_FS)?;
+    let (previous, target) = (open_folder(Path::new("."))?, open_folder(target)?);
+    chdir(DESCRIPTORS)?;
+    let mounted = mount_with(&options("", layers, writable), Path::new(&target.as_raw_fd().to_string()));
+    fchdir(previous).and(mounted)
+}
+
+/// Builds the mount options. Directories are named by descriptor, which is short and needs no escaping.
+fn options(prefix: &str, layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>) -> String {
+    let path = |directory: &OwnedFd| format!("{prefix}{}", directory.as_raw_fd());
+    // The kernel expects the topmost layer first.
+    let lower = layers.iter().rev().map(|layer| path(layer)).collect::<Vec<_>>().join(":");
+    match writable {
+        // Without `volatile`, the kernel syncs the whole file system when a container exits. No container survives a
+        // power failure, so its changes need not either.
+        Some([upper, work]) => format!("lowerdir={lower},upperdir={},workdir={},volatile", path(upper), path(work)),
+        None => format!("lowerdir={lower}"),
+    }
 }
 
 fn open_folder(path: &Path) -> nix::Result<OwnedFd> {
     open(path, OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC, Mode::empty())
 }
 
-/// All options together must fit in a page, so 128 layers have room only with paths as short as these;
-/// they also contain none of the characters that separate options.
-fn short_path(folder: &OwnedFd) -> String {
-    format!("/proc/self/fd/{}", folder.as_raw_fd())
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::private_mounts;
+    use std::{env, fs};
+
+    #[test]
+    fn the_most_layers_of_an_image_can_be_mounted_with_two_more_on_top() {
+        let root = tempfile::tempdir().unwrap();
+        let directory = |name: String| {
+            let path = root.path().join(name);
+            fs::create_dir(&path).unwrap();
+            path
+        };
+        let layers: Vec<PathBuf> = (0..MAX_LOWER_DIRS + 2).map(|n| directory(n.to_string())).collect();
+        for (n, layer) in layers.iter().enumerate() {
+            fs::write(layer.join(n.to_string()), "").unwrap();
+            fs::write(layer.join("topmost"), n.to_string()).unwrap();
+        }
+        for (count, is_writable) in [(2, true), (301, false), (500, true), (501, true), (502, false)] {
+            let [upper, work, target] = ["upper", "work", "root"].map(|name| directory(format!("{name}{count}")));
+            let inspect = || {
+                let before = env::current_dir().unwrap();
+                let changes = is_writable.then_some(Changes { upper: &upper, work: &work });
+                mount_layers(&layers[..count], changes, &target).unwrap();
+                assert_eq!(env::current_dir().unwrap(), before);
+                assert_eq!(fs::read_dir(&target).unwrap().count(), count + 1);
+                assert_eq!(fs::read_to_string(target.join("topmost")).unwrap(), (count - 1).to_string());
+                assert_eq!(fs::write(target.join("0"), "changed").is_ok(), is_writable);
+            };
+            private_mounts::within(inspect).unwrap();
+        }
+    }
 }

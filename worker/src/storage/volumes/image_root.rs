@@ -13,24 +13,15 @@ use std::{
     path::{Path, PathBuf},
     thread,
 };
+use worker_runtime::{OverlayError, mount_read_only};
 
 /// Why an image can't be looked into.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum ImageRootError {
     #[error("cannot create a mount namespace; the daemon must run as root")]
     Namespace(#[source] nix::Error),
-    #[error("cannot open layer `{path}`; pull the image again")]
-    Layer {
-        path: PathBuf,
-        #[source]
-        source: nix::Error,
-    },
-    #[error("cannot mount {layers} layers; the kernel must support overlayfs")]
-    Mount {
-        layers: usize,
-        #[source]
-        source: nix::Error,
-    },
+    #[error(transparent)]
+    Mount(#[from] OverlayError),
     #[error("cannot open `{path}` in the image")]
     Open {
         path: PathBuf,
@@ -70,14 +61,8 @@ pub(super) fn enter_own_mounts() -> nix::Result<()> {
 
 /// Mounts the layers over the topmost one's own folder.
 fn put_together<'a>(layers: &[PathBuf], at: &'a PathBuf) -> Result<&'a PathBuf, ImageRootError> {
-    let opened =
-        |path: &PathBuf| folder(path).map_err(|source| ImageRootError::Layer { path: path.clone(), source });
-    let opened: Vec<OwnedFd> = layers.iter().map(opened).collect::<Result<_, _>>()?;
-    // Paths by descriptor are short, so that those of many layers fit in the page that options may take.
-    let paths: Vec<String> = opened.iter().map(|layer| by_descriptor(layer).display().to_string()).collect();
-    let options = format!("lowerdir={}", paths.join(":"));
-    mount(Some("overlay"), at, Some("overlay"), MsFlags::MS_RDONLY, Some(options.as_str()))
-        .map_err(|source| ImageRootError::Mount { layers: layers.len(), source })?;
+    let lowest_first: Vec<PathBuf> = layers.iter().rev().cloned().collect();
+    mount_read_only(&lowest_first, at)?;
     Ok(at)
 }
 
