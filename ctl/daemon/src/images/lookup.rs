@@ -6,7 +6,7 @@ use manager_core::image_watch::{FoundImage, Look, Request};
 use proto::{error_chain::full_chain, model::Platform};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
-use worker_images::{BasicAuth, PullOptions, Reference, ReferenceError, list_tags, look_up_news};
+use worker_images::{BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up_news};
 
 /// How long a registry may take. Runs of jobs wait no longer either.
 const PATIENCE: Duration = Duration::from_secs(30);
@@ -64,15 +64,16 @@ async fn news(
 ) -> Result<Option<FoundImage>, String> {
     let known = known.and_then(|digest| digest.parse().ok());
     let found = look_up_news(reference, known, options).await.map_err(|error| full_chain(&error))?;
-    Ok(found.map(|found| {
-        // Nodes do not tell the variant of their architecture.
-        let platforms: BTreeSet<Platform> = found
-            .platforms
-            .iter()
-            .filter_map(|platform| format!("{}/{}", platform.os, platform.architecture).parse().ok())
-            .collect();
-        FoundImage { reference: found.pinned.familiar(), platforms: platforms.into_iter().collect() }
-    }))
+    Ok(found.map(|found| FoundImage { reference: found.pinned.familiar(), platforms: platforms_of(&found) }))
+}
+
+/// Returns the platforms of an image for the scheduler: normalized, and without variants, which nodes do not report.
+pub(super) fn platforms_of(image: &RemoteImage) -> Vec<Platform> {
+    let platforms = image.platforms.iter().filter_map(|platform| {
+        let platform = platform.normalized();
+        format!("{}/{}", platform.os, platform.architecture).trim_end_matches('/').parse().ok()
+    });
+    platforms.collect::<BTreeSet<Platform>>().into_iter().collect()
 }
 
 fn read(image: &str) -> Result<Reference, String> {

@@ -1,12 +1,12 @@
 //! Registry queries: resolves an image reference to its current digest, so that all nodes run the same image,
 //! and verifies credentials.
 
-use crate::images::{of_store, registries::Registries};
+use crate::images::{lookup::platforms_of, of_store, registries::Registries};
 use proto::{
     error_chain::full_chain,
     wire::{CheckLoginRequest, CheckLoginResponse, ResolveImageRequest, ResolveImageResponse},
 };
-use std::{collections::BTreeSet, time::Duration};
+use std::time::Duration;
 use tokio::time::timeout;
 use tonic::Status;
 use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in, look_up};
@@ -75,12 +75,9 @@ async fn is_only_here(store: &ImageStore, reference: &Reference) -> Result<bool,
 }
 
 fn answer(found: &RemoteImage) -> ResolveImageResponse {
-    // Nodes do not tell the variant of their architecture.
-    let platforms: BTreeSet<String> =
-        found.platforms.iter().map(|platform| format!("{}/{}", platform.os, platform.architecture)).collect();
     ResolveImageResponse {
         reference: found.pinned.familiar(),
-        platforms: platforms.into_iter().collect(),
+        platforms: platforms_of(found).iter().map(ToString::to_string).collect(),
         warning: String::new(),
         media_type: found.media_type.clone(),
         size_bytes: found.size,

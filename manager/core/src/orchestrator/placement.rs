@@ -23,10 +23,24 @@ pub fn may_keep(node: &Node, spec: &TaskSpec) -> bool {
         && !taints::expels(node, spec)
 }
 
-/// Whether the node is of a platform that the image is for. One whose agent never registered may be of any.
+/// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.
 pub fn has_platform(node: &Node, spec: &TaskSpec) -> bool {
-    let is_one = |said: &NodeDescription| spec.platforms.iter().any(|it| it.fits(&said.os, &said.arch));
-    spec.platforms.is_empty() || node.description.as_ref().is_none_or(is_one)
+    let runs_one = |node: &NodeDescription| {
+        let mut architectures = compatible_architectures(&node.arch).iter().copied().chain([node.arch.as_str()]);
+        architectures.any(|arch| spec.platforms.iter().any(|platform| platform.fits(&node.os, arch)))
+    };
+    spec.platforms.is_empty() || node.description.as_ref().is_none_or(runs_one)
+}
+
+/// Returns the 32-bit architectures, with their aliases, that a node runs in addition to its own.
+fn compatible_architectures(arch: &str) -> &'static [&'static str] {
+    match arch {
+        "amd64" => &["386", "i386"],
+        "arm64" => &["arm", "armhf", "armel"],
+        "386" => &["i386"],
+        "arm" => &["armhf", "armel"],
+        _ => &[],
+    }
 }
 
 /// The runtime that the containers are to have, if the node lacks it.
@@ -207,5 +221,16 @@ mod tests {
         assert!(on_a_node("node.labels.cores<100"));
         assert!(!on_a_node("node.labels.disk<9") && !on_a_node("node.labels.disk>-9"));
         assert!(!on_a_node("node.labels.zone<9"));
+    }
+
+    #[test]
+    fn a_64_bit_node_runs_the_32_bit_platform_of_its_family() {
+        let mut harness = crate::testing::TestHarness::new();
+        harness.add(crate::testing::node(1));
+        for (name, platform, runs) in [("a", "linux/386", true), ("b", "linux/arm", false), ("c", "windows/386", false)] {
+            let id = harness.create(crate::testing::service(name).platform(platform));
+            harness.settle();
+            assert_eq!(harness.live(id)[0].node.is_some(), runs, "{platform}");
+        }
     }
 }

@@ -54,15 +54,14 @@ fn busybox(cluster: &TestCluster, file: &str, reference: &str) -> Result<PathBuf
     Ok(path)
 }
 
-/// A docker-archive of `foreign:1` for a processor that this machine does not have, and its name.
-fn foreign(cluster: &TestCluster) -> Result<(PathBuf, &'static str)> {
-    let architecture = if cfg!(target_arch = "aarch64") { "amd64" } else { "arm64" };
+/// Writes a docker-archive of `foreign:1`, an image for Windows.
+fn foreign(cluster: &TestCluster) -> Result<PathBuf> {
     let path = cluster.dir().join("foreign.tar");
     let layer = images::layer_of_file("hello", b"hello")?;
     let mut config = images::config(&layer, json!({}));
-    config["architecture"] = json!(architecture);
+    config["os"] = json!("windows");
     images::docker_archive(&path, "foreign:1", &layer, &config)?;
-    Ok((path, architecture))
+    Ok(path)
 }
 
 /// Changes one byte in the middle of the largest of some files, which is an image's layer.

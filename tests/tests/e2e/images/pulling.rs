@@ -78,11 +78,11 @@ fn what_cannot_be_pulled_is_told_with_the_reason() -> Result<()> {
     says(&pull("App:1")?, &["App:1", "lower"])?;
     says(&pull("127.0.0.1:5001/app:1")?, &["cannot reach registry 127.0.0.1:5001 over http", "refused"])?;
 
-    let (archive, architecture) = foreign(&cluster)?;
+    let archive = foreign(&cluster)?;
     let foreign = registry.push(&cluster, &archive, "foreign:1")?;
     says(
         &pull(&foreign)?,
-        &["foreign:1 has no variant for linux/", &format!("available: linux/{architecture}")],
+        &["foreign:1 has no variant for linux/", "available: windows/"],
     )?;
 
     registry.damage_largest_blob()?;

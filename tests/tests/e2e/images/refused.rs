@@ -79,11 +79,10 @@ fn an_archive_whose_parts_do_not_fit_together_is_refused() -> Result<()> {
 #[test]
 fn an_image_for_another_kind_of_machine_is_refused() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
-    let (path, architecture) = foreign(&cluster)?;
-    let there = format!("available: linux/{architecture}");
+    let path = foreign(&cluster)?;
     says(
         &load_refused(&cluster, &path)?,
-        &["foreign:1 has no variant for linux/", &there, "build it for this platform"],
+        &["foreign:1 has no variant for linux/", "available: windows/", "build it for this platform"],
     )?;
     cluster.finish()
 }

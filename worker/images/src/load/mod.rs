@@ -17,7 +17,6 @@ use crate::rules::digest::{Digest, ImageId};
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError, MAX_NESTING, Manifest};
 use crate::rules::index::Layer;
 use crate::rules::layout::{self, DockerEntry, Listed};
-use crate::rules::platform;
 use crate::rules::recipe::Recipe;
 use crate::rules::reference::Reference;
 use crate::rules::saved::blob_path;
@@ -176,7 +175,7 @@ impl Core {
     ) -> Result<ArchivedImage, LoadError> {
         let parsed =
             config::parse(&config).map_err(|source| LoadError::Config { image: image.clone(), source })?;
-        platform::check(&self.platform, &image, &parsed.platform)?;
+        self.check_platform(&image, &parsed.platform)?;
         let recipe = Recipe::new(Digest::of(&bytes), manifest, &parsed.diff_ids)
             .map_err(|source| LoadError::Document { image, source })?;
         Ok(ArchivedImage { recipe, manifest: bytes, config, names, paths })

@@ -16,7 +16,6 @@ use crate::rules::digest::Digest;
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError, MAX_NESTING, Manifest};
 use crate::rules::index::{Layer, Needs};
 use crate::rules::layout;
-use crate::rules::platform;
 use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
 use crate::store::core::Core;
@@ -83,7 +82,7 @@ impl Pull {
         let documents = [manifest_digest, manifest.config.digest];
         self.need(Needs { blobs: documents.into(), ..Needs::default() }).await?;
         let config = self.config(&manifest.config).await?;
-        platform::check(&self.core.platform, &self.reference, &config.platform)?;
+        self.core.check_platform(&self.reference.to_string(), &config.platform)?;
         let recipe = Recipe::new(manifest_digest, &manifest, &config.diff_ids);
         let recipe = recipe.map_err(|source| self.unusable(source))?;
         self.need(recipe.needs()).await?;

@@ -63,17 +63,11 @@ fn reference(name: &str) -> Result<Reference, NameError> {
     name.parse().map_err(|source| NameError { name: name.to_owned(), source })
 }
 
-/// Picks the variant for this node; a single one that states no platform is taken and checked by its config.
-pub(crate) fn pick(
-    node: &Platform,
-    image: &str,
-    mut variants: Vec<Descriptor>,
-) -> Result<Descriptor, PlatformError> {
-    if variants.len() == 1 && variants[0].platform.is_none() {
-        return Ok(variants.remove(0));
-    }
+/// Picks the variant for this node. An entry without a platform is the last choice, and is checked by its config.
+pub(crate) fn pick(node: &Platform, image: &str, variants: Vec<Descriptor>) -> Result<Descriptor, PlatformError> {
+    let unspecified = variants.iter().find(|entry| entry.platform.is_none()).cloned();
     let offers = variants.into_iter().filter_map(|entry| Some((entry.platform.clone()?, entry)));
-    platform::choose(node, image, offers)
+    platform::choose(node, image, offers).or_else(|error| unspecified.ok_or(error))
 }
 
 /// Is one image of a docker-archive: the archive's own paths of its parts, the lowest layer first.
@@ -132,6 +126,14 @@ mod tests {
         let entries = vec![entry("1", None, Some("amd64")), entry("2", None, Some("arm64"))];
         let found = images(entries.clone()).unwrap();
         assert_eq!(found, [Listed { name: None, variants: entries }]);
+    }
+
+    #[test]
+    fn an_entry_without_a_platform_is_the_last_choice() {
+        let (any, amd, arm) = (entry("1", None, None), entry("2", None, Some("amd64")), entry("3", None, Some("arm64")));
+        let node = amd.platform.clone().unwrap();
+        assert_eq!(pick(&node, "app", vec![any.clone(), amd.clone()]), Ok(amd));
+        assert_eq!(pick(&node, "app", vec![arm, any.clone()]), Ok(any));
     }
 
     #[test]

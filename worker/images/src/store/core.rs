@@ -3,6 +3,8 @@
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 
+use tracing::warn;
+
 use super::StoreError;
 use super::catalog::Catalog;
 use super::holds;
@@ -17,7 +19,7 @@ use crate::rules::config::{self, ParsedConfig};
 use crate::rules::digest::{Digest, ImageId};
 use crate::rules::index::{Index, Layer, Needs, Record};
 use crate::rules::lookup::{self, Ambiguous, Target};
-use crate::rules::platform::Platform;
+use crate::rules::platform::{self, Platform, PlatformError};
 use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
 use crate::unpack::limits::{Allowance, Limits, Surplus};
@@ -46,7 +48,7 @@ impl Core {
             blobs: Blobs::open(root)?,
             layers: Layers::open(root)?,
             catalog: Catalog::new(root),
-            platform: Platform::of_this_node(),
+            platform: Platform::of_this_cpu(),
             limits,
             releases: AtomicUsize::new(0),
         };
@@ -75,6 +77,14 @@ impl Core {
     pub(crate) fn need(&self, scratch: &Scratch, needs: &Needs) -> Result<(), FsError> {
         let lock = self.lock()?;
         scratch.need(&lock, needs)
+    }
+
+    /// Rejects an image for another OS, and warns about one for another architecture.
+    pub(crate) fn check_platform(&self, image: &str, stated: &Platform) -> Result<(), PlatformError> {
+        if !platform::check(&self.platform, image, stated)? {
+            warn!(image, platform = %stated, node = %self.platform, "image platform does not match this node");
+        }
+        Ok(())
     }
 
     /// Unpacks a layer whose archive is in the store. All layers of the image have the same `surplus`.
