@@ -100,7 +100,7 @@ pub use generic_resource::{
 };
 pub use host_ip::{HostIp, HostIpError};
 pub use id::{ClusterId, Id, IdSource, NetworkId, NodeId, PayloadId, PersonId, ServiceId, StackId, TaskId};
-pub use image_watch::{FOLLOW_INTERVAL, ImageUpdate, ImageUpdates, ImageWatch};
+pub use image_watch::{FOLLOW_INTERVAL, ImageUpdate, ImageUpdates, ImageWatch, PULL_FAILED, PULLING_IMAGE};
 pub use io_limits::{DeviceRate, IoLimits, RateKind};
 pub use job::{JobConfig, JobEnd, JobRun};
 pub use join_token::LimitedJoinToken;

@@ -18,7 +18,7 @@ use crate::{
     ledger::Holding,
     network::networks::NetworkFault,
 };
-use proto::model::{Mount, MountKind, ProbeKind, Task, TaskNetwork};
+use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, Task, TaskNetwork};
 use std::{
     future::Future,
     net::{Ipv4Addr, Ipv6Addr},
@@ -66,7 +66,7 @@ pub(super) enum PrepareError {
         #[source]
         source: ReferenceError,
     },
-    #[error("image `{image}` is not on this node and cannot be pulled")]
+    #[error("image `{image}` {PULL_FAILED}")]
     Pull {
         image: String,
         #[source]

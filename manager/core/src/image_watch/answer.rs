@@ -1,6 +1,6 @@
 //! What comes of what a registry said, for one service after the other.
 
-use super::{FoundImage, Question, by_tag, digest, digest_of, name_of};
+use super::{FoundImage, Question, by_tag, digest, digest_of, failed_pulls::is_backing_off, name_of};
 use crate::{
     decision::unchanged,
     requests,
@@ -124,14 +124,18 @@ fn follow(
     let rejected = service.image_watch.as_deref().map(|watch| &watch.rejected[..]).unwrap_or_default();
     let offered = [Some(found), answer.present.as_ref()].into_iter().flatten();
     let mut offered = offered.filter_map(|image| Some((image, super::digest(&image.reference)?)));
-    let is_new = |digest: &str| {
-        digest_of(&service.spec) != Some(digest) && rejected.iter().all(|known| known != digest)
+    let is_rejected = |digest: &str| rejected.iter().any(|known| known == digest);
+    let is_due = |digest: &str| {
+        digest_of(&service.spec) != Some(digest) && !is_rejected(digest) && !is_backing_off(service, digest, now)
     };
-    let Some((found, digest)) = offered.find(|(_, digest)| is_new(digest)) else {
+    let Some((found, digest)) = offered.find(|(_, digest)| is_due(digest)) else {
         let image = by_tag(&found.reference);
+        let reason = match is_rejected(digest) {
+            true => "the service rolled back from: wait for a newer image",
+            false => "could not be pulled: wait for the next retry",
+        };
         let waits = format!(
-            "{image} resolves to {}, which the service rolled back from: wait for a newer image, or \
-             deploy this one with `shoal service update --image {image} {name}`",
+            "{image} resolves to {}, which {reason}, or deploy this one with `shoal service update --image {image} {name}`",
             shown(digest)
         );
         return tell(service, Some(waits));

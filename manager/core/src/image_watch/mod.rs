@@ -10,7 +10,7 @@
 //! * **Nothing is tried twice.** A digest that the service went back from, by itself or by a person's wish, is remembered
 //!   beside its spec ([`gone_back`]), so that the next leader knows it too. A newer image is taken, and this one if a person
 //!   asks for it; once it has been rolled out it is as good as any. While the newest tag stands for such a digest, the one that
-//!   the service has is followed.
+//!   the service has is followed. An image that could not be pulled is the exception: it is retried with backoff.
 //!
 //! A job with a schedule has no rollout: its next run has the new image. Each run waits until the registry was asked, but not for
 //! long: then it has the image that was known, and an event says so.
@@ -19,6 +19,7 @@
 //! better.
 
 mod answer;
+mod failed_pulls;
 mod rounds;
 #[cfg(test)]
 mod tag_tests;
@@ -102,14 +103,15 @@ fn brings_news(service: &Service) -> bool {
     has_it(&service.spec) && !is_everywhere && since.all(|known| has_it(&known.spec))
 }
 
-/// What is remembered of a service that goes back to another spec.
-pub(crate) fn gone_back(service: &Service, to: &ServiceSpec) -> Option<Box<ImageWatch>> {
+/// Returns the watch state of a service that rolls back to `to`. The digest that it leaves is rejected, unless the `cause`
+/// of an automatic rollback is a failed pull.
+pub(crate) fn gone_back(service: &Service, to: &ServiceSpec, cause: Option<&str>) -> Option<Box<ImageWatch>> {
     let mut watch = service.image_watch.clone();
     let (left, wanted) = (digest_of(&service.spec), digest_of(to));
     if service.spec.image_updates.is_some() && left != wanted {
         let rejected = &mut watch.get_or_insert_default().rejected;
         rejected.retain(|known| ![left, wanted].contains(&Some(known.as_str())));
-        rejected.extend(left.map(str::to_owned));
+        rejected.extend(left.filter(|_| !cause.is_some_and(failed_pulls::is_pull_failure)).map(str::to_owned));
         rejected.drain(..rejected.len().saturating_sub(REJECTED_MAX));
     }
     watch

@@ -3,7 +3,7 @@
 use super::*;
 use crate::{
     state::{Refusal, State},
-    testing::{BROKEN_IMAGE, TestHarness, node, service},
+    testing::{BROKEN_IMAGE, MISSING_IMAGE, TestHarness, node, service},
 };
 use proptest::prelude::*;
 use proto::model::{IdSource, Name, RolloutState, ServiceId, TaskState};
@@ -166,6 +166,32 @@ fn one_that_fails_goes_back_though_updates_pause_and_waits_for_a_newer_one() {
     registry.push("c");
     registry.pass_round(&mut harness);
     assert_eq!((image(&harness, web), waits(&harness, web)), ("app:1@c".into(), String::new()));
+}
+
+#[test]
+fn an_image_that_cannot_be_pulled_is_retried_with_backoff_by_any_leader() {
+    let (mut harness, web, mut registry) = followed();
+    registry.push(MISSING_IMAGE);
+    let (mut attempts, mut waiting) = (Vec::new(), String::new());
+    for minute in 0..360 {
+        if minute % 50 == 49 {
+            registry.rounds = Rounds::default();
+        }
+        registry.asked(&mut harness);
+        if image(&harness, web) == "app:1@missing" {
+            attempts.push(minute);
+        }
+        waiting = waiting.max(waits(&harness, web));
+        harness.run_for(Duration::from_secs(60));
+        assert_eq!(image(&harness, web), "app:1@a");
+    }
+    let gaps: Vec<i32> = attempts.windows(2).map(|pair| pair[1] - pair[0]).collect();
+    assert!(gaps.len() <= 15 && gaps[0] <= 2 && (60..=63).contains(gaps.last().unwrap()), "{gaps:?}");
+    assert!(harness.service(web).image_watch.as_ref().unwrap().rejected.is_empty());
+    assert!(waiting.contains("app:1 resolves to missing, which could not be pulled"), "{waiting}");
+    registry.push("b");
+    registry.pass_round(&mut harness);
+    assert_eq!((image(&harness, web), waits(&harness, web)), ("app:1@b".into(), String::new()));
 }
 
 #[test]

@@ -1,12 +1,12 @@
 //! Agents that do at once what they are told, except for images that can't run.
 
 use crate::state::{Change, State, Transaction};
-use proto::model::{DesiredState, NodeId, Task, TaskState, TaskStatus, Timestamp};
+use proto::model::{DesiredState, NodeId, PULL_FAILED, Task, TaskState, TaskStatus, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The image of a container that fails as soon as it is started; with a name before it, as digests have one, others begin so too.
 pub const BROKEN_IMAGE: &str = "broken";
-/// The name of an image that there is not.
+/// The name of an image, or the digest of one, that cannot be pulled.
 pub const MISSING_IMAGE: &str = "missing";
 /// The name of an image that there is not on the first node.
 pub const MISSING_ON_FIRST_IMAGE: &str = "missing-on-first";
@@ -30,10 +30,17 @@ pub(super) fn report_of<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, now: Tim
             return None;
         }
         let state = next.unwrap_or(task.status.state);
-        let status = TaskStatus { state, connections_version: carried_out, ..TaskStatus::new(now) };
+        let image = &task.spec.task.container.image;
+        let error = (state == TaskState::Rejected && is_missing_digest(image))
+            .then(|| format!("image `{image}` {PULL_FAILED}").into());
+        let status = TaskStatus { state, error, connections_version: carried_out, ..TaskStatus::new(now) };
         Some(Change::ReportStatus { task: task.id, status })
     });
     Transaction::of(changes.collect())
+}
+
+fn is_missing_digest(image: &str) -> bool {
+    image.split_once('@').is_some_and(|(_, digest)| digest == MISSING_IMAGE)
 }
 
 fn next_state(task: &Task) -> Option<TaskState> {
@@ -49,7 +56,7 @@ fn next_state(task: &Task) -> Option<TaskState> {
     };
     let next = match task.desired {
         DesiredState::Shutdown | DesiredState::Remove => TaskState::Shutdown,
-        _ if image == MISSING_IMAGE => TaskState::Rejected,
+        _ if image == MISSING_IMAGE || is_missing_digest(image) => TaskState::Rejected,
         _ if image == MISSING_ON_FIRST_IMAGE && is_first => TaskState::Rejected,
         DesiredState::Ready => TaskState::Ready,
         DesiredState::Running if is_broken() => TaskState::Failed,

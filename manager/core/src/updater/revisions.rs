@@ -159,7 +159,7 @@ fn restored(
     let (revision, revisions) = next(service, target.revision, cause.as_deref(), now);
     Service {
         registry_login: login(service, &spec),
-        image_watch: image_watch::gone_back(service, &spec),
+        image_watch: image_watch::gone_back(service, &spec, cause.as_deref()),
         spec,
         task_version: target.task_version,
         rollout: Some(begun(RolloutState::RollingBack, cause, now)),
