@@ -56,6 +56,7 @@ pub use rules::removal::{ImageUse, Refusal};
 pub use store::catalog::CatalogError;
 pub use store::holds::Hold;
 pub use store::image::{DiskUsage, Image, ImageDetails, ImageSummary};
+pub use store::refreshing::RefreshError;
 pub use store::removing::{Pruned, RemoveError, Removed};
 pub use store::saving::SaveError;
 pub use store::{ImageStore, StoreError};

@@ -114,7 +114,8 @@ pub(crate) fn mount_opened(
     let (lowest, rest) = layers.split_at(MAX_LOWER_DIRS);
     mount_overlay(&Vec::from_iter(lowest), None, target).map_err(failed)?;
     let merged = open_folder(target).map_err(failed)?;
-    mount_overlay(&Vec::from_iter([&merged].into_iter().chain(rest)), writable.as_ref(), target).map_err(failed)
+    mount_overlay(&Vec::from_iter([&merged].into_iter().chain(rest)), writable.as_ref(), target)
+        .map_err(failed)
 }
 
 /// Mounts one overlay. `writable` holds the upper and the work directory.
@@ -142,7 +143,9 @@ fn options(prefix: &str, layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>) -
     match writable {
         // Without `volatile`, the kernel syncs the whole file system when a container exits. No container survives a
         // power failure, so its changes need not either.
-        Some([upper, work]) => format!("lowerdir={lower},upperdir={},workdir={},volatile", path(upper), path(work)),
+        Some([upper, work]) => {
+            format!("lowerdir={lower},upperdir={},workdir={},volatile", path(upper), path(work))
+        }
         None => format!("lowerdir={lower}"),
     }
 }
@@ -171,7 +174,8 @@ mod tests {
             fs::write(layer.join("topmost"), n.to_string()).unwrap();
         }
         for (count, is_writable) in [(2, true), (301, false), (500, true), (501, true), (502, false)] {
-            let [upper, work, target] = ["upper", "work", "root"].map(|name| directory(format!("{name}{count}")));
+            let [upper, work, target] =
+                ["upper", "work", "root"].map(|name| directory(format!("{name}{count}")));
             let inspect = || {
                 let before = env::current_dir().unwrap();
                 let changes = is_writable.then_some(Changes { upper: &upper, work: &work });

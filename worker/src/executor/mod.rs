@@ -23,6 +23,7 @@ pub(crate) mod secret_files;
 mod secret_mounts;
 pub(crate) mod secrets;
 pub(crate) mod task_files;
+mod task_image;
 mod task_runner;
 pub(crate) mod userns;
 

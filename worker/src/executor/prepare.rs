@@ -34,9 +34,7 @@ use worker_core::{
     templates::{self, FillError},
     user_map::{UserMap, needs_users_of_node},
 };
-use worker_images::{
-    Image, LayerState, PullError, PullOptions, PullProgress, Reference, ReferenceError, StoreError,
-};
+use worker_images::{PullError, ReferenceError, StoreError};
 use worker_network::Attachment;
 use worker_runtime::{ContainerStart, IdentityError, Stdin, UserNamespaceError};
 
@@ -241,30 +239,6 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         if self.cancel.is_cancelled() { Err(PrepareError::Cancelled) } else { Ok(()) }
     }
 
-    /// The task's image: the one that is here, else it is pulled.
-    pub(super) async fn image(&self) -> Result<Image, PrepareError> {
-        let image = self.task.spec.task.container.image.clone();
-        let here = self.node.images.resolve(&image).await;
-        if let Some(here) = here.map_err(|source| PrepareError::Resolve { image: image.clone(), source })? {
-            return Ok(here);
-        }
-        let reference: Reference =
-            image.parse().map_err(|source| PrepareError::Reference { image: image.clone(), source })?;
-        (self.progress)(format!("pulling image {image}"));
-        let mut told = None;
-        let login = self.node.registry_logins.of(self.task.id, &reference);
-        let options = PullOptions { auth: login, ..self.node.pull.clone() };
-        let pull = self.node.images.pull(&reference, &options, |progress| {
-            let done = layers_done(progress);
-            if told.replace(done) != Some(done) && done.1 > 0 {
-                (self.progress)(format!("pulling image {image}: {} of {} layers", done.0, done.1));
-            }
-        });
-        self.unless_cancelled(pull)
-            .await?
-            .map_err(|source| PrepareError::Pull { image: image.clone(), source })
-    }
-
     pub(super) async fn unless_cancelled<T>(&self, work: impl Future<Output = T>) -> Result<T, PrepareError> {
         tokio::select! {
             done = work => Ok(done),
@@ -334,11 +308,6 @@ async fn or_cancel<T>(
     part: impl Future<Output = Result<T, PrepareError>>,
 ) -> Result<T, PrepareError> {
     part.await.inspect_err(|_| cancel.cancel())
-}
-
-fn layers_done(progress: &PullProgress) -> (usize, usize) {
-    let done = progress.layers.iter().filter(|layer| layer.state == LayerState::Done);
-    (done.count(), progress.layers.len())
 }
 
 #[cfg(test)]

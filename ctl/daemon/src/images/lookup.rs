@@ -6,7 +6,9 @@ use manager_core::image_watch::{FoundImage, Look, Request};
 use proto::{error_chain::full_chain, model::Platform};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
-use worker_images::{BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up_news};
+use worker_images::{
+    BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up_news,
+};
 
 /// How long a registry may take. Runs of jobs wait no longer either.
 const PATIENCE: Duration = Duration::from_secs(30);

@@ -11,9 +11,9 @@ use tokio::time::timeout;
 use tonic::Status;
 use worker_images::{BasicAuth, ImageStore, PullError, Reference, RemoteImage, log_in, look_up};
 
-/// How long a registry may take. Whoever creates a service does not wait for one that can't be reached.
-const PATIENCE: Duration = Duration::from_secs(3);
-/// How long it may take over a login, for which a person waits.
+/// Timeout for resolving a tag, which takes up to five requests over several new TLS connections.
+const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Timeout for verifying credentials.
 const LOGIN_PATIENCE: Duration = Duration::from_secs(30);
 
 /// Asks the image's registry, unless the image was never in one.
@@ -27,17 +27,19 @@ pub async fn resolve(
     let Ok(reference) = asked.parse::<Reference>() else {
         return Ok(ResolveImageResponse { reference: asked, ..Default::default() });
     };
-    if is_only_here(store, &reference).await? {
+    if store.is_local_tag(&reference).await.map_err(|error| of_store(&error))? {
         let warning = format!(
-            "image {asked} was loaded from an archive, not pulled: each node that runs it must have it under that name"
+            "image {asked} was loaded from an archive or tagged locally, not pulled: each node that runs it must have it under that name"
         );
         return Ok(ResolveImageResponse { reference: asked, warning, ..Default::default() });
     }
     let options = registries.options(&reference, request.registry_login);
-    let reason = match timeout(PATIENCE, look_up(&reference, &options)).await {
+    let reason = match timeout(RESOLVE_TIMEOUT, look_up(&reference, &options)).await {
         Ok(Ok(found)) => return Ok(answer(&found)),
         Ok(Err(error)) => full_chain(&error),
-        Err(_) => format!("registry {} timed out after {} s", reference.registry(), PATIENCE.as_secs()),
+        Err(_) => {
+            format!("registry {} timed out after {} s", reference.registry(), RESOLVE_TIMEOUT.as_secs())
+        }
     };
     let warning = format!(
         "cannot resolve image {asked} to a digest, so nodes may run different versions of it: each uses its local image or pulls that name ({reason})"
@@ -65,13 +67,6 @@ pub async fn check_login(
             Err(Status::deadline_exceeded(message))
         }
     }
-}
-
-/// Whether this node has an image of that name which came from no registry.
-async fn is_only_here(store: &ImageStore, reference: &Reference) -> Result<bool, Status> {
-    let found = store.inspect(&reference.to_string()).await.map_err(|error| of_store(&error))?;
-    let name = reference.name();
-    Ok(found.is_some_and(|found| found.summary.digests.iter().all(|digest| digest.name() != name)))
 }
 
 fn answer(found: &RemoteImage) -> ResolveImageResponse {

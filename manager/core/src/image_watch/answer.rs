@@ -126,7 +126,9 @@ fn follow(
     let mut offered = offered.filter_map(|image| Some((image, super::digest(&image.reference)?)));
     let is_rejected = |digest: &str| rejected.iter().any(|known| known == digest);
     let is_due = |digest: &str| {
-        digest_of(&service.spec) != Some(digest) && !is_rejected(digest) && !is_backing_off(service, digest, now)
+        digest_of(&service.spec) != Some(digest)
+            && !is_rejected(digest)
+            && !is_backing_off(service, digest, now)
     };
     let Some((found, digest)) = offered.find(|(_, digest)| is_due(digest)) else {
         let image = by_tag(&found.reference);

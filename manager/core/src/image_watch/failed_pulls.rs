@@ -22,7 +22,8 @@ pub(super) fn is_pull_failure(cause: &str) -> bool {
 pub(super) fn is_backing_off(service: &Service, digest: &str, now: Timestamp) -> bool {
     let attempts = service.revisions.iter().filter(|revision| digest_of(&revision.spec) == Some(digest));
     let rollouts = attempts.rev().map_while(|revision| revision.rollout.as_ref());
-    let mut failures = rollouts.map_while(|rollout| rollout.ended_at.filter(|_| is_pull_failure(&rollout.message)));
+    let mut failures =
+        rollouts.map_while(|rollout| rollout.ended_at.filter(|_| is_pull_failure(&rollout.message)));
     let Some(last) = failures.next() else { return false };
     failures.last().is_some_and(|first| now < last + last.since(first).min(MAX_DELAY))
 }

@@ -111,7 +111,8 @@ pub(crate) fn gone_back(service: &Service, to: &ServiceSpec, cause: Option<&str>
     if service.spec.image_updates.is_some() && left != wanted {
         let rejected = &mut watch.get_or_insert_default().rejected;
         rejected.retain(|known| ![left, wanted].contains(&Some(known.as_str())));
-        rejected.extend(left.filter(|_| !cause.is_some_and(failed_pulls::is_pull_failure)).map(str::to_owned));
+        rejected
+            .extend(left.filter(|_| !cause.is_some_and(failed_pulls::is_pull_failure)).map(str::to_owned));
         rejected.drain(..rejected.len().saturating_sub(REJECTED_MAX));
     }
     watch

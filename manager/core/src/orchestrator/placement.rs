@@ -26,7 +26,8 @@ pub fn may_keep(node: &Node, spec: &TaskSpec) -> bool {
 /// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.
 pub fn has_platform(node: &Node, spec: &TaskSpec) -> bool {
     let runs_one = |node: &NodeDescription| {
-        let mut architectures = compatible_architectures(&node.arch).iter().copied().chain([node.arch.as_str()]);
+        let mut architectures =
+            compatible_architectures(&node.arch).iter().copied().chain([node.arch.as_str()]);
         architectures.any(|arch| spec.platforms.iter().any(|platform| platform.fits(&node.os, arch)))
     };
     spec.platforms.is_empty() || node.description.as_ref().is_none_or(runs_one)
@@ -227,7 +228,9 @@ mod tests {
     fn a_64_bit_node_runs_the_32_bit_platform_of_its_family() {
         let mut harness = crate::testing::TestHarness::new();
         harness.add(crate::testing::node(1));
-        for (name, platform, runs) in [("a", "linux/386", true), ("b", "linux/arm", false), ("c", "windows/386", false)] {
+        for (name, platform, runs) in
+            [("a", "linux/386", true), ("b", "linux/arm", false), ("c", "windows/386", false)]
+        {
             let id = harness.create(crate::testing::service(name).platform(platform));
             harness.settle();
             assert_eq!(harness.live(id)[0].node.is_some(), runs, "{platform}");

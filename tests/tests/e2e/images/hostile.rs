@@ -51,9 +51,22 @@ fn a_layer_that_reaches_out_of_its_folder_is_refused() -> Result<()> {
         );
     }
     // A symlink is resolved with the layer as the root directory.
-    images::archive(&path, "hostile:1", &with(Builder::new(Vec::new()), [out(), link("out/victim")])?, json!({}))?;
-    says(&load_refused(&cluster, &path)?, &["`mine`", "`out/victim` is not a file in this or a lower layer"])?;
-    images::archive(&path, "hostile:1", &with(Builder::new(Vec::new()), [out(), file("out/victim")])?, json!({}))?;
+    images::archive(
+        &path,
+        "hostile:1",
+        &with(Builder::new(Vec::new()), [out(), link("out/victim")])?,
+        json!({}),
+    )?;
+    says(
+        &load_refused(&cluster, &path)?,
+        &["`mine`", "`out/victim` is not a file in this or a lower layer"],
+    )?;
+    images::archive(
+        &path,
+        "hostile:1",
+        &with(Builder::new(Vec::new()), [out(), file("out/victim")])?,
+        json!({}),
+    )?;
     load(&cluster, &path)?;
     ensure!(fs::read_to_string(&victim)? == "untouched" && fs::metadata(&victim)?.nlink() == 1);
     cluster.finish()

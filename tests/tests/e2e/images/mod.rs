@@ -13,7 +13,7 @@ mod progress;
 mod pulling;
 mod pushing;
 mod refused;
-mod registry;
+pub(crate) mod registry;
 mod resolving;
 
 use anyhow::{Context, Result, ensure};

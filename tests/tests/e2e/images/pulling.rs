@@ -80,10 +80,7 @@ fn what_cannot_be_pulled_is_told_with_the_reason() -> Result<()> {
 
     let archive = foreign(&cluster)?;
     let foreign = registry.push(&cluster, &archive, "foreign:1")?;
-    says(
-        &pull(&foreign)?,
-        &["foreign:1 has no variant for linux/", "available: windows/"],
-    )?;
+    says(&pull(&foreign)?, &["foreign:1 has no variant for linux/", "available: windows/"])?;
 
     registry.damage_largest_blob()?;
     says(&pull(&app)?, &["failed verification", "sha256:"])?;

@@ -192,7 +192,8 @@ impl Layers {
 fn create_root(scratch: &Scratch) -> Result<PathBuf, FsError> {
     let root = scratch.fresh_path();
     fs::create_dir(&root).map_err(FsError::at("create directory", &root))?;
-    fs::set_permissions(&root, Permissions::from_mode(0o755)).map_err(FsError::at("set the mode of", &root))?;
+    fs::set_permissions(&root, Permissions::from_mode(0o755))
+        .map_err(FsError::at("set the mode of", &root))?;
     Ok(root)
 }
 

@@ -15,7 +15,7 @@ use crate::disk::scratch::Scratch;
 use crate::rules::config;
 use crate::rules::digest::{Digest, ImageId};
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError, MAX_NESTING, Manifest};
-use crate::rules::index::Layer;
+use crate::rules::index::{Layer, TagOrigin};
 use crate::rules::layout::{self, DockerEntry, Listed};
 use crate::rules::recipe::Recipe;
 use crate::rules::reference::Reference;
@@ -83,7 +83,7 @@ impl Core {
             loaded.push(Loaded { id: found.recipe.id, references: found.names.clone() });
             images.push((found.recipe, layers, found.names));
         }
-        self.commit(scratch, images)?;
+        self.commit(scratch, images, TagOrigin::Local)?;
         for image in &loaded {
             info!(id = %image.id, names = image.references.len(), "image loaded");
         }

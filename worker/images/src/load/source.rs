@@ -86,7 +86,11 @@ impl Source {
     }
 }
 
-fn receive<R: Read>(scratch: &Scratch, map: &FileMap, stream: &mut TarStream<R>) -> Result<Arc<Received>, LoadError> {
+fn receive<R: Read>(
+    scratch: &Scratch,
+    map: &FileMap,
+    stream: &mut TarStream<R>,
+) -> Result<Arc<Received>, LoadError> {
     let mut receiver = Receiver::new(scratch)?;
     let mut buffer = vec![0; 1 << 16];
     // The empty segment at the end fills a trailing hole.

@@ -14,7 +14,7 @@ use crate::disk::scratch::Scratch;
 use crate::rules::config::{self, ParsedConfig};
 use crate::rules::digest::Digest;
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError, MAX_NESTING, Manifest};
-use crate::rules::index::{Layer, Needs};
+use crate::rules::index::{Layer, Needs, TagOrigin};
 use crate::rules::layout;
 use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
@@ -169,7 +169,7 @@ impl Pull {
         let (core, scratch) = (self.core.clone(), self.scratch.share());
         let image = blocking(move || {
             core.blobs.put(&scratch, &manifest)?;
-            core.commit(&scratch, vec![(recipe, layers, names)])?;
+            core.commit(&scratch, vec![(recipe, layers, names)], TagOrigin::Registry(asked_digest))?;
             let index = core.catalog.read()?;
             core.image(&index, id)
         });

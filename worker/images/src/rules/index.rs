@@ -43,17 +43,35 @@ pub(crate) struct Record {
     pub layers: Vec<Layer>,
 }
 
+/// The source of a tag.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TagOrigin {
+    /// Loaded from an archive, or set on this node.
+    Local,
+    /// Pulled or pushed, with the digest that the tag then had in the registry.
+    Registry(Digest),
+}
+
 /// Maps names to manifests, and manifests to what they consist of. Every named manifest has a record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Index {
     pub version: u32,
     names: BTreeMap<Reference, Digest>,
     manifests: BTreeMap<Digest, Record>,
+    /// Older binaries ignore this field, and drop it when they write the index.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    origins: BTreeMap<Reference, TagOrigin>,
 }
 
 impl Default for Index {
     fn default() -> Self {
-        Self { version: VERSION, names: BTreeMap::new(), manifests: BTreeMap::new() }
+        Self {
+            version: VERSION,
+            names: BTreeMap::new(),
+            manifests: BTreeMap::new(),
+            origins: BTreeMap::new(),
+        }
     }
 }
 
@@ -64,6 +82,26 @@ impl Index {
         for name in names {
             self.names.insert(name.stored(), manifest);
         }
+    }
+
+    /// Records the source of a tag. A digest reference has none.
+    pub(crate) fn set_origin(&mut self, name: &Reference, origin: TagOrigin) {
+        if name.digest().is_none() {
+            self.origins.insert(name.clone(), origin);
+        }
+    }
+
+    /// Returns the source of a tag; `None` for a digest reference or an unknown name.
+    ///
+    /// A tag that an older binary wrote came from a registry if its image has a digest in the same repository.
+    pub(crate) fn origin(&self, tag: &Reference) -> Option<TagOrigin> {
+        let (_, record) = self.named(tag).filter(|_| tag.digest().is_none())?;
+        let inferred = || {
+            let names = self.names_of(record.id);
+            let digest = names.iter().filter(|name| name.name() == tag.name()).find_map(Reference::digest);
+            digest.map_or(TagOrigin::Local, TagOrigin::Registry)
+        };
+        Some(self.origins.get(tag).copied().unwrap_or_else(inferred))
     }
 
     /// Returns the manifest that a name in its stored form means.
@@ -90,12 +128,14 @@ impl Index {
 
     pub(crate) fn forget_name(&mut self, name: &Reference) {
         self.names.remove(name);
+        self.origins.remove(name);
     }
 
     /// Removes an image with all its manifests and names.
     pub(crate) fn forget_image(&mut self, id: ImageId) {
         self.manifests.retain(|_, record| record.id != id);
         self.names.retain(|_, manifest| self.manifests.contains_key(manifest));
+        self.origins.retain(|tag, _| self.names.contains_key(tag));
     }
 
     /// Returns everything that some image consists of.

@@ -64,7 +64,11 @@ fn reference(name: &str) -> Result<Reference, NameError> {
 }
 
 /// Picks the variant for this node. An entry without a platform is the last choice, and is checked by its config.
-pub(crate) fn pick(node: &Platform, image: &str, variants: Vec<Descriptor>) -> Result<Descriptor, PlatformError> {
+pub(crate) fn pick(
+    node: &Platform,
+    image: &str,
+    variants: Vec<Descriptor>,
+) -> Result<Descriptor, PlatformError> {
     let unspecified = variants.iter().find(|entry| entry.platform.is_none()).cloned();
     let offers = variants.into_iter().filter_map(|entry| Some((entry.platform.clone()?, entry)));
     platform::choose(node, image, offers).or_else(|error| unspecified.ok_or(error))
@@ -130,7 +134,8 @@ mod tests {
 
     #[test]
     fn an_entry_without_a_platform_is_the_last_choice() {
-        let (any, amd, arm) = (entry("1", None, None), entry("2", None, Some("amd64")), entry("3", None, Some("arm64")));
+        let (any, amd, arm) =
+            (entry("1", None, None), entry("2", None, Some("amd64")), entry("3", None, Some("arm64")));
         let node = amd.platform.clone().unwrap();
         assert_eq!(pick(&node, "app", vec![any.clone(), amd.clone()]), Ok(amd));
         assert_eq!(pick(&node, "app", vec![arm, any.clone()]), Ok(any));

@@ -182,9 +182,17 @@ pub(crate) fn choose<T>(
 ///
 /// As in Docker, only another OS is an error. Cross-builds often record the builder's architecture, and the node may
 /// have an emulator.
-pub(crate) fn check(node: &Platform, image: impl fmt::Display, stated: &Platform) -> Result<bool, PlatformError> {
+pub(crate) fn check(
+    node: &Platform,
+    image: impl fmt::Display,
+    stated: &Platform,
+) -> Result<bool, PlatformError> {
     if stated.normalized().os != node.os {
-        return Err(PlatformError { image: image.to_string(), wanted: node.clone(), offered: vec![stated.clone()] });
+        return Err(PlatformError {
+            image: image.to_string(),
+            wanted: node.clone(),
+            offered: vec![stated.clone()],
+        });
     }
     Ok(stated.architecture.is_empty() || node.rank(stated).is_some())
 }

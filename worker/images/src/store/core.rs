@@ -17,7 +17,7 @@ use crate::disk::reserve;
 use crate::disk::scratch::{Scratch, StoreLock, sweep};
 use crate::rules::config::{self, ParsedConfig};
 use crate::rules::digest::{Digest, ImageId};
-use crate::rules::index::{Index, Layer, Needs, Record};
+use crate::rules::index::{Index, Layer, Needs, Record, TagOrigin};
 use crate::rules::lookup::{self, Ambiguous, Target};
 use crate::rules::platform::{self, Platform, PlatformError};
 use crate::rules::recipe::{Part, Recipe};
@@ -107,12 +107,14 @@ impl Core {
         &self,
         scratch: &Scratch,
         images: Vec<(Recipe, Vec<Layer>, Vec<Reference>)>,
+        origin: TagOrigin,
     ) -> Result<(), StoreError> {
         let lock = self.lock()?;
         let mut index = Index::clone(&*self.catalog.read()?);
         for (recipe, layers, names) in images {
             self.note_use(recipe.id);
             index.add(recipe.manifest, Record { id: recipe.id, layers }, &names);
+            names.iter().for_each(|name| index.set_origin(name, origin));
         }
         Ok(self.catalog.replace(&lock, scratch, &index)?)
     }

@@ -5,6 +5,7 @@ pub(crate) mod core;
 pub mod holds;
 pub mod image;
 mod reclaiming;
+pub mod refreshing;
 pub mod removing;
 pub mod saving;
 
@@ -17,6 +18,7 @@ use self::catalog::CatalogError;
 use self::core::Core;
 use self::holds::Hold;
 use self::image::{DiskUsage, Image, ImageDetails, ImageSummary};
+use self::refreshing::TagChecks;
 use self::removing::{Pruned, RemoveError, Removed};
 use self::saving::SaveError;
 use crate::disk::blobs::BlobError;
@@ -107,6 +109,7 @@ fn list(ids: &[ImageId]) -> String {
 pub struct ImageStore {
     core: Arc<Core>,
     flights: Arc<Flights>,
+    tag_checks: Arc<TagChecks>,
 }
 
 impl ImageStore {
@@ -119,7 +122,7 @@ impl ImageStore {
     pub async fn open_with(root: &Path, limits: Limits) -> Result<Self, StoreError> {
         let root = root.to_owned();
         let core = blocking(move || Core::open(&root, limits)).await?;
-        Ok(Self { core: Arc::new(core), flights: Arc::default() })
+        Ok(Self { core: Arc::new(core), flights: Arc::default(), tag_checks: Arc::default() })
     }
 
     /// Loads the images of a docker-archive or OCI layout tar, plain or compressed by gzip or zstd.
@@ -224,14 +227,9 @@ impl ImageStore {
         let query = name.to_string();
         let image = self.run(move |core| core.sending(&query)).await?;
         push(name, options, &image, tell).await?;
-        // By this name other nodes find the same. The name that was sent may have moved on meanwhile.
-        let (query, pinned) = (image.id.to_string(), name.at(image.digest));
-        let pushed = Pushed { id: image.id, manifest: image.digest, size: image.manifest.len() as u64 };
-        match self.run(move |core| core.tag(&query, &pinned)).await {
-            // It was removed here, and is in the registry.
-            Ok(()) | Err(StoreError::NotFound { .. }) => Ok(pushed),
-            Err(error) => Err(error.into()),
-        }
+        let (name, id, manifest) = (name.clone(), image.id, image.digest);
+        self.run(move |core| core.record_push(&name, id, manifest)).await?;
+        Ok(Pushed { id, manifest, size: image.manifest.len() as u64 })
     }
 
     /// Gives an image a further name, which moves from whatever had it before.

@@ -13,7 +13,7 @@ use crate::disk::scratch::Scratch;
 use crate::pull::push::Blobs;
 use crate::rules::digest::{Digest, ImageId};
 use crate::rules::document::{self, Descriptor};
-use crate::rules::index::{Index, Needs, Record};
+use crate::rules::index::{Index, Needs, Record, TagOrigin};
 use crate::rules::lookup::Target;
 use crate::rules::reference::Reference;
 use crate::rules::saved::{Saved, blob_path, documents};
@@ -105,10 +105,29 @@ impl Core {
         let mut index = Index::clone(&*self.catalog.read()?);
         let (manifest, record, _) = self.meant(&index, query)?;
         index.add(manifest, record.clone(), std::slice::from_ref(name));
+        index.set_origin(name, TagOrigin::Local);
         let scratch = self.scratch(&lock)?;
         self.catalog.replace(&lock, &scratch, &index)?;
         info!(%query, %name, "image tagged");
         Ok(())
+    }
+
+    /// Records that the registry has `manifest` under `name`, unless the image was removed during the push.
+    pub(crate) fn record_push(
+        &self,
+        name: &Reference,
+        id: ImageId,
+        manifest: Digest,
+    ) -> Result<(), StoreError> {
+        let lock = self.lock()?;
+        let mut index = Index::clone(&*self.catalog.read()?);
+        let Some((stored, record)) = index.image(id) else { return Ok(()) };
+        index.add(stored, record.clone(), &[name.at(manifest)]);
+        // The tag may have moved to another image during the push.
+        if index.named(name).is_some_and(|(_, record)| record.id == id) {
+            index.set_origin(name, TagOrigin::Registry(manifest));
+        }
+        Ok(self.catalog.replace(&lock, &self.scratch(&lock)?, &index)?)
     }
 
     /// Returns the image that a query means, and the name if it is one.

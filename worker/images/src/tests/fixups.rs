@@ -61,7 +61,8 @@ fn implicit_parents_inherit_mode_owner_and_xattrs() {
         assert_eq!(root.join("home").metadata().unwrap().mtime(), 1_000);
         assert_eq!(root.join("home/app").metadata().unwrap().gid(), 1001);
         assert_eq!(xattr::get(root.join("home/app"), "user.a").unwrap(), Some(b"b".to_vec()));
-        let has_marker = xattr::list(root.join("home/app/new")).unwrap().any(|name| name != "security.selinux");
+        let has_marker =
+            xattr::list(root.join("home/app/new")).unwrap().any(|name| name != "security.selinux");
         assert!(!has_marker);
     });
 }
@@ -107,7 +108,8 @@ fn a_directory_that_was_deleted_or_replaced_is_not_inherited_or_restored() {
 fn a_hard_link_may_point_to_a_file_of_a_lower_layer() {
     let (_root, core) = store();
     let content = [vec![0; 1 << 20], vec![1; 10], vec![0; 1 << 20]].concat();
-    let base = directory(Layer::new(), "bin/", 0o711, 3).file("bin/a", &content).symlink("s", "bin/a").build();
+    let base =
+        directory(Layer::new(), "bin/", 0o711, 3).file("bin/a", &content).symlink("s", "bin/a").build();
     let links = Layer::new().hard_link("bin/b", "bin/a").hard_link("c", "bin/b").hard_link("t", "s").build();
     let top = Layer::new().hard_link("d", "c").build();
     let image = load(&core, &[base.clone(), links.clone(), top]);
@@ -122,7 +124,8 @@ fn a_hard_link_may_point_to_a_file_of_a_lower_layer() {
     assert_eq!(stat(&image, "bin"), Some((0o711, 3)));
     assert_eq!(image.layers.last().unwrap().join("bin/a").metadata().unwrap().nlink(), 1);
 
-    let replaced = load(&core, &[base, links.clone(), Layer::new().file("bin/a", b"new").file(".wh.c", b"").build()]);
+    let replaced =
+        load(&core, &[base, links.clone(), Layer::new().file("bin/a", b"new").file(".wh.c", b"").build()]);
     let sizes = ["bin/a", "bin/b", "c"]
         .map(|name| mounted(&replaced, |root| root.join(name).metadata().ok().map(|found| found.len())));
     assert_eq!(sizes, [Some(3), Some(content.len() as u64), None]);
@@ -134,7 +137,8 @@ fn a_hard_link_may_point_to_a_file_of_a_lower_layer() {
 #[tokio::test]
 async fn layers_that_are_pulled_in_parallel_inherit_too() {
     let (root, registry) = (tempfile::tempdir().unwrap(), Registry::start().await);
-    let layers = [directory(Layer::new(), "tmp/", 0o1777, 0).build(), Layer::new().file("tmp/x", b"1").build()];
+    let layers =
+        [directory(Layer::new(), "tmp/", 0o1777, 0).build(), Layer::new().file("tmp/x", b"1").build()];
     registry.push("1", &TestImage::new(&layers));
     let store = ImageStore::open(root.path()).await.unwrap();
     let image = store.pull(&registry.reference("app:1"), &PullOptions::default(), |_| {}).await.unwrap();

@@ -16,6 +16,7 @@ mod overlay;
 mod plugins;
 mod pulling;
 mod references;
+mod refreshing;
 mod registry;
 mod removing;
 mod saving;

@@ -30,7 +30,8 @@ fn sparse_files_of_gnu_tar_are_unpacked_with_their_holes() {
         let place = UnpackDir::new();
         place.unpack(&archive).unwrap();
         for name in ["sparse", "hole", "after"] {
-            let is_same = fs::read(place.root().join(name)).unwrap() == fs::read(source.path().join(name)).unwrap();
+            let is_same =
+                fs::read(place.root().join(name)).unwrap() == fs::read(source.path().join(name)).unwrap();
             assert!(is_same && place.look(name).blocks() * 512 < 1 << 20, "{format}: {name}");
         }
         assert_eq!(fs::read_dir(place.root()).unwrap().count(), 3, "{format}");
@@ -60,7 +61,10 @@ fn a_sparse_file_beyond_the_size_limit_or_with_a_wrong_map_is_rejected() {
     };
     let error = unpack(b"1099511627776", b"0,1");
     assert!(matches!(error, UnpackError::Archive(ArchiveError::TooLarge { what: "bytes", .. })), "{error:?}");
-    assert_eq!(unpack(b"9", b"0,2").to_string(), "the archive is corrupt at entry `f`: malformed sparse file map");
+    assert_eq!(
+        unpack(b"9", b"0,2").to_string(),
+        "the archive is corrupt at entry `f`: malformed sparse file map"
+    );
 }
 
 #[test]

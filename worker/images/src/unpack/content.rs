@@ -73,6 +73,7 @@ fn leading_run(bytes: &[u8], offset: u64) -> (usize, bool) {
     let is_zeros = |block: &[u8]| *block == ZEROS[..block.len()];
     let (first, rest) = bytes.split_at(bytes.len().min(BLOCK - (offset % BLOCK as u64) as usize));
     let is_hole = is_zeros(first);
-    let more: usize = rest.chunks(BLOCK).take_while(|block| is_zeros(block) == is_hole).map(<[u8]>::len).sum();
+    let more: usize =
+        rest.chunks(BLOCK).take_while(|block| is_zeros(block) == is_hole).map(<[u8]>::len).sum();
     (first.len() + more, is_hole)
 }

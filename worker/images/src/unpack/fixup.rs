@@ -131,10 +131,12 @@ impl Fixup<'_> {
 
     /// Adds a visible directory and its parents, each with the attributes that it has in the image.
     fn add_directories(&mut self, path: &Path) -> io::Result<()> {
-        let missing: Vec<&Path> = path.ancestors().take_while(|path| self.tree.folder(path).is_err()).collect();
+        let missing: Vec<&Path> =
+            path.ancestors().take_while(|path| self.tree.folder(path).is_err()).collect();
         for path in missing.into_iter().rev() {
             let (layer, original) = self.stack.visible(path)?.ok_or(Errno::ENOENT)?;
-            let inherited = if Marker::Implicit.is_on(&original)? { self.stack.inherited(layer, path)? } else { None };
+            let inherited =
+                if Marker::Implicit.is_on(&original)? { self.stack.inherited(layer, path)? } else { None };
             let attributes = inherited.map_or_else(|| Attributes::read(&original), Ok)?;
             self.reserve(ENTRY)?;
             let spot = self.tree.spot(path)?;
@@ -170,8 +172,12 @@ impl Fixup<'_> {
         let mut target = read_target(placeholder)?;
         loop {
             match self.stack.visible_below(layer, &target)? {
-                Some((lower, spot)) if Marker::Link.is_on(&spot)? => (layer, target) = (lower, read_target(&spot)?),
-                Some((lower, spot)) if spot.found()? != ExistingEntry::Folder => return Ok((lower, target, spot)),
+                Some((lower, spot)) if Marker::Link.is_on(&spot)? => {
+                    (layer, target) = (lower, read_target(&spot)?)
+                }
+                Some((lower, spot)) if spot.found()? != ExistingEntry::Folder => {
+                    return Ok((lower, target, spot));
+                }
                 _ => {
                     return Err(io::Error::other(format!(
                         "its hard link target `{}` is not a file in this or a lower layer: rebuild the image",

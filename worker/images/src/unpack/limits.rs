@@ -25,7 +25,14 @@ pub struct Limits {
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { bytes: 64 << 30, ratio: 100, surplus: 1 << 30, zeros: 64 << 30, entries: 2_000_000, path: 4096 }
+        Self {
+            bytes: 64 << 30,
+            ratio: 100,
+            surplus: 1 << 30,
+            zeros: 64 << 30,
+            entries: 2_000_000,
+            path: 4096,
+        }
     }
 }
 
@@ -61,7 +68,9 @@ impl Allowance {
     pub(crate) fn take(&mut self, bytes: u64, place: &str) -> Result<(), ArchiveError> {
         let beyond = bytes.saturating_sub(self.own);
         self.own = self.own.saturating_sub(bytes);
-        if beyond > 0 && self.surplus.bytes.fetch_add(beyond, Ordering::Relaxed) + beyond > self.limits.surplus {
+        if beyond > 0
+            && self.surplus.bytes.fetch_add(beyond, Ordering::Relaxed) + beyond > self.limits.surplus
+        {
             let (packed, ratio) = (self.packed, self.limits.ratio);
             return Err(ArchiveError::Inflated { place: place.to_owned(), packed, ratio });
         }
@@ -72,7 +81,11 @@ impl Allowance {
     pub(crate) fn take_zeros(&self, bytes: u64, place: &str) -> Result<(), ArchiveError> {
         let limit = self.limits.zeros;
         if self.surplus.zeros.fetch_add(bytes, Ordering::Relaxed) + bytes > limit {
-            return Err(ArchiveError::TooLarge { place: place.to_owned(), what: "bytes of zeros per image", limit });
+            return Err(ArchiveError::TooLarge {
+                place: place.to_owned(),
+                what: "bytes of zeros per image",
+                limit,
+            });
         }
         Ok(())
     }

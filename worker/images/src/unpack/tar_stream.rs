@@ -185,7 +185,12 @@ impl<R: Read> TarStream<R> {
     }
 
     /// Reads the map of a file with `stored` bytes in the archive, and leaves the stream at its data.
-    fn start_file(&mut self, header: &Header, stored: u64, pax: Option<PaxRecords>) -> Result<FileMap, ArchiveError> {
+    fn start_file(
+        &mut self,
+        header: &Header,
+        stored: u64,
+        pax: Option<PaxRecords>,
+    ) -> Result<FileMap, ArchiveError> {
         let is_gnu_sparse = header.entry_type() == EntryType::GNUSparse;
         let gnu = if is_gnu_sparse { Some(self.gnu_sparse_map(header)?) } else { None };
         self.expect_content(stored);
