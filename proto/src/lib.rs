@@ -10,6 +10,7 @@ pub mod convert;
 pub mod error_chain;
 pub mod events;
 pub mod h2_coalesce;
+pub mod http_proxy;
 pub mod image_reference;
 pub mod log_lines;
 pub mod model;

@@ -1,11 +1,14 @@
 //! Connections to authorities outside of the cluster.
 
+use super::{ANSWER_TIME_MAX, tunnel};
 use crate::material::{Material, MaterialError, provider, root_store};
 use http::{Uri, uri::Authority};
+use proto::http_proxy::ProxyConfig;
 use rustls::{AlertDescription, ClientConfig, pki_types::ServerName};
 use std::{error::Error, io, sync::Arc};
-use tokio::net::TcpStream;
+use tokio::{net::TcpStream, time::timeout};
 use tokio_rustls::{TlsConnector, client::TlsStream};
+use tracing::warn;
 
 /// Where one without a port listens.
 const PORT: u16 = 443;
@@ -131,6 +134,19 @@ pub(super) async fn open(
     };
     let name = ServerName::try_from(target.host.clone()).map_err(|_| ConnectionError::Address)?;
     let lost = |error: io::Error| ConnectionError::of(&error, shown);
+    let connector = TlsConnector::from(Arc::new(config));
+    if let Some(proxy) = ProxyConfig::of_process().proxy_for("https", &target.host, target.port) {
+        let proxied = async { connector.connect(name.clone(), tunnel::connect(proxy, &target.host, target.port).await?).await };
+        // Swarm ignores proxies here, so a CA is often missing from NO_PROXY, and certificates must not expire over that.
+        match timeout(ANSWER_TIME_MAX / 2, proxied).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
+            Ok(stream) => return Ok(stream),
+            Err(error) => warn!(
+                host = target.host,
+                %error,
+                "cannot reach the external CA through the proxy; connecting directly (add it to NO_PROXY to skip the proxy)"
+            ),
+        }
+    }
     let stream = TcpStream::connect((target.host.as_str(), target.port)).await.map_err(lost)?;
-    TlsConnector::from(Arc::new(config)).connect(name, stream).await.map_err(lost)
+    connector.connect(name, stream).await.map_err(lost)
 }

@@ -4,6 +4,7 @@
 mod answer;
 mod cfssl;
 mod connection;
+mod tunnel;
 
 use crate::{authority::AuthorityError, cross, issue::Wanted, material::Material, pem::one_certificate};
 use answer::Differences;

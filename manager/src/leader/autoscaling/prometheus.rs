@@ -1,7 +1,7 @@
 //! Asks a Prometheus server for one value.
 
-use proto::model::{MetricLogin, MetricQuery};
-use reqwest::{Client, StatusCode, Url, redirect::Policy};
+use proto::{http_proxy::ProxyConfig, model::{MetricLogin, MetricQuery}};
+use reqwest::{Client, Proxy, StatusCode, Url, redirect::Policy};
 use serde::Deserialize;
 use std::{error::Error, sync::OnceLock, time::Duration};
 
@@ -127,8 +127,11 @@ fn client() -> reqwest::Result<Client> {
         // Fails only if another thread was faster, which is just as well.
         drop(rustls::crypto::ring::default_provider().install_default());
     }
-    // Where a server sends us is no place that people have named.
-    Client::builder().timeout(PATIENCE).redirect(Policy::none()).build()
+    let proxy = Proxy::custom(|url| {
+        ProxyConfig::of_process().proxy_for(url.scheme(), url.host_str()?, url.port_or_known_default()?)
+    });
+    // A redirect could lead to a server that the user has not named.
+    Client::builder().timeout(PATIENCE).redirect(Policy::none()).proxy(proxy).build()
 }
 
 fn read(url: &str, status: StatusCode, body: &[u8]) -> Result<f64, QueryError> {
