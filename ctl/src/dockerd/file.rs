@@ -1,6 +1,6 @@
 //! `daemon.json`: the same options as the flags, as JSON.
 
-use super::{Given, options};
+use super::{Given, options::{self, PROXY_OPTIONS}};
 use proto::model::Problems;
 use serde_json::{Map, Value};
 
@@ -14,6 +14,7 @@ pub fn read(text: &str) -> Result<Result<Given, Problems>, serde_json::Error> {
     let mut given = Given::new();
     for (key, value) in keys {
         match options::find(|opt| opt.key == key) {
+            Some(opt) if opt.key == "proxies" => proxies(value, &mut given, &mut problems),
             Some(opt) => {
                 given.insert(opt.name, texts(value));
             }
@@ -21,6 +22,23 @@ pub fn read(text: &str) -> Result<Result<Given, Problems>, serde_json::Error> {
         }
     }
     Ok(problems.finish(given))
+}
+
+/// Reads the `proxies` object, whose keys are the names of flags. Errors do not quote values, which can contain passwords.
+fn proxies(value: Value, given: &mut Given, problems: &mut Problems) {
+    let entries = match value {
+        Value::Null => return,
+        Value::Object(entries) => entries,
+        _ => return problems.add("proxies", "expected an object with the keys http-proxy, https-proxy and no-proxy"),
+    };
+    for (key, value) in entries {
+        match (PROXY_OPTIONS.iter().find(|(name, _)| *name == key), value) {
+            (Some(_), Value::Null) => {}
+            (Some(&(name, _)), Value::String(value)) => drop(given.insert(name, vec![value])),
+            (Some(_), _) => problems.add(format!("proxies.{key}"), "expected a string"),
+            (None, _) => problems.add(format!("proxies.{key}"), "unknown key: expected http-proxy, https-proxy or no-proxy"),
+        }
+    }
 }
 
 /// What the flag would be given.

@@ -2,11 +2,11 @@
 
 use super::{
     Given,
-    options::{Fate, OPTIONS},
+    options::{Fate, OPTIONS, PROXY_OPTIONS},
 };
 use crate::{args::daemon::DaemonArgs, host::Certificates};
 use proto::model::Problems;
-use std::path::{Path, PathBuf};
+use std::{collections::BTreeMap, path::{Path, PathBuf}};
 
 /// Where docker's clients look for the daemon.
 const HOST: &str = "unix:///var/run/docker.sock";
@@ -30,6 +30,8 @@ pub struct Wanted {
     pub daemon: DaemonArgs,
     /// Where its process number is kept.
     pub pid_file: PathBuf,
+    /// Proxy settings, by the environment variables that they override.
+    pub proxies: BTreeMap<&'static str, String>,
     /// Whether only the options are to be checked.
     pub validate: bool,
     /// What the log has to say about options.
@@ -91,6 +93,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let folder = |named: Option<String>| named.map(|path| Path::new(&path).join(FOLDER));
     let (data_dir, run_dir) = (folder(last("data-root")), folder(last("exec-root")));
     let pid_file = last("pidfile").unwrap_or_else(|| PID_FILE.to_owned()).into();
+    let proxies = PROXY_OPTIONS.iter().filter_map(|&(name, variable)| Some((variable, last(name)?))).collect();
     let validate = is_on(last("validate"));
     let advertise_addr = last("swarm-default-advertise-addr");
     let metrics_addr = last("metrics-addr");
@@ -131,7 +134,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         log_level,
         ..DaemonArgs::default()
     };
-    problems.finish(Wanted { daemon, pid_file, validate, notes })
+    problems.finish(Wanted { daemon, pid_file, proxies, validate, notes })
 }
 
 /// Docker takes a registry's URL for its name.

@@ -16,6 +16,7 @@ use clap::{Arg, ArgAction, ArgMatches, Command};
 use mapping::{Machine, wanted};
 use options::{Fate, OPTIONS, Takes};
 use pid_file::PidFile;
+use proto::http_proxy::ProxyConfig;
 use std::{collections::BTreeMap, env, io, path::Path};
 
 /// Read if no other file is named and it exists.
@@ -33,6 +34,7 @@ pub fn run() -> Result<(), CliError> {
         |name: &str| env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file());
     let machine = Machine { certificates: docker_config::certificates(), program: &program };
     let wanted = wanted(flags, file, &machine)?;
+    ProxyConfig::from_variables(|name| wanted.proxies.get(name).cloned().or_else(|| env::var(name).ok())).install();
     let settings = daemon::settings(wanted.daemon, daemon::File::default()).map_err(in_dockers_words)?;
     if wanted.validate {
         return Ok(());

@@ -49,6 +49,10 @@ const fn known_as(short: Option<char>, key: &'static str, opt: Opt) -> Opt {
     Opt { short, key, ..opt }
 }
 
+/// The proxy options, each with the environment variable that it overrides.
+pub const PROXY_OPTIONS: [(&str, &str); 3] =
+    [("http-proxy", "HTTP_PROXY"), ("https-proxy", "HTTPS_PROXY"), ("no-proxy", "NO_PROXY")];
+
 const NO_BRIDGE: &str =
     "there is no configurable default bridge: use 'docker network create' for networks with custom subnets";
 const RULES: &str =
@@ -104,12 +108,12 @@ pub const OPTIONS: &[Opt] = &[
     known_as(Some('G'), "group", opt("group", One, Honoured("Group that can use the Unix sockets, which gives its members root access [default: docker, if it exists]"))),
     known_as(Some('H'), "hosts", opt("host", Many, Honoured("Address to listen on: unix:///PATH, tcp://ADDRESS:PORT or fd:// [default: unix:///var/run/docker.sock]"))),
     opt("host-gateway-ip", One, PassedOver("host-gateway is the node that a container runs on")),
-    opt("http-proxy", One, PassedOver("the daemon reads HTTP_PROXY from its environment")),
-    opt("https-proxy", One, PassedOver("the daemon reads HTTPS_PROXY from its environment")),
+    opt("http-proxy", One, Honoured("Proxy for HTTP requests [default: $HTTP_PROXY]")),
+    opt("https-proxy", One, Honoured("Proxy for HTTPS requests [default: $HTTPS_PROXY]")),
     opt("icc", Switch, Refused(&["true"], "containers on the same network can always reach each other: omit it, and isolate containers with separate networks")),
     opt("init", Switch, PassedOver(OF_SERVICES)),
     opt("init-path", One, PassedOver("--init uses the built-in init process")),
-    known_as(None, "insecure-registries", opt("insecure-registry", Many, Honoured("Registry to access without TLS, as HOST[:PORT]; a CIDR such as 10.0.0.0/8 matches every registry named by an address in it"))),
+    known_as(None, "insecure-registries", opt("insecure-registry", Many, Honoured("Registry that may use an unverified certificate or plain HTTP, as HOST[:PORT]; a CIDR such as 10.0.0.0/8 matches every registry named by an address in it"))),
     opt("ip", One, Refused(&["0.0.0.0", "::"], "ports would be published on all addresses: set the address per port, as in --publish 127.0.0.1:80:80")),
     opt("ip-forward", Switch, PassedOver("IP forwarding is enabled for containers only: the host forwards no other traffic that it did not forward before")),
     opt("ip-forward-no-drop", Switch, PassedOver("no policy is set for other forwarded traffic")),
@@ -130,12 +134,12 @@ pub const OPTIONS: &[Opt] = &[
     opt("mtu", One, PassedOver("networks derive their MTU from the links between nodes")),
     opt("network-control-plane-mtu", One, PassedOver("nodes connect to managers over TCP")),
     opt("no-new-privileges", Switch, Refused(&["false"], "containers could still gain privileges: set it per service, with --security-opt no-new-privileges")),
-    opt("no-proxy", One, PassedOver("the daemon reads NO_PROXY from its environment")),
+    opt("no-proxy", One, Honoured("Comma-separated hosts and CIDRs to reach without a proxy [default: $NO_PROXY]")),
     known_as(None, "node-generic-resources", opt("node-generic-resource", Many, Honoured("Generic resource that this node offers to tasks: KIND=COUNT or KIND=NAME"))),
     opt("oom-score-adjust", One, PassedOver("set OOMScoreAdjust= in the systemd unit")),
     known_as(Some('p'), "pidfile", opt("pidfile", One, Honoured("File to write the daemon's PID to [default: /var/run/docker.pid]"))),
     opt("raw-logs", Switch, PassedOver("logs are never colored")),
-    known_as(None, "registry-mirrors", opt("registry-mirror", Many, Honoured("Mirror to try before docker.io, as https://HOST[:PORT]"))),
+    known_as(None, "registry-mirrors", opt("registry-mirror", Many, Honoured("Mirror to try before docker.io, as https://HOST[:PORT][/PATH]"))),
     opt("rootless", Switch, Refused(&["false"], "rootless mode is not supported: omit it to run the daemon as root")),
     opt("seccomp-profile", One, Refused(&["", "builtin"], "containers would use the built-in profile: set yours per service, with --security-opt seccomp=FILE")),
     opt("selinux-enabled", Switch, Refused(&["false"], "SELinux labels are not supported: omit it to run containers without them")),
@@ -153,7 +157,7 @@ pub const OPTIONS: &[Opt] = &[
     opt("userns-remap", One, Honoured("Host user that root in containers maps to: default, or USER[:GROUP] from /etc/subuid")),
     opt("validate", Switch, Honoured("Validate the options and the configuration file, then exit")),
     opt("builder", InFileOnly, PassedOver("building images is not supported")),
-    opt("proxies", InFileOnly, PassedOver("the daemon reads HTTP_PROXY, HTTPS_PROXY and NO_PROXY from its environment")),
+    opt("proxies", InFileOnly, Honoured("Object with the keys http-proxy, https-proxy and no-proxy")),
 ];
 
 /// Finds an option by what finds it.

@@ -2,6 +2,7 @@
 
 use super::{command, file, flags, mapping::*, options::*};
 use crate::host::Certificates;
+use std::collections::BTreeMap;
 
 /// What a command line and a file ask for; the reasons if they are refused.
 fn asked(line: &str, json: &str) -> Result<Wanted, String> {
@@ -19,6 +20,17 @@ fn asked(line: &str, json: &str) -> Result<Wanted, String> {
 #[test]
 fn the_grammar_contradicts_itself_nowhere() {
     command().debug_assert();
+}
+
+#[test]
+fn proxies_come_from_flags_and_from_the_file() {
+    let json = r#"{"proxies": {"https-proxy": "http://p:3128", "no-proxy": "*.lan"}}"#;
+    let wanted = asked("--http-proxy q:80", json).unwrap();
+    let expected = [("HTTPS_PROXY", "http://p:3128"), ("HTTP_PROXY", "q:80"), ("NO_PROXY", "*.lan")];
+    assert_eq!(wanted.proxies, BTreeMap::from(expected.map(|(name, value)| (name, value.to_owned()))));
+    assert!(wanted.notes.is_empty());
+    assert!(asked("--no-proxy a", json).unwrap_err().contains("both as a flag and in the configuration file"));
+    assert!(asked("", r#"{"proxies": {"httpProxy": "p"}}"#).unwrap_err().contains("unknown key"));
 }
 
 #[test]
