@@ -154,7 +154,8 @@ fn login_in(path: &Path, registry: &str) -> Result<Option<RegistryLogin>, LoginE
     let key = if registry == "docker.io" { DOCKER_HUB } else { registry };
     let kept = match config
         .cred_helpers
-        .get(host_of(key))
+        .get(key)
+        .or_else(|| config.cred_helpers.get(host_of(key)))
         .or(config.creds_store.as_ref())
         .filter(|name| !name.is_empty())
     {
@@ -237,6 +238,22 @@ mod tests {
     fn empty_files_and_values_count_as_absent() {
         for config in ["", " \r\n", "\u{feff}{}", "null", r#"{"auths": null, "credsStore": ""}"#] {
             assert_eq!(found(config, "r.example"), Ok(None), "{config}");
+        }
+    }
+
+    #[test]
+    fn an_empty_helper_name_selects_the_file() {
+        for helpers in [r#""credsStore": """#, r#""credsStore": "absent", "credHelpers": {"r.example": ""}"#] {
+            let config = format!(r#"{{"auths": {{"r.example": {{"auth": "ZXZlOmE6Yg=="}}}}, {helpers}}}"#);
+            assert_eq!(found(&config, "r.example"), Ok(Some(("eve".into(), "a:b".into()))), "{helpers}");
+        }
+    }
+
+    #[test]
+    fn a_helper_for_docker_hub_is_found_under_the_key_that_docker_uses() {
+        for key in [DOCKER_HUB, "index.docker.io"] {
+            let config = format!(r#"{{"credHelpers": {{"{key}": "absent"}}}}"#);
+            assert!(found(&config, "docker.io").unwrap_err().contains("docker-credential-absent"), "{key}");
         }
     }
 
