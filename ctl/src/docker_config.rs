@@ -243,7 +243,8 @@ mod tests {
 
     #[test]
     fn an_empty_helper_name_selects_the_file() {
-        for helpers in [r#""credsStore": """#, r#""credsStore": "absent", "credHelpers": {"r.example": ""}"#] {
+        for helpers in [r#""credsStore": """#, r#""credsStore": "absent", "credHelpers": {"r.example": ""}"#]
+        {
             let config = format!(r#"{{"auths": {{"r.example": {{"auth": "ZXZlOmE6Yg=="}}}}, {helpers}}}"#);
             assert_eq!(found(&config, "r.example"), Ok(Some(("eve".into(), "a:b".into()))), "{helpers}");
         }

@@ -145,7 +145,12 @@ mod tests {
 
     #[test]
     fn each_scheme_has_its_own_variable() {
-        let both = config(&[("HTTP_PROXY", "a:1"), ("http_proxy", "b"), ("HTTPS_PROXY", ""), ("https_proxy", "socks5://c")]);
+        let both = config(&[
+            ("HTTP_PROXY", "a:1"),
+            ("http_proxy", "b"),
+            ("HTTPS_PROXY", ""),
+            ("https_proxy", "socks5://c"),
+        ]);
         assert_eq!(both.proxy_for("http", "r.example", 80), Some("http://a:1"));
         assert_eq!(both.proxy_for("https", "r.example", 443), Some("socks5h://c"));
         let other = config(&[("HTTP_PROXY", "eve:hunter2@a"), ("ALL_PROXY", "b")]);

@@ -17,7 +17,7 @@ pub struct WorkerConfig {
     pub data_key: DataKey,
     /// What it says of itself; see [`describe`](crate::describe).
     pub description: NodeDescription,
-    /// Registries that are spoken to without TLS, each a host or a host with port, and networks of such.
+    /// Registries that may use an unverified certificate or plain HTTP, as `HOST[:PORT]` or a CIDR.
     pub insecure_registries: Vec<String>,
     /// Who is asked for images before their registries.
     pub registry_mirrors: Vec<Mirror>,

@@ -71,12 +71,12 @@ pub struct DaemonArgs {
     /// of that kind.
     #[arg(long = "cdi-spec-dir", value_name = "DIR")]
     pub cdi_spec_dirs: Vec<PathBuf>,
-    /// Registry to access without TLS: HOST[:PORT], or a subnet such as 10.0.0.0/8 for all registries named
-    /// by an IP address in it; loopback registries are always included
+    /// Registry that may use an unverified certificate or plain HTTP: HOST[:PORT], or a subnet such as
+    /// 10.0.0.0/8 for all registries named by an IP address in it; loopback registries are always included
     #[arg(long = "insecure-registry", value_name = "REGISTRY")]
     pub insecure_registries: Vec<String>,
-    /// Mirror to try before docker.io (https://HOST[:PORT]), or before another registry
-    /// (REGISTRY=https://HOST[:PORT])
+    /// Mirror to try before docker.io (https://HOST[:PORT][/PATH]), or before another registry
+    /// (REGISTRY=https://HOST[:PORT][/PATH])
     #[arg(long = "registry-mirror", value_name = "URL")]
     pub registry_mirrors: Vec<String>,
     /// Register an additional OCI runtime, such as runc=/usr/sbin/runc; services select it with --runtime

@@ -1,6 +1,9 @@
 //! `daemon.json`: the same options as the flags, as JSON.
 
-use super::{Given, options::{self, PROXY_OPTIONS}};
+use super::{
+    Given,
+    options::{self, PROXY_OPTIONS},
+};
 use proto::model::Problems;
 use serde_json::{Map, Value};
 
@@ -29,14 +32,18 @@ fn proxies(value: Value, given: &mut Given, problems: &mut Problems) {
     let entries = match value {
         Value::Null => return,
         Value::Object(entries) => entries,
-        _ => return problems.add("proxies", "expected an object with the keys http-proxy, https-proxy and no-proxy"),
+        _ => {
+            return problems
+                .add("proxies", "expected an object with the keys http-proxy, https-proxy and no-proxy");
+        }
     };
     for (key, value) in entries {
         match (PROXY_OPTIONS.iter().find(|(name, _)| *name == key), value) {
             (Some(_), Value::Null) => {}
             (Some(&(name, _)), Value::String(value)) => drop(given.insert(name, vec![value])),
             (Some(_), _) => problems.add(format!("proxies.{key}"), "expected a string"),
-            (None, _) => problems.add(format!("proxies.{key}"), "unknown key: expected http-proxy, https-proxy or no-proxy"),
+            (None, _) => problems
+                .add(format!("proxies.{key}"), "unknown key: expected http-proxy, https-proxy or no-proxy"),
         }
     }
 }

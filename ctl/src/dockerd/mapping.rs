@@ -6,7 +6,10 @@ use super::{
 };
 use crate::{args::daemon::DaemonArgs, host::Certificates};
 use proto::model::Problems;
-use std::{collections::BTreeMap, path::{Path, PathBuf}};
+use std::{
+    collections::BTreeMap,
+    path::{Path, PathBuf},
+};
 
 /// Where docker's clients look for the daemon.
 const HOST: &str = "unix:///var/run/docker.sock";
@@ -93,7 +96,8 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let folder = |named: Option<String>| named.map(|path| Path::new(&path).join(FOLDER));
     let (data_dir, run_dir) = (folder(last("data-root")), folder(last("exec-root")));
     let pid_file = last("pidfile").unwrap_or_else(|| PID_FILE.to_owned()).into();
-    let proxies = PROXY_OPTIONS.iter().filter_map(|&(name, variable)| Some((variable, last(name)?))).collect();
+    let proxies =
+        PROXY_OPTIONS.iter().filter_map(|&(name, variable)| Some((variable, last(name)?))).collect();
     let validate = is_on(last("validate"));
     let advertise_addr = last("swarm-default-advertise-addr");
     let metrics_addr = last("metrics-addr");

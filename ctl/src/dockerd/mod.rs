@@ -34,7 +34,8 @@ pub fn run() -> Result<(), CliError> {
         |name: &str| env::split_paths(&folders).map(|folder| folder.join(name)).find(|path| path.is_file());
     let machine = Machine { certificates: docker_config::certificates(), program: &program };
     let wanted = wanted(flags, file, &machine)?;
-    ProxyConfig::from_variables(|name| wanted.proxies.get(name).cloned().or_else(|| env::var(name).ok())).install();
+    ProxyConfig::from_variables(|name| wanted.proxies.get(name).cloned().or_else(|| env::var(name).ok()))
+        .install();
     let settings = daemon::settings(wanted.daemon, daemon::File::default()).map_err(in_dockers_words)?;
     if wanted.validate {
         return Ok(());

@@ -29,7 +29,9 @@ fn proxies_come_from_flags_and_from_the_file() {
     let expected = [("HTTPS_PROXY", "http://p:3128"), ("HTTP_PROXY", "q:80"), ("NO_PROXY", "*.lan")];
     assert_eq!(wanted.proxies, BTreeMap::from(expected.map(|(name, value)| (name, value.to_owned()))));
     assert!(wanted.notes.is_empty());
-    assert!(asked("--no-proxy a", json).unwrap_err().contains("both as a flag and in the configuration file"));
+    assert!(
+        asked("--no-proxy a", json).unwrap_err().contains("both as a flag and in the configuration file")
+    );
     assert!(asked("", r#"{"proxies": {"httpProxy": "p"}}"#).unwrap_err().contains("unknown key"));
 }
 

@@ -69,7 +69,6 @@ mod policies;
 mod priority;
 mod rebalance;
 mod refusals;
-mod registry_access;
 mod repair;
 mod restarts;
 mod rollout;

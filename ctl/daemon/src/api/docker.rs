@@ -112,8 +112,9 @@ pub fn backend(node: Node, switch: Switch) -> Backend {
 
 fn registries(config: &DaemonConfig) -> RegistryConfig {
     let mirrors = config.registry_mirrors.iter();
-    let mirrors =
-        mirrors.map(|mirror| (mirror.registry.clone(), format!("{}://{}", mirror.scheme, mirror.host)));
+    let mirrors = mirrors.map(|mirror| {
+        (mirror.registry.clone(), format!("{}://{}{}", mirror.scheme, mirror.host, mirror.path))
+    });
     RegistryConfig::new(&config.insecure_registries, &mirrors.collect::<Vec<_>>())
 }
 

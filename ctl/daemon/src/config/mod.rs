@@ -40,7 +40,7 @@ pub struct DaemonConfig {
     pub generic_resources: GenericResources,
     /// Where devices are described for containers (Container Device Interface).
     pub cdi_spec_dirs: Vec<PathBuf>,
-    /// Registries, as `HOST[:PORT]` or as a network, that are spoken to without TLS.
+    /// Registries, as `HOST[:PORT]` or as a network, that may use an unverified certificate or plain HTTP.
     pub insecure_registries: Vec<String>,
     /// Who is asked for images before their registries.
     pub registry_mirrors: Vec<Mirror>,

@@ -20,8 +20,8 @@ use tracing_subscriber::{
 };
 
 /// The libraries that have something to say.
-const LIBRARIES: [&str; 9] =
-    ["h2", "hickory_proto", "hyper", "hyper_util", "oci_client", "openraft", "reqwest", "tonic", "tower"];
+const LIBRARIES: [&str; 8] =
+    ["h2", "hickory_proto", "hyper", "hyper_util", "openraft", "reqwest", "tonic", "tower"];
 /// How often the same line of theirs is written.
 const PERIOD: Duration = Duration::from_secs(60);
 

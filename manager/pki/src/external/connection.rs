@@ -136,7 +136,9 @@ pub(super) async fn open(
     let lost = |error: io::Error| ConnectionError::of(&error, shown);
     let connector = TlsConnector::from(Arc::new(config));
     if let Some(proxy) = ProxyConfig::of_process().proxy_for("https", &target.host, target.port) {
-        let proxied = async { connector.connect(name.clone(), tunnel::connect(proxy, &target.host, target.port).await?).await };
+        let proxied = async {
+            connector.connect(name.clone(), tunnel::connect(proxy, &target.host, target.port).await?).await
+        };
         // Swarm ignores proxies here, so a CA is often missing from NO_PROXY, and certificates must not expire over that.
         match timeout(ANSWER_TIME_MAX / 2, proxied).await.unwrap_or_else(|elapsed| Err(elapsed.into())) {
             Ok(stream) => return Ok(stream),

@@ -34,7 +34,11 @@ pub(super) async fn connect(proxy: &str, host: &str, port: u16) -> io::Result<Tc
         }
         head.push(stream.read_u8().await?);
     }
-    match String::from_utf8_lossy(&head).split_whitespace().nth(1).and_then(|status| status.parse::<u16>().ok()) {
+    match String::from_utf8_lossy(&head)
+        .split_whitespace()
+        .nth(1)
+        .and_then(|status| status.parse::<u16>().ok())
+    {
         Some(200..=299) => Ok(stream),
         Some(status) => Err(io::Error::other(format!("the proxy returned status {status}"))),
         None => Err(io::Error::other("the proxy's response is not HTTP")),

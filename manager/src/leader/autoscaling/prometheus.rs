@@ -1,6 +1,9 @@
 //! Asks a Prometheus server for one value.
 
-use proto::{http_proxy::ProxyConfig, model::{MetricLogin, MetricQuery}};
+use proto::{
+    http_proxy::ProxyConfig,
+    model::{MetricLogin, MetricQuery},
+};
 use reqwest::{Client, Proxy, StatusCode, Url, redirect::Policy};
 use serde::Deserialize;
 use std::{error::Error, sync::OnceLock, time::Duration};

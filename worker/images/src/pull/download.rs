@@ -1,9 +1,9 @@
 //! One blob on its way from a registry into the store: interrupted as often as may be, and whole at the end.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use bytes::Bytes;
+use proto::error_chain::Chain;
 use tokio::sync::mpsc;
 use tracing::{debug, warn};
 
@@ -17,10 +17,8 @@ use crate::rules::document::Descriptor;
 use crate::store::core::Core;
 use crate::store::{StoreError, blocking};
 
-/// How many transfers in a row may bring nothing.
-const FRUITLESS: u32 = 3;
-/// How long the second attempt waits; each further one that brings nothing waits twice as long.
-const FIRST_PAUSE: Duration = Duration::from_millis(250);
+/// The number of retries without progress after which mirrors are skipped.
+const MIRROR_RETRIES: u32 = 2;
 /// How many pieces may wait for the disk before the network has to.
 const PIECES: usize = 16;
 
@@ -37,12 +35,11 @@ pub(crate) async fn download(
     let mut receiver = begin(core.clone(), scratch, blob).await?;
     // Whether wrong content may be the fault of anything but the registry.
     let mut is_mixed = receiver.size() > 0 || registry.has_mirrors();
-    let (mut is_second_go, mut fruitless) = (false, 0);
+    let (mut is_second_go, mut backoff) = (false, registry.backoff());
     loop {
         let before = receiver.size();
-        // A mirror may be what keeps it from getting on.
-        let is_last_try = fruitless + 1 == FRUITLESS;
-        let source = if is_second_go || is_last_try { Source::Registry } else { Source::Anyone };
+        let skips_mirrors = is_second_go || backoff.retries() >= MIRROR_RETRIES;
+        let source = if skips_mirrors { Source::Registry } else { Source::Anyone };
         let (received, sent) = receive(receiver, registry, source, blob, &report).await?;
         receiver = received;
         let failure = match sent.and_then(|()| check_size(&receiver, registry, blob)) {
@@ -59,16 +56,20 @@ pub(crate) async fn download(
             }
             warn!(digest = %blob.digest, error = %failure, "resumed or mirrored blob failed verification; downloading again");
             receiver = blocking(move || receiver.restarted().map_err(PullError::from)).await?;
-            (is_second_go, fruitless) = (true, 0);
+            (is_second_go, backoff) = (true, registry.backoff());
             continue;
         }
-        fruitless = if receiver.size() > before { 1 } else { fruitless + 1 };
-        if fruitless >= FRUITLESS || !is_worth_another_try(&failure) {
+        // The endpoint has already retried a request that failed before its body.
+        if !matches!(failure, PullError::Truncated { .. }) {
             return Err(failure);
         }
         let received = receiver.size();
+        if received > before {
+            backoff = registry.backoff();
+        }
+        let Some(delay) = backoff.after_failure(None) else { return Err(failure) };
         warn!(digest = %blob.digest, received, error = %failure, "download interrupted; resuming");
-        tokio::time::sleep(FIRST_PAUSE * 2u32.pow(fruitless - 1)).await;
+        tokio::time::sleep(delay).await;
         is_mixed |= received > 0;
     }
     let core = core.clone();
@@ -94,10 +95,6 @@ async fn begin(core: Arc<Core>, scratch: Arc<Scratch>, blob: &Descriptor) -> Res
         Ok(receiver)
     })
     .await
-}
-
-fn is_worth_another_try(error: &PullError) -> bool {
-    matches!(error, PullError::Truncated { .. } | PullError::Unreachable { .. } | PullError::Registry { .. })
 }
 
 fn check_size(receiver: &Receiver, registry: &Registry, blob: &Descriptor) -> Result<(), PullError> {
@@ -149,7 +146,7 @@ async fn transfer(
             Ok(None) => return Ok(()),
             Err(error) => {
                 // The size and digest tell what it means.
-                warn!(digest = %blob.digest, received, %error, "blob download failed");
+                warn!(digest = %blob.digest, received, error = %Chain(&error), "blob download failed");
                 return Ok(());
             }
         };

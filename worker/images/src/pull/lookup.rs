@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use super::endpoint::{Access, Endpoint};
 use super::registry::{Registry, Source};
 use super::{PullError, PullOptions};
 use crate::rules::config;
@@ -25,7 +26,7 @@ pub struct RemoteImage {
 
 /// Asks the registry of `reference` what it stands for.
 pub async fn look_up(reference: &Reference, options: &PullOptions) -> Result<RemoteImage, PullError> {
-    let registry = Registry::of(reference, options).await?;
+    let registry = Registry::of(reference, &options.for_lookup());
     let manifest = registry.manifest(None).await?;
     describe(&registry, reference, &manifest).await
 }
@@ -38,7 +39,7 @@ pub async fn look_up_news(
     known: Option<Digest>,
     options: &PullOptions,
 ) -> Result<Option<RemoteImage>, PullError> {
-    let registry = Registry::of(reference, options).await?;
+    let registry = Registry::of(reference, &options.for_lookup());
     if known.is_some() && registry.newest_digest().await? == known {
         return Ok(None);
     }
@@ -50,7 +51,7 @@ pub async fn look_up_news(
 /// Gets the config of a plugin, which says what it asks of its node, and nothing else of it.
 pub async fn plugin_config(reference: &Reference, options: &PullOptions) -> Result<String, PullError> {
     let options = PullOptions { kind: ContentKind::Plugin, ..options.clone() };
-    let registry = Registry::of(reference, &options).await?;
+    let registry = Registry::of(reference, &options);
     let manifest = registry.manifest(None).await?;
     let unusable = |source| PullError::Document { reference: Box::new(reference.clone()), source };
     match document::parse_as(ContentKind::Plugin, &manifest).map_err(unusable)? {
@@ -92,7 +93,7 @@ pub async fn log_in(registry: &str, options: &PullOptions) -> Result<(), PullErr
     let anything = format!("{registry}/any");
     let reference: Reference =
         anything.parse().map_err(|source| PullError::Name { registry: registry.to_owned(), source })?;
-    Registry::of(&reference, options).await?.check_login().await
+    Endpoint::own(&reference, &options.for_lookup(), Access::Login).check_login().await
 }
 
 async fn read_config(
@@ -102,10 +103,19 @@ async fn read_config(
 ) -> Result<Vec<u8>, PullError> {
     let unusable = |source| PullError::Document { reference: Box::new(reference.clone()), source };
     document::check_size("the config", config.size).map_err(unusable)?;
-    match read(registry, config, Source::Anyone).await {
-        // A mirror may have sent it.
-        Err(_) if registry.has_mirrors() => read(registry, config, Source::Registry).await,
-        config => config,
+    if registry.has_mirrors()
+        && let Ok(config) = read(registry, config, Source::Anyone).await
+    {
+        return Ok(config);
+    }
+    let mut backoff = registry.backoff();
+    loop {
+        match read(registry, config, Source::Registry).await {
+            Err(error @ PullError::Truncated { .. }) => {
+                tokio::time::sleep(backoff.after_failure(None).ok_or(error)?).await;
+            }
+            result => return result,
+        }
     }
 }
 

@@ -1,24 +1,31 @@
 //! Pulling images from registries, and pushing them there.
 
-mod answer;
+mod backoff;
+pub mod certs_dir;
 mod download;
 mod endpoint;
 mod fault;
 pub(crate) mod flight;
+mod http_client;
 pub mod lookup;
+mod ping;
 pub mod progress;
 pub mod push;
-mod recipient;
 mod registry;
 mod registry_auth;
+pub mod request_error;
+mod response;
 pub mod tags;
+mod tls;
 mod transfer;
+mod upload;
 
 use std::path::PathBuf;
 use std::{fmt, io};
 
-use oci_client::errors::OciDistributionError;
+use proto::http_proxy::ProxyConfig;
 
+use self::request_error::RequestError;
 use crate::disk::fs::FsError;
 use crate::disk::layers::LayerError;
 use crate::rules::config::ConfigError;
@@ -27,19 +34,47 @@ use crate::rules::document::{ContentKind, DocumentError};
 use crate::rules::mirror::Mirror;
 use crate::rules::platform::PlatformError;
 use crate::rules::reference::{Reference, ReferenceError};
+use crate::rules::retry::RetryPolicy;
 use crate::store::StoreError;
 
-/// Says how to reach registries.
-#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+/// Settings for requests to registries.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct PullOptions {
-    /// Registries that are spoken to without TLS, each a host or a host with port, and networks of such. Loopback needs no entry.
+    /// Registries that may use an unverified certificate or plain HTTP, as `HOST[:PORT]` or a CIDR. Loopback needs no entry.
     pub insecure: Vec<String>,
-    /// Who is asked for an image before its registry, in this order.
+    /// Mirrors to try before the registry, in this order.
     pub mirrors: Vec<Mirror>,
-    /// Who is asking; nobody in particular if none.
+    /// Credentials for the registry; `None` for anonymous access.
     pub auth: Option<BasicAuth>,
-    /// What is asked for: one of the other kind is refused.
+    /// The expected kind of content. Any other is rejected.
     pub kind: ContentKind,
+    /// Directories that have a subdirectory of certificates for each host. Defaults to Shoal's and Docker's `certs.d`.
+    pub certs_dirs: Vec<PathBuf>,
+    /// Defaults to the proxies of this process.
+    pub proxies: ProxyConfig,
+    /// Retries of pulls and pushes. Lookups and logins retry for 2 s at most.
+    pub retry: RetryPolicy,
+}
+
+impl Default for PullOptions {
+    fn default() -> Self {
+        Self {
+            insecure: Vec::new(),
+            mirrors: Vec::new(),
+            auth: None,
+            kind: ContentKind::default(),
+            certs_dirs: certs_dir::DEFAULT_DIRS.map(PathBuf::from).into(),
+            proxies: ProxyConfig::of_process().clone(),
+            retry: RetryPolicy::default(),
+        }
+    }
+}
+
+impl PullOptions {
+    /// Returns these settings with the short retry budget of a lookup.
+    pub(crate) fn for_lookup(&self) -> Self {
+        Self { retry: self.retry.for_lookup(), ..self.clone() }
+    }
 }
 
 /// Holds a user name and password or token for a registry.
@@ -105,10 +140,7 @@ pub enum PullError {
         reason: String,
     },
     /// No connection, or it broke.
-    #[error(
-        "cannot reach registry {registry} over {scheme}: check the image name and this node's \
-         connectivity; for a registry without TLS, start the daemon with --insecure-registry"
-    )]
+    #[error("cannot reach registry {registry} over {scheme}: {}", .source.remedy())]
     Unreachable {
         /// Who was asked.
         registry: String,
@@ -116,7 +148,7 @@ pub enum PullError {
         scheme: &'static str,
         /// What went wrong.
         #[source]
-        source: Box<OciDistributionError>,
+        source: Box<RequestError>,
     },
     /// The registry's answer makes no sense.
     #[error("cannot pull {reference} from registry {registry}")]
@@ -127,7 +159,7 @@ pub enum PullError {
         registry: String,
         /// What went wrong.
         #[source]
-        source: Box<OciDistributionError>,
+        source: Box<RequestError>,
     },
     /// The registry takes nothing, or something else.
     #[error("cannot push {reference} to registry {registry}")]
@@ -138,7 +170,7 @@ pub enum PullError {
         registry: String,
         /// What went wrong.
         #[source]
-        source: Box<OciDistributionError>,
+        source: Box<RequestError>,
     },
     /// A part of the image cannot be read here.
     #[error("cannot read `{path}` in the image store", path = path.display())]
@@ -149,9 +181,15 @@ pub enum PullError {
         #[source]
         source: io::Error,
     },
-    /// TLS cannot be set up.
-    #[error("cannot set up TLS: install the system's CA certificates (package ca-certificates)")]
-    Tls(#[source] Box<OciDistributionError>),
+    /// This node's certificates for the registry cannot be used.
+    #[error("cannot set up TLS for registry {registry}")]
+    Tls {
+        /// The registry, as `HOST[:PORT]`.
+        registry: String,
+        /// The cause.
+        #[source]
+        source: Box<RequestError>,
+    },
     /// A blob ended early.
     #[error("registry {registry} sent only {received} of {expected} bytes of blob {blob}: try again")]
     Truncated {

@@ -1,24 +1,21 @@
 //! Pushing images to registries: what they lack of one, then the manifest that names it.
 
-use std::io;
 use std::path::PathBuf;
 use std::pin::pin;
+use std::sync::Arc;
 
-use bytes::Bytes;
-use futures::{Stream, stream};
-use oci_client::errors::{self, OciDistributionError};
 use tokio::fs::File;
-use tokio::io::AsyncReadExt;
 use tokio::sync::watch;
 
-use super::recipient::Recipient;
+use super::endpoint::{Access, Endpoint};
+use super::upload::Upload;
 use super::{PullError, PullOptions};
 use crate::rules::digest::{Digest, ImageId};
 use crate::rules::reference::Reference;
 use crate::store::saving::Sending;
 
-/// Each piece of a blob is a request of its own, so that a slow line is not taken for a dead one.
-const PIECE_BYTES: usize = 4 << 20;
+/// The least progress that is reported, in bytes.
+const PROGRESS_STEP: u64 = 4 << 20;
 
 /// Is how far a blob is on its way to a registry.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -63,46 +60,36 @@ pub(crate) async fn push(
     image: &Sending,
     mut tell: impl FnMut(PushStep) + Send,
 ) -> Result<(), PullError> {
-    let registry = Recipient::connect(reference, options).await?;
+    let registry = Endpoint::own(reference, options, Access::Push);
     for (digest, path) in &image.blobs {
         let unreadable = |source| PullError::Read { path: path.clone(), source };
         let file = File::open(path).await.map_err(unreadable)?;
         let size = file.metadata().await.map_err(unreadable)?.len();
         let mut tell = |state| tell(PushStep { digest: *digest, size, state });
-        if registry.has(*digest).await? {
+        if registry.has_blob(*digest).await? {
             tell(PushState::Exists);
             continue;
         }
-        let (left, mut leaving) = watch::channel(0);
-        let mut sending = pin!(registry.send(*digest, pieces(file, left)));
+        let (sent, mut progress) = watch::channel(0);
+        let upload = Upload { path: path.clone(), file: Arc::new(file.into_std().await), size, sent };
+        let mut sending = pin!(registry.put_blob(*digest, &upload));
+        let mut reported = 0;
+        tell(PushState::Pushing { sent: reported });
         loop {
-            tell(PushState::Pushing { sent: *leaving.borrow_and_update() });
+            // Both arms are cancel-safe: the upload is pinned outside the loop, and the channel keeps the latest value.
             tokio::select! {
-                sent = &mut sending => break sent?,
-                Ok(()) = leaving.changed() => {}
+                result = &mut sending => break result?,
+                Ok(()) = progress.changed() => {}
+            }
+            let sent = *progress.borrow_and_update();
+            if sent.abs_diff(reported) >= PROGRESS_STEP || sent == size {
+                reported = sent;
+                tell(PushState::Pushing { sent });
             }
         }
         tell(PushState::Pushed);
     }
-    registry.name_manifest(image.manifest.clone(), &image.media_type).await
-}
-
-/// Reads a file in pieces that are as large as can be, and says how much was taken.
-fn pieces(
-    file: File,
-    left: watch::Sender<u64>,
-) -> impl Stream<Item = errors::Result<Bytes>> + Send + 'static {
-    stream::try_unfold((file, left), async |(mut file, left)| {
-        let piece = read_piece(&mut file).await.map_err(OciDistributionError::from)?;
-        left.send_modify(|left| *left += piece.len() as u64);
-        Ok((!piece.is_empty()).then_some((piece, (file, left))))
-    })
-}
-
-async fn read_piece(file: &mut File) -> io::Result<Bytes> {
-    let mut piece = Vec::with_capacity(PIECE_BYTES);
-    file.take(PIECE_BYTES as u64).read_to_end(&mut piece).await?;
-    Ok(piece.into())
+    registry.put_manifest(&image.manifest, &image.media_type).await
 }
 
 /// Is where the blobs of an image lie that is being sent, the config last.

@@ -1,24 +1,15 @@
 //! Where an image comes from: mirrors of its registry, if there are any, and the registry itself.
 
-use std::time::Duration;
-
-use reqwest::Client;
+use proto::error_chain::Chain;
 use tracing::{debug, warn};
 
-use super::endpoint::{Arriving, Endpoint};
-use super::registry_auth::RequestAuth;
+use super::backoff::Backoff;
+use super::endpoint::{Access, Arriving, Endpoint};
 use super::{PullError, PullOptions};
 use crate::rules::digest::{Digest, DigestMismatch};
 use crate::rules::document::{self, ContentKind};
 use crate::rules::reference::Reference;
-use crate::store::blocking;
-
-/// How long a registry may take to accept a connection.
-pub(super) const CONNECT_TIMEOUT: Duration = Duration::from_secs(15);
-/// How long a registry may stay silent in the middle of an answer.
-pub(super) const SILENCE_TIMEOUT: Duration = Duration::from_secs(60);
-/// How this program names itself.
-pub(super) const USER_AGENT: &str = concat!("shoal/", env!("CARGO_PKG_VERSION"));
+use crate::rules::retry::RetryPolicy;
 
 /// Is the registry of one image, and what has copies of it.
 pub(crate) struct Registry {
@@ -26,6 +17,7 @@ pub(crate) struct Registry {
     mirrors: Vec<Endpoint>,
     own: Endpoint,
     kind: ContentKind,
+    retry: RetryPolicy,
 }
 
 /// Is who may deliver a blob.
@@ -38,14 +30,12 @@ pub(crate) enum Source {
 }
 
 impl Registry {
-    /// Makes ready to ask the registry of `reference`.
-    pub(crate) async fn of(reference: &Reference, options: &PullOptions) -> Result<Self, PullError> {
-        // Reading the system's certificates blocks.
-        let client = blocking(new_client).await?;
-        let own = Endpoint::own(client.clone(), reference, &options.insecure, options.auth.clone());
+    /// Addresses the registry of `reference` and its mirrors. Connections are opened when they are needed.
+    pub(crate) fn of(reference: &Reference, options: &PullOptions) -> Self {
+        let own = Endpoint::own(reference, options, Access::Pull);
         let mirrors = options.mirrors.iter().filter(|mirror| mirror.registry == reference.registry());
-        let mirrors = mirrors.map(|mirror| Endpoint::mirror(client.clone(), reference, mirror)).collect();
-        Ok(Self { reference: reference.clone(), mirrors, own, kind: options.kind })
+        let mirrors = mirrors.map(|mirror| Endpoint::mirror(reference, options, mirror)).collect();
+        Self { reference: reference.clone(), mirrors, own, kind: options.kind, retry: options.retry }
     }
 
     /// Returns the registry's host and port.
@@ -53,19 +43,14 @@ impl Registry {
         self.own.name()
     }
 
-    /// Says whether it takes the login.
-    pub(crate) async fn check_login(&self) -> Result<(), PullError> {
-        self.own.check_login().await
-    }
-
-    /// Gets what has to be shown to send it something.
-    pub(crate) async fn pass_to_push(&self) -> Result<RequestAuth, PullError> {
-        self.own.pass_to_push().await
+    /// Starts a new retry budget, for a blob whose body broke off.
+    pub(crate) fn backoff(&self) -> Backoff {
+        Backoff::new(self.retry)
     }
 
     /// Gets a manifest or index: the one with the given digest, else the one that was asked for.
     pub(crate) async fn manifest(&self, digest: Option<Digest>) -> Result<Vec<u8>, PullError> {
-        for mirror in self.audible_mirrors() {
+        for mirror in self.live_mirrors() {
             let delivered = mirror.manifest(digest).await;
             let delivered = delivered.and_then(|bytes| self.checked(mirror, digest, bytes));
             match delivered.and_then(|bytes| self.usable(bytes)) {
@@ -86,14 +71,14 @@ impl Registry {
         self.checked(&self.own, None, self.own.manifest(None).await?)
     }
 
-    /// Gets a page of the image's tags from the registry itself, with the link to the next one.
-    pub(crate) async fn tags(&self, query: &str) -> Result<(Vec<u8>, Option<String>), PullError> {
+    /// Gets a page of the image's tags from the registry itself, with its `Link` headers.
+    pub(crate) async fn tags(&self, query: &str) -> Result<(Vec<u8>, String), PullError> {
         self.own.tags(query).await
     }
 
     /// Starts to get a blob, from a place in it on.
     pub(crate) async fn blob(&self, blob: Digest, from: u64, source: Source) -> Result<Arriving, PullError> {
-        for mirror in self.audible_mirrors().filter(|_| source == Source::Anyone) {
+        for mirror in self.live_mirrors().filter(|_| source == Source::Anyone) {
             match mirror.blob(blob, from).await {
                 Ok(arriving) => return Ok(arriving),
                 Err(error) => self.pass_over(mirror, &error),
@@ -107,9 +92,9 @@ impl Registry {
         !self.mirrors.is_empty()
     }
 
-    /// Those that are silent would cost time with each request.
-    fn audible_mirrors(&self) -> impl Iterator<Item = &Endpoint> {
-        self.mirrors.iter().filter(|mirror| !mirror.is_silent())
+    /// Skips mirrors that are down, which would delay every request.
+    fn live_mirrors(&self) -> impl Iterator<Item = &Endpoint> {
+        self.mirrors.iter().filter(|mirror| !mirror.is_down())
     }
 
     fn pass_over(&self, mirror: &Endpoint, error: &PullError) {
@@ -117,7 +102,7 @@ impl Registry {
         match error {
             // Mirrors have what somebody wanted before.
             PullError::NotFound { .. } => debug!(%mirror, %reference, "image not found on mirror"),
-            error => warn!(%mirror, %reference, %error, "mirror failed; trying the next"),
+            error => warn!(%mirror, %reference, error = %Chain(error), "mirror failed; trying the next"),
         }
     }
 
@@ -150,23 +135,4 @@ fn check(
 ) -> Result<(), PullError> {
     let wrong = |source: DigestMismatch| PullError::Digest { registry, source };
     expected.check(got, format_args!("{what} of {reference}")).map_err(wrong)
-}
-
-/// Makes a client; reads the system's certificates, also for registries that are reached without TLS.
-fn new_client() -> Result<Client, PullError> {
-    provide_cryptography();
-    let client = Client::builder()
-        .connect_timeout(CONNECT_TIMEOUT)
-        .read_timeout(SILENCE_TIMEOUT)
-        .user_agent(USER_AGENT)
-        .build();
-    client.map_err(|source| PullError::Tls(Box::new(source.into())))
-}
-
-/// Sets what TLS is computed with, unless the program has done so.
-pub(super) fn provide_cryptography() {
-    if rustls::crypto::CryptoProvider::get_default().is_none() {
-        // Fails only if another thread was faster, which is just as well.
-        drop(rustls::crypto::ring::default_provider().install_default());
-    }
 }

@@ -2,38 +2,39 @@
 //! them.
 
 use http_auth::ChallengeParser;
-use oci_client::errors::OciDistributionError;
-use reqwest::header::{CONTENT_TYPE, HeaderMap, WWW_AUTHENTICATE};
-use reqwest::{Client, RequestBuilder, StatusCode, Url};
+use reqwest::header::{HeaderMap, WWW_AUTHENTICATE};
+use reqwest::{Method, RequestBuilder, Url};
 use serde::Deserialize;
 
 use super::BasicAuth;
-use super::answer::{broken, read, refusal};
+use super::http_client::{HttpClient, Request, RequestBody};
+use super::request_error::RequestError;
+use super::response::{read, redacted, successful};
 
 /// The most that the answer with a token may have, in bytes; real ones have a few thousand.
 const TOKEN_BYTES: u64 = 1 << 20;
 
-/// Is what is shown with each request.
+/// The content of the `Authorization` header.
 #[derive(Clone)]
 pub(crate) enum RequestAuth {
-    Nothing,
+    Anonymous,
     Login(BasicAuth),
     Token(String),
 }
 
 impl RequestAuth {
-    pub(crate) fn show(&self, request: RequestBuilder) -> RequestBuilder {
+    pub(crate) fn apply(&self, request: RequestBuilder) -> RequestBuilder {
         match self {
-            Self::Nothing => request,
+            Self::Anonymous => request,
             Self::Login(login) => request.basic_auth(&login.username, Some(&login.password)),
             Self::Token(token) => request.bearer_auth(token),
         }
     }
 }
 
-/// Is where tokens are given out.
+/// The token server that a Bearer challenge names.
 #[derive(Debug, PartialEq, Eq)]
-struct Counter {
+struct TokenServer {
     realm: String,
     service: Option<String>,
 }
@@ -44,49 +45,50 @@ struct TokenResponse {
     access_token: Option<String>,
 }
 
-/// Gets what an answer's headers ask for. The scope is what is to be done, in the registry's words.
+/// Answers the challenge in a registry's response headers, with a token for `scope` if it names a token server.
 pub(crate) async fn obtain(
-    client: &Client,
+    http: &HttpClient,
     headers: &HeaderMap,
     login: Option<&BasicAuth>,
     scope: &str,
-) -> Result<RequestAuth, OciDistributionError> {
+) -> Result<RequestAuth, RequestError> {
     if !headers.contains_key(WWW_AUTHENTICATE) {
-        return Ok(RequestAuth::Nothing);
+        return Ok(RequestAuth::Anonymous);
     }
-    let pass = login.cloned().map_or(RequestAuth::Nothing, RequestAuth::Login);
-    let Some(Counter { realm, service }) = counter(headers) else { return Ok(pass) };
+    let basic = login.cloned().map_or(RequestAuth::Anonymous, RequestAuth::Login);
+    let Some(TokenServer { realm, service }) = token_server(headers) else { return Ok(basic) };
     let service = service.as_deref().map(|service| ("service", service));
     let scope = Some(("scope", scope)).filter(|(_, scope)| !scope.is_empty());
-    let url = Url::parse_with_params(&realm, service.into_iter().chain(scope));
-    let url = url.map_err(|error| OciDistributionError::UrlParseError(format!("{realm}: {error}")))?;
-    let request = match login.filter(|login| login.is_identity_token()) {
-        Some(login) => exchange(client, url, &login.password),
-        None => pass.show(client.get(url)),
+    let url = Url::parse_with_params(&realm, service.into_iter().chain(scope)).ok();
+    let url = url.filter(|url| matches!(url.scheme(), "http" | "https")).ok_or_else(|| {
+        RequestError::Invalid(format!(
+            "invalid token realm `{realm}`: the registry must name an HTTP or HTTPS URL"
+        ))
+    })?;
+    let (request, auth) = match login.filter(|login| login.is_identity_token()) {
+        Some(login) => (exchange(url, &login.password), RequestAuth::Anonymous),
+        None => (Request::new(Method::GET, url), basic),
     };
-    let mut response = request.send().await.map_err(broken)?;
-    if response.status() != StatusCode::OK {
-        return Err(refusal(response).await);
-    }
-    let answer: Option<TokenResponse> = serde_json::from_slice(&read(&mut response, TOKEN_BYTES).await?).ok();
-    let token = answer.and_then(|answer| answer.token.or(answer.access_token));
-    // What came instead may be half a token.
-    let none =
-        || OciDistributionError::RegistryTokenDecodeError(format!("no token in the response from {realm}"));
-    token.map(RequestAuth::Token).ok_or_else(none)
+    let mut response = successful(http.send(&request, &auth, &request.url).await?).await?;
+    let body: Option<TokenResponse> = serde_json::from_slice(&read(&mut response, TOKEN_BYTES).await?).ok();
+    let token = body.and_then(|body| body.token.filter(|token| !token.is_empty()).or(body.access_token));
+    // The body is not quoted, because it can contain part of a token.
+    let missing =
+        || RequestError::Invalid(format!("no token in the response from {}", redacted(&request.url)));
+    token.map(RequestAuth::Token).ok_or_else(missing)
 }
 
-/// Asks for a token in exchange for an identity token, which is OAuth's refresh token (RFC 6749, section 6).
-fn exchange(client: &Client, mut url: Url, identity_token: &str) -> RequestBuilder {
+/// Builds the request that exchanges an identity token, which is an OAuth refresh token (RFC 6749, section 6).
+fn exchange(mut url: Url, identity_token: &str) -> Request {
     let exchanged =
         [("grant_type", "refresh_token"), ("client_id", "shoal"), ("refresh_token", identity_token)];
     url.query_pairs_mut().extend_pairs(exchanged);
     let form = url.query().unwrap_or_default().to_owned();
     url.set_query(None);
-    client.post(url).header(CONTENT_TYPE, "application/x-www-form-urlencoded").body(form)
+    Request { body: RequestBody::Credentials(form), ..Request::new(Method::POST, url) }
 }
 
-fn counter(headers: &HeaderMap) -> Option<Counter> {
+fn token_server(headers: &HeaderMap) -> Option<TokenServer> {
     let texts = headers.get_all(WWW_AUTHENTICATE).iter().filter_map(|value| value.to_str().ok());
     let mut challenges = texts.flat_map(|text| ChallengeParser::new(text).flatten().collect::<Vec<_>>());
     let bearer = challenges.find(|challenge| challenge.scheme.eq_ignore_ascii_case("bearer"))?;
@@ -94,7 +96,7 @@ fn counter(headers: &HeaderMap) -> Option<Counter> {
         let found = bearer.params.iter().find(|(known, _)| known.eq_ignore_ascii_case(name));
         found.map(|(_, value)| value.to_unescaped())
     };
-    Some(Counter { realm: named("realm")?, service: named("service") })
+    Some(TokenServer { realm: named("realm")?, service: named("service") })
 }
 
 #[cfg(test)]
@@ -102,17 +104,19 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_counter_for_tokens_is_found_among_other_ways_in() {
+    fn the_token_server_is_found_among_other_challenges() {
         let of = |values: &[&str]| {
             let mut headers = HeaderMap::new();
             for value in values {
                 headers.append(WWW_AUTHENTICATE, value.parse().unwrap());
             }
-            counter(&headers)
+            token_server(&headers)
         };
         let bearer = r#"Bearer realm="https://auth.example/token",service="r.example",scope="x""#;
-        let found =
-            Counter { realm: "https://auth.example/token".to_owned(), service: Some("r.example".to_owned()) };
+        let found = TokenServer {
+            realm: "https://auth.example/token".to_owned(),
+            service: Some("r.example".to_owned()),
+        };
         assert_eq!(of(&[r#"Basic realm="r""#, bearer]), Some(found));
         assert_eq!(of(&[r#"Basic realm="r""#]), None);
         assert_eq!(of(&["Bearer", "\"", ""]), None);

@@ -65,7 +65,7 @@ pub(crate) async fn pull(
     options: PullOptions,
     progress: Reporter,
 ) -> Result<Image, PullError> {
-    let registry = Registry::of(&reference, &options).await?;
+    let registry = Registry::of(&reference, &options);
     let begin = core.clone();
     let scratch = blocking(move || begin.begin().map_err(PullError::from)).await?;
     let scratch = Workplace(Some(Arc::new(scratch)));

@@ -14,36 +14,53 @@ pub struct Mirror {
     pub scheme: &'static str,
     /// The mirror's host, with its port if it has one.
     pub host: String,
+    /// The path of the mirror's URL without a trailing slash; usually empty.
+    pub path: String,
+}
+
+impl Mirror {
+    /// Returns the URL of the distribution API, which ends in `/v2/`.
+    pub(crate) fn api_root(&self) -> String {
+        format!("{}://{}{}/v2/", self.scheme, self.host, self.path.strip_suffix("/v2").unwrap_or(&self.path))
+    }
 }
 
 /// Reports a text that names no mirror.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "invalid mirror `{text}`: expected https://HOST[:PORT] for docker.io, or REGISTRY=https://HOST[:PORT] for another registry"
+    "invalid mirror `{text}`: expected https://HOST[:PORT][/PATH] for docker.io, or REGISTRY=https://HOST[:PORT][/PATH] for another registry"
 )]
 pub struct MirrorError {
-    /// What was given.
+    /// The given value, without any credentials.
     pub text: String,
 }
 
 impl FromStr for Mirror {
     type Err = MirrorError;
 
-    /// Reads `[REGISTRY=]URL`. As with docker, the URL has neither a path nor a user.
+    /// Parses `[REGISTRY=]URL`. As in Docker, the URL has no user, query or fragment.
     fn from_str(text: &str) -> Result<Self, MirrorError> {
-        let wrong = || MirrorError { text: text.to_owned() };
-        let (registry, url) = text.split_once('=').unwrap_or((USUAL, text));
-        let (scheme, host) = match url.split_once("://") {
-            Some(("https", host)) => ("https", host),
-            Some(("http", host)) => ("http", host),
-            _ => return Err(wrong()),
-        };
-        let host = host.strip_suffix('/').unwrap_or(host);
-        if !is_host(registry) || !is_host(host) {
+        let wrong = || MirrorError { text: without_credentials(text) };
+        let (start, rest) = text.split_once("://").ok_or_else(wrong)?;
+        let (registry, scheme) = start.split_once('=').unwrap_or((USUAL, start));
+        let scheme = ["https", "http"]
+            .into_iter()
+            .find(|known| known.eq_ignore_ascii_case(scheme))
+            .ok_or_else(wrong)?;
+        let (host, path) = rest.split_at(rest.find('/').unwrap_or(rest.len()));
+        let is_path = path.bytes().all(|byte| byte.is_ascii_graphic() && !b"?#\\".contains(&byte));
+        if !is_host(registry) || !is_host(host) || !is_path {
             return Err(wrong());
         }
-        Ok(Self { registry: registry.to_owned(), scheme, host: host.to_owned() })
+        let path = path.trim_end_matches('/').to_owned();
+        Ok(Self { registry: registry.to_owned(), scheme, host: host.to_owned(), path })
     }
+}
+
+fn without_credentials(text: &str) -> String {
+    let Some((before, after)) = text.rsplit_once('@') else { return text.to_owned() };
+    let start = before.find("://").map_or("", |at| &before[..at + 3]);
+    format!("{start}***@{after}")
 }
 
 /// Whether a text has only what hosts, ports and addresses are written with.
@@ -59,7 +76,7 @@ mod tests {
     #[test]
     fn a_mirror_is_of_dockers_registry_unless_another_is_named() {
         let mirror = |registry: &str, scheme, host: &str| {
-            Ok(Mirror { registry: registry.to_owned(), scheme, host: host.to_owned() })
+            Ok(Mirror { registry: registry.to_owned(), scheme, host: host.to_owned(), path: String::new() })
         };
         assert_eq!("https://m.example/".parse(), mirror("docker.io", "https", "m.example"));
         assert_eq!("http://10.0.0.1:5000".parse(), mirror("docker.io", "http", "10.0.0.1:5000"));
@@ -73,13 +90,33 @@ mod tests {
             "m.example",
             "ftp://m.example",
             "https://",
-            "https://m.example/path",
+            "https://m.example/path?x",
+            "https://m.example/path#x",
             "https://eve:hunter2@m.example",
             "https://m.example?x",
             "=https://m.example",
         ] {
             let refused = text.parse::<Mirror>().unwrap_err().to_string();
             assert!(refused.contains("expected https://HOST[:PORT]"), "{text}: {refused}");
+            assert!(!refused.contains("hunter2"), "{refused}");
+        }
+    }
+
+    #[test]
+    fn the_api_is_below_the_path_of_a_mirror() {
+        let root = |text: &str| text.parse::<Mirror>().unwrap().api_root();
+        assert_eq!(root("https://m.example/"), "https://m.example/v2/");
+        assert_eq!(root("https://m.example/repository/a=b/"), "https://m.example/repository/a=b/v2/");
+        assert_eq!(root("r.lan=http://m.example:81/hub/v2"), "http://m.example:81/hub/v2/");
+    }
+
+    proptest::proptest! {
+        #[test]
+        fn an_accepted_mirror_has_an_api_root(text in "([a-z]{0,3}=)?https?://[a-z:@]{0,5}\\PC{0,10}") {
+            if let Ok(mirror) = text.parse::<Mirror>() {
+                let root = mirror.api_root();
+                proptest::prop_assert!(root.ends_with("/v2/") && !root.contains(['?', '#']));
+            }
         }
     }
 }

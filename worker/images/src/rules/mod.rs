@@ -12,5 +12,6 @@ pub(crate) mod recipe;
 pub(crate) mod reclaim;
 pub mod reference;
 pub mod removal;
+pub mod retry;
 pub(crate) mod saved;
 pub(crate) mod transport;

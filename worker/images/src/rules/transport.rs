@@ -1,21 +1,26 @@
-//! Which registries are spoken to without TLS.
+//! Decides which registries are insecure: their certificates are not verified, and plain HTTP is the fallback.
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use ipnet::IpNet;
 
-/// Says whether `registry` is reached by plain http: on this host itself, or because it was listed.
-///
-/// A listed entry is a host, which covers all its ports, a host with a port, or a network, which covers registries that are named
-/// by their addresses.
-pub(crate) fn is_plain_http(registry: &str, insecure: &[String]) -> bool {
+/// Reports whether `registry`, given as `HOST[:PORT]`, is on loopback or listed in `insecure`.
+pub(crate) fn is_insecure(registry: &str, insecure: &[String]) -> bool {
+    is_loopback(host_of(registry)) || is_listed(registry, insecure)
+}
+
+/// Reports whether an entry matches `registry`: a host with any port, a host with this port, or a CIDR that contains the
+/// registry's literal address.
+pub(crate) fn is_listed(registry: &str, insecure: &[String]) -> bool {
     let host = host_of(registry);
     let address = host.parse::<IpAddr>().ok();
     let is_within = |entry: &str| {
         let network = entry.parse::<IpNet>().ok();
         network.zip(address).is_some_and(|(network, address)| network.contains(&address))
     };
-    is_loopback(host) || insecure.iter().any(|entry| entry == registry || entry == host || is_within(entry))
+    insecure.iter().any(|entry| {
+        entry.eq_ignore_ascii_case(registry) || entry.eq_ignore_ascii_case(host) || is_within(entry)
+    })
 }
 
 /// Returns the host without port and brackets.
@@ -39,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_loopback_and_listed_registries_are_spoken_to_in_the_clear() {
+    fn only_loopback_and_listed_registries_are_insecure() {
         let listed = ["registry.lan:5000", "old.example", "10.0.0.0/8", "fd00::/8"].map(str::to_owned);
         for plain in [
             "localhost",
@@ -52,7 +57,7 @@ mod tests {
             "10.1.2.3:5000",
             "[fd00::1]:5000",
         ] {
-            assert!(is_plain_http(plain, &listed), "{plain}");
+            assert!(is_insecure(plain, &listed), "{plain}");
         }
         for secure in [
             "docker.io",
@@ -63,7 +68,7 @@ mod tests {
             "11.1.2.3:5000",
             "10.1.2.3.example",
         ] {
-            assert!(!is_plain_http(secure, &listed), "{secure}");
+            assert!(!is_insecure(secure, &listed), "{secure}");
         }
     }
 }

@@ -4,7 +4,11 @@ use std::fs;
 
 use super::archives::{Layer, Packing, TestImage};
 use super::registry::{Lie, Registry};
-use crate::{Digest, DocumentError, ImageStore, PullError, PullOptions, look_up};
+use crate::{Digest, DocumentError, ImageStore, PullError, PullOptions, RetryPolicy, look_up};
+
+fn without_retries() -> PullOptions {
+    PullOptions { retry: RetryPolicy::NONE, ..PullOptions::default() }
+}
 
 fn image() -> TestImage {
     TestImage::packed(&[Layer::new().file("f", &[7; 10_000]).build()], Packing::Plain)
@@ -32,7 +36,7 @@ async fn a_later_daemon_goes_on_where_an_earlier_one_ended() {
         let folder = tempfile::tempdir().unwrap();
         let (registry, image) = (Registry::start().await, image());
         registry.push("1", &image);
-        let (blob, options) = (Digest::of(&image.layers[0]), PullOptions::default());
+        let (blob, options) = (Digest::of(&image.layers[0]), without_retries());
         registry.lie(blob, Lie::BrokenOff);
         let reference = registry.reference("app:1");
         let store = ImageStore::open(folder.path()).await.unwrap();
@@ -62,7 +66,7 @@ async fn a_later_daemon_goes_on_where_an_earlier_one_ended() {
 #[tokio::test]
 async fn an_answer_without_an_end_is_not_listened_to() {
     let registry = Registry::start().await;
-    let options = PullOptions::default();
+    let options = without_retries();
     let endless = look_up(&registry.reference("app:endless-200"), &options).await.unwrap_err();
     let is_refused = |error: &PullError| {
         matches!(error, PullError::Document { source: DocumentError::TooLarge { .. }, .. })

@@ -11,7 +11,7 @@ use super::archives::{Layer, Packing, TestImage, descriptor, foreign, index, var
 use super::registry::{Lie, Registry};
 use crate::{
     BasicAuth, Digest, ImageStore, LayerState, Platform, PullError, PullOptions, PullProgress, Reference,
-    list_tags, look_up, look_up_news,
+    RetryPolicy, list_tags, look_up, look_up_news,
 };
 
 async fn store() -> (TempDir, ImageStore) {
@@ -26,7 +26,8 @@ fn image(content: &str) -> TestImage {
 }
 
 fn anonymous() -> PullOptions {
-    PullOptions::default()
+    let retry = RetryPolicy { budget: Duration::from_millis(20), first_delay: Duration::from_millis(1) };
+    PullOptions { retry, ..PullOptions::default() }
 }
 
 async fn pull_error(store: &ImageStore, reference: &Reference) -> std::sync::Arc<PullError> {
@@ -137,7 +138,7 @@ async fn a_caller_that_gives_up_does_not_disturb_the_others() {
     let (reference, options) = (registry.reference("app:1"), anonymous());
     let patient = tokio::spawn({
         let (store, reference) = (store.clone(), reference.clone());
-        async move { store.pull(&reference, &PullOptions::default(), |_| {}).await }
+        async move { store.pull(&reference, &anonymous(), |_| {}).await }
     });
     begin_and_drop(&registry, store.pull(&reference, &options, |_| {})).await;
     registry.open_gate();
@@ -233,7 +234,7 @@ async fn a_blob_that_ends_early_is_tried_again_and_then_named() {
             }
             other => panic!("{other:?}"),
         }
-        assert_eq!(registry.requests(&cut.to_string()), 3);
+        assert!(registry.requests(&cut.to_string()) > 1);
     }
 }
 
@@ -270,7 +271,11 @@ async fn an_unknown_image_is_answered_with_who_was_asked_and_why() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let silent = listener.local_addr().unwrap();
     drop(listener);
-    let error = pull_error(&store, &format!("{silent}/app").parse().unwrap()).await;
+    // With this policy a retry would never end.
+    let retry = RetryPolicy { budget: Duration::MAX, ..RetryPolicy::default() };
+    let (reference, options) =
+        (format!("{silent}/app").parse().unwrap(), PullOptions { retry, ..anonymous() });
+    let error = store.pull(&reference, &options, |_| {}).await.unwrap_err();
     assert!(matches!(&*error, PullError::Unreachable { scheme: "http", .. }), "{error:?}");
     assert!(error.to_string().contains("check the image name"), "{error}");
 }

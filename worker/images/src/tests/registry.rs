@@ -179,6 +179,12 @@ impl Registry {
 }
 
 async fn serve(stream: TcpStream, content: Arc<Mutex<Content>>, gate: Arc<Semaphore>) -> std::io::Result<()> {
+    let mut first = [0];
+    stream.peek(&mut first).await?;
+    if !first[0].is_ascii_uppercase() {
+        // A TLS handshake, which clients try first on loopback.
+        return Ok(());
+    }
     let mut stream = BufReader::new(stream);
     let mut request = String::new();
     stream.read_line(&mut request).await?;

@@ -1,1 +1,0 @@
-//! Registry connections: TLS, proxies, redirects and retries.
