@@ -8,6 +8,9 @@ use std::{fmt::Display, net::IpAddr};
 /// Prefix of the resolver option that decides which names are tried in the search domains first.
 const DOTS: &str = "ndots:";
 
+/// How many search domains the embedded DNS server tries for one query.
+const SEARCH_DOMAINS_MAX: usize = 6;
+
 /// Names that every container knows, as Docker writes them.
 const FIXED_HOSTS: &str = "127.0.0.1\tlocalhost
 ::1\tlocalhost ip6-localhost ip6-loopback
@@ -89,13 +92,28 @@ pub enum Scope {
 /// external access the node's value is overridden too: every search would fail, and musl stops at the first failure.
 pub fn embedded_resolv_conf(node: &str, dns: &DnsConfig, scope: Scope) -> String {
     let text = overridden(node, &[NAME_SERVER], &dns.searches, &dns.options);
-    let is_ndots = |option: &str| option.strip_prefix(DOTS).is_some_and(|dots| dots.parse::<u32>().is_ok());
     let keeps_ndots = match scope {
         Scope::Outside => true,
         Scope::Both => options(&text).any(is_ndots),
         Scope::Cluster => dns.options.iter().any(|option| is_ndots(option)),
     };
     if keeps_ndots { text } else { text + &format!("options {DOTS}0\n") }
+}
+
+/// Returns the search domains that the embedded DNS server tries for a name without a dot: those of a container's
+/// `resolv.conf`, unless that sets `ndots`. With the added `ndots:0`, musl does not search by itself.
+pub fn fallback_search_domains(resolv_conf: &str) -> Vec<&str> {
+    if options(resolv_conf).any(is_ndots) {
+        return Vec::new();
+    }
+    let mut lines = resolv_conf.lines().rev().map(str::split_whitespace);
+    let last = lines.find_map(|mut words| matches!(words.next(), Some("search" | "domain")).then_some(words));
+    let domains = last.into_iter().flatten().take_while(|word| !word.starts_with(['#', ';']));
+    domains.filter(|domain| *domain != NO_SEARCH).take(SEARCH_DOMAINS_MAX).collect()
+}
+
+fn is_ndots(option: &str) -> bool {
+    option.strip_prefix(DOTS).is_some_and(|dots| dots.parse::<u32>().is_ok())
 }
 
 /// Replaces the servers, search domains and options of a `resolv.conf`, each unless its replacement is empty.
@@ -199,6 +217,13 @@ mod tests {
         assert_eq!(embedded("", Scope::Outside), "nameserver 127.0.0.11\n");
         assert_eq!(embedded("", Scope::Both), "nameserver 127.0.0.11\noptions ndots:0\n");
         assert!(embedded("options ndots:-1", Scope::Both).ends_with("\noptions ndots:0\n"));
+    }
+
+    #[test]
+    fn the_embedded_server_searches_only_where_it_adds_ndots() {
+        assert_eq!(fallback_search_domains("domain old\nsearch lan . corp. # by DHCP\n"), ["lan", "corp."]);
+        assert_eq!(fallback_search_domains("search old\ndomain lan\n"), ["lan"]);
+        assert!(fallback_search_domains("search lan\noptions ndots:0\n").is_empty());
     }
 
     #[test]

@@ -30,6 +30,7 @@ mod reply;
 mod request;
 mod resolver;
 mod responder;
+mod search;
 mod sockets;
 mod tcp;
 mod transport;

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures::stream::{FuturesUnordered, StreamExt};
+use hickory_proto::rr::Name;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 use tracing::debug;
@@ -18,6 +19,7 @@ use crate::exchange::{Outgoing, Reply};
 use crate::origin::Origin;
 use crate::request::Request;
 use crate::responder::Transport;
+use crate::search;
 use crate::transport::ServerQuery;
 
 /// How many forwarded queries of a node's containers can be in flight; each holds at least one socket.
@@ -33,6 +35,8 @@ static DAEMON: Origin = Origin::Daemon;
 #[derive(Debug, Clone)]
 pub struct Upstream {
     shared: Option<Arc<Shared>>,
+    /// The domains in which a name without a dot is tried if it has no address by itself. Not shared with clones.
+    search_domains: Vec<Name>,
 }
 
 #[derive(Debug)]
@@ -76,12 +80,20 @@ impl Upstream {
             history: ServerHistory::default(),
             since: Instant::now(),
         });
-        Self { shared: Some(Arc::new(Shared { origin, on_node, state, room: Semaphore::new(RELAYS_MAX) })) }
+        let shared = Shared { origin, on_node, state, room: Semaphore::new(RELAYS_MAX) };
+        Self { shared: Some(Arc::new(shared)), search_domains: Vec::new() }
     }
 
     /// Forwards nothing. For containers without external access, which a query would bypass (CVE-2024-29018).
     pub fn nowhere() -> Self {
-        Self { shared: None }
+        Self { shared: None, search_domains: Vec::new() }
+    }
+
+    /// Sets the domains in which a name without a dot is tried if it has no address by itself.
+    pub fn with_search_domains(self, domains: &[&str]) -> Self {
+        // Resolvers skip an invalid domain too.
+        let search_domains = domains.iter().filter_map(|domain| Name::from_ascii(domain).ok()).collect();
+        Self { search_domains, ..self }
     }
 
     /// Replaces the servers, for all clones. Has no effect on [`Upstream::nowhere`].
@@ -108,17 +120,28 @@ impl Upstream {
     pub(crate) async fn ask(&self, request: &Request, transport: Transport) -> Option<Vec<u8>> {
         let shared = self.shared.as_ref()?;
         let _room = shared.room.try_acquire().ok()?;
-        let outgoing = Outgoing::new(request)
-            .inspect_err(|error| debug!(error = error as &dyn Error, "DNS query not forwarded"))
-            .ok()?;
-        let mut reply = shared.ask(&outgoing, request, transport).await?;
-        reply.get_mut(..2)?.copy_from_slice(&request.metadata.id.to_be_bytes());
-        Some(reply)
+        let response = shared.ask(request, transport).await?;
+        for candidate in search::candidates(request, &response, &self.search_domains) {
+            let found = shared.ask(&candidate, transport).await?;
+            if let Some(aliased) = search::as_alias(request, &candidate, &found) {
+                return Some(aliased);
+            }
+        }
+        Some(response)
     }
 }
 
 impl Shared {
-    async fn ask(&self, outgoing: &Outgoing, request: &Request, transport: Transport) -> Option<Vec<u8>> {
+    async fn ask(&self, request: &Request, transport: Transport) -> Option<Vec<u8>> {
+        let outgoing = Outgoing::new(request)
+            .inspect_err(|error| debug!(error = error as &dyn Error, "DNS query not forwarded"))
+            .ok()?;
+        let mut reply = self.ask_servers(&outgoing, request, transport).await?;
+        reply.get_mut(..2)?.copy_from_slice(&request.metadata.id.to_be_bytes());
+        Some(reply)
+    }
+
+    async fn ask_servers(&self, outgoing: &Outgoing, request: &Request, transport: Transport) -> Option<Vec<u8>> {
         let before = self.snapshot();
         let options = before.options;
         let mut failover = Failover::new(before.servers.len(), before.history.clone());

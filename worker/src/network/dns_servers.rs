@@ -236,11 +236,7 @@ impl DnsServers {
         self.look_at_host().await;
         let namespace = Namespace::open(&client.netns)?;
         let (names, read) = watch::channel(Arc::new(known.known().borrow().names_of(&client.networks)));
-        let upstream = match client.has_way_out {
-            _ if !client.dns.servers.is_empty() => self.own_upstream(client).await?,
-            true => self.upstream.clone(),
-            false => Upstream::nowhere(),
-        };
+        let upstream = self.upstream_of(client).await?;
         let held = match client.running.clone() {
             Some(running) => blocking(move || running.held()).await.unwrap_or_else(|error| {
                 debug!(task = %client.task, error = %Chain(&error), "cannot get sockets from container's shim");
@@ -252,18 +248,18 @@ impl DnsServers {
         Ok(DnsServer { networks: client.networks.clone(), names, resolver })
     }
 
-    /// Returns the upstream of a container with `--dns`. Its servers are queried from its namespace, so it gains no reach,
-    /// except that a container with external access can always use a server on its node.
-    async fn own_upstream(&self, client: &Client) -> Result<Upstream, ResolverError> {
+    /// Returns the servers that a container's queries are forwarded to.
+    async fn upstream_of(&self, client: &Client) -> Result<Upstream, ResolverError> {
         let host = self.host.clone();
         // An unreadable file is logged by `look_at_host`.
-        let (node, addresses) = blocking(move || (host.read().unwrap_or_default(), node_addresses())).await;
-        let mut on_node = at_port(&client.dns.servers);
-        on_node.retain(|server| client.has_way_out && is_on_node(server.ip(), &addresses));
-        let namespace = Namespace::open(&client.netns)?;
-        let upstream = Upstream::within_except(namespace, at_port(&client.dns.servers), on_node);
-        upstream.set_options(ForwardOptions::of(&etc_files::resolv_conf(&node, &client.dns)));
-        Ok(upstream)
+        let node = blocking(move || host.read().unwrap_or_default()).await;
+        let resolv_conf = etc_files::resolv_conf(&node, &client.dns);
+        let upstream = match client.has_way_out {
+            _ if !client.dns.servers.is_empty() => own_upstream(client, &resolv_conf).await?,
+            true => self.upstream.clone(),
+            false => Upstream::nowhere(),
+        };
+        Ok(upstream.with_search_domains(&etc_files::fallback_search_domains(&resolv_conf)))
     }
 
     async fn look_at_host(&self) {
@@ -282,6 +278,17 @@ impl DnsServers {
         // Every change is complete before anything can panic.
         self.held.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Returns the upstream of a container with `--dns`. Its servers are queried from its namespace, so it gains no reach,
+/// except that a container with external access can always use a server on its node.
+async fn own_upstream(client: &Client, resolv_conf: &str) -> Result<Upstream, ResolverError> {
+    let (servers, addresses) = (at_port(&client.dns.servers), blocking(node_addresses).await);
+    let mut on_node = servers.clone();
+    on_node.retain(|server| client.has_way_out && is_on_node(server.ip(), &addresses));
+    let upstream = Upstream::within_except(Namespace::open(&client.netns)?, servers, on_node);
+    upstream.set_options(ForwardOptions::of(resolv_conf));
+    Ok(upstream)
 }
 
 impl DnsServer {

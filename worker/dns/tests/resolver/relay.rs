@@ -194,3 +194,27 @@ async fn a_containers_server_on_the_node_is_queried_from_the_daemons_namespace()
     let _resolver = container.serve(Upstream::within_except(namespace, servers.clone(), servers)).await;
     assert_eq!(addresses(&container.ask(query("example.com.", None)).await), ["192.0.2.1"]);
 }
+
+#[tokio::test]
+async fn a_name_without_a_dot_is_tried_in_the_search_domains() {
+    let container = Container::new(1).await;
+    let server = Server::start(|query, _| {
+        let is_known = query.queries[0].name.to_string() == "nas.corp.";
+        let mut message = answer(query, u8::from(is_known));
+        if !is_known {
+            message.metadata.response_code = ResponseCode::NXDomain;
+        }
+        vec![message]
+    });
+    let server = server.await;
+    let upstream = Upstream::to(vec![server.address]).with_search_domains(&["lan", "corp"]);
+    let _resolver = container.serve(upstream).await;
+    let found = container.ask(query("nas.", None)).await;
+    assert_eq!((found.metadata.id, found.queries[0].name.to_string()), (0x4711, "nas.".to_owned()));
+    let records: Vec<String> = found.answers.iter().map(|it| format!("{} {}", it.name, it.data)).collect();
+    assert_eq!(records, ["nas. nas.corp.", "nas.corp. 192.0.2.1"]);
+    for name in ["printer.", "nas.other."] {
+        assert_eq!(container.ask(query(name, None)).await.metadata.response_code, ResponseCode::NXDomain);
+    }
+    assert_eq!(server.asked(), 3 + 3 + 1);
+}
