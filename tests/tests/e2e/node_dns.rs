@@ -84,7 +84,7 @@ fn containers_use_a_resolver_that_only_their_node_reaches() -> Result<()> {
 fn host_names_resolve_on_other_nodes() -> Result<()> {
     let cluster = TestCluster::shared(1, 1)?;
     cluster.load_busybox()?;
-    shoal(&cluster, "network create front")?;
+    shoal(&cluster, "network create --attachable front")?;
     let create = "service create -q --network front --name";
     let on = |node: &str| format!("--constraint node.hostname=={node} test:1");
     let template = "--hostname mq{{.Task.Slot}}.{{.Node.Hostname}}";
@@ -97,5 +97,9 @@ fn host_names_resolve_on_other_nodes() -> Result<()> {
             Ok(client.resolve(hostname)? == client.resolve(slot)?)
         })?;
     }
+    shoal(&cluster, "run -d --name box --hostname db_{{.Node.Hostname}} --network front test:1")?;
+    let client = cluster.container("mq")?;
+    cluster.wait_until("db_m1 resolves", SOON, || Ok(client.resolve("db_m1")? == client.resolve("box")?))?;
+    shoal(&cluster, "rm -f box")?;
     cluster.finish()
 }

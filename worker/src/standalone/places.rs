@@ -10,9 +10,9 @@ use proto::{
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use tracing::debug;
-use worker_core::{
+use worker_core::{templates, 
     attached::{self, NetworkMembership},
-    own_task::Joined,
+    own_task::{self, Joined},
 };
 
 /// How much of its id is a container's name, as docker has it.
@@ -122,7 +122,11 @@ impl StandaloneContainers {
         if joins.is_empty() {
             return Ok(Vec::new());
         }
-        let names = |join: &Join| join.aliases.iter().cloned().chain(own_names(id, spec)).collect();
+        let task = own_task::task((id, self.0.id), spec.clone(), Vec::new(), Default::default(), Default::default());
+        // An invalid template is reported when the container is prepared.
+        let expanded = templates::fill(&task, &self.0.node.description).ok().flatten();
+        let own: Vec<Alias> = own_names(id, expanded.as_ref().unwrap_or(spec)).collect();
+        let names = |join: &Join| join.aliases.iter().chain(&own).cloned().collect();
         let names: Vec<BTreeSet<Alias>> = joins.iter().map(names).collect();
         let wanted = joins.into_iter().zip(&names).map(|(join, names)| WantedAddress {
             network: join.network,
@@ -207,7 +211,6 @@ impl StandaloneContainers {
 /// The names by which a container is found beside those that were given: its short id and its host name.
 fn own_names(id: TaskId, spec: &ServiceSpec) -> impl Iterator<Item = Alias> {
     let short = id.to_string()[..SHORT_ID].parse().ok();
-    // One in which something is filled in is no name before.
     let hostname = spec.task.container.hostname.as_ref().and_then(|name| name.parse().ok());
     short.into_iter().chain(hostname)
 }
