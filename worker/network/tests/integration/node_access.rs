@@ -6,7 +6,8 @@ use std::net::{IpAddr, SocketAddr, UdpSocket};
 use worker_network::{Access, Network, NodeAccess, Protocol};
 
 use crate::sockets::{
-    DEADLINE, accept, assert_lost, assert_refused, connect, listen, receive, seen_over_tcp, seen_over_udp, talk,
+    DEADLINE, accept, assert_lost, assert_refused, connect, listen, receive, seen_over_tcp, seen_over_udp,
+    talk,
 };
 use crate::world::{HOST_IPV4, HOST_IPV6, World, inside, ip, port};
 
