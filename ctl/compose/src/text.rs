@@ -1,7 +1,7 @@
 //! Reads and decodes user-written text files, such as Compose files, env files and configuration files.
 //!
-//! The contents of secrets and configs are opaque bytes and never pass through this module. Line endings are preserved:
-//! every parser accepts CRLF.
+//! The contents of secrets and configs are opaque bytes and never pass through this module. LF and CRLF line endings
+//! are preserved: every parser accepts both.
 
 use std::{
     fs::File,
@@ -51,7 +51,16 @@ fn too_large() -> io::Error {
 
 /// Decodes UTF-8, UTF-16 or UTF-32, as selected by the byte order mark. Without one, UTF-16 is detected by a zero byte in
 /// the first character. Bytes that are invalid in UTF-8 are decoded as Latin-1.
+/// In a file without any LF, each CR ends a line.
 pub fn decode(bytes: &[u8]) -> io::Result<Decoded> {
+    let mut decoded = decode_characters(bytes)?;
+    if !decoded.text.contains('\n') {
+        decoded.text = decoded.text.replace('\r', "\n");
+    }
+    Ok(decoded)
+}
+
+fn decode_characters(bytes: &[u8]) -> io::Result<Decoded> {
     let text = match bytes {
         [0xff, 0xfe, 0, 0, rest @ ..] => utf32(rest, u32::from_le_bytes),
         [0, 0, 0xfe, 0xff, rest @ ..] => utf32(rest, u32::from_be_bytes),
@@ -107,6 +116,12 @@ mod tests {
     }
 
     #[test]
+    fn a_carriage_return_ends_a_line_only_in_a_file_without_line_feeds() {
+        assert_eq!(decode(b"# c\rA=1\r").unwrap().text, "# c\nA=1\n");
+        assert_eq!(decode(b"A='1\r2'\n").unwrap().text, "A='1\r2'\n");
+    }
+
+    #[test]
     fn damaged_utf16_is_rejected() {
         for bytes in [&b"\xff\xfea\0b"[..], b"\xff\xfe\x00\xd8a\0"] {
             assert_eq!(decode(bytes).unwrap_err().kind(), io::ErrorKind::InvalidData);
@@ -122,7 +137,7 @@ mod tests {
         #![proptest_config(crate::seeded())]
 
         #[test]
-        fn every_unicode_encoding_round_trips(text in "[a-z#][\\PC\r\n]{0,30}", bom in any::<bool>()) {
+        fn every_unicode_encoding_round_trips(text in "[a-z#][\\PC\r\n]{0,30}\n", bom in any::<bool>()) {
             let marked = format!("\u{feff}{text}");
             let source = if bom { &marked } else { &text };
             let encodings: [Vec<u8>; 5] = [
