@@ -122,7 +122,7 @@ pub fn login(registry: &str) -> Result<Option<RegistryLogin>, LoginError> {
 }
 
 fn read(path: &Path) -> Result<Config, LoginError> {
-    match compose::text::read(path) {
+    match compose::text::read_settings(path) {
         Ok(text) if text.trim().is_empty() => Ok(Config::default()),
         Ok(text) => serde_json::from_str::<serde_json::Value>(&text)
             .and_then(|mut json| {

@@ -34,6 +34,9 @@ impl fmt::Display for SourceLocation {
     }
 }
 
+/// The length in bytes at which a path is truncated. Every value gets a copy of its parent's path.
+const PATH_MAX: usize = 400;
+
 /// The keys that lead to something: `services.web.ports[0]`.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Default)]
 pub struct KeyPath(String);
@@ -47,13 +50,20 @@ impl KeyPath {
     /// The path of one of its keys.
     #[must_use]
     pub fn key(&self, key: &str) -> Self {
-        if self.0.is_empty() { Self(key.to_owned()) } else { Self(format!("{}.{key}", self.0)) }
+        let key = &key[..key.floor_char_boundary(PATH_MAX)];
+        if self.0.is_empty() { self.join(key) } else { self.join(&format!(".{key}")) }
     }
 
     /// The path of one of its elements.
     #[must_use]
     pub fn nth(&self, nth: usize) -> Self {
-        Self(format!("{}[{nth}]", self.0))
+        self.join(&format!("[{nth}]"))
+    }
+
+    fn join(&self, part: &str) -> Self {
+        let mut path = [&self.0, part].concat();
+        path.truncate(path.floor_char_boundary(PATH_MAX));
+        Self(path)
     }
 
     /// The path as text; empty for the whole file.
@@ -98,5 +108,16 @@ impl<T> std::ops::Deref for At<T> {
 
     fn deref(&self) -> &T {
         &self.value
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_path_is_bounded_whatever_its_keys() {
+        let path = KeyPath::root().key("a").key(&"é".repeat(1000)).nth(0).key("b");
+        assert!(path.as_str().starts_with("a.é") && path.as_str().len() <= PATH_MAX);
     }
 }

@@ -12,6 +12,9 @@ use std::{
 /// The maximum size of a text file.
 pub const BYTES_MAX: u64 = 32 << 20;
 
+/// The maximum size of a JSON or TOML configuration file. Their parsers need up to 100 times as much memory.
+pub const SETTINGS_BYTES_MAX: u64 = 4 << 20;
+
 /// A decoded text file.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decoded {
@@ -26,26 +29,39 @@ pub fn read(path: impl AsRef<Path>) -> io::Result<String> {
     Ok(decode(&read_bytes(path)?)?.text)
 }
 
+/// Reads and decodes a configuration file of at most [`SETTINGS_BYTES_MAX`].
+pub fn read_settings(path: impl AsRef<Path>) -> io::Result<String> {
+    Ok(decode(&read_file(path.as_ref(), SETTINGS_BYTES_MAX)?)?.text)
+}
+
 /// Reads a file without decoding it. A regular file over [`BYTES_MAX`] is rejected before it is read.
 pub fn read_bytes(path: impl AsRef<Path>) -> io::Result<Vec<u8>> {
-    let file = File::open(path)?;
-    if file.metadata()?.len() > BYTES_MAX {
-        return Err(too_large());
-    }
-    read_stream(file)
+    read_file(path.as_ref(), BYTES_MAX)
 }
 
 /// Reads a stream of unknown length, and fails as soon as it exceeds [`BYTES_MAX`].
 pub fn read_stream(stream: impl Read) -> io::Result<Vec<u8>> {
-    let mut bytes = Vec::new();
-    let length = stream.take(BYTES_MAX + 1).read_to_end(&mut bytes)?;
-    if length as u64 > BYTES_MAX { Err(too_large()) } else { Ok(bytes) }
+    read_at_most(stream, BYTES_MAX)
 }
 
-fn too_large() -> io::Error {
+fn read_file(path: &Path, limit: u64) -> io::Result<Vec<u8>> {
+    let file = File::open(path)?;
+    if file.metadata()?.len() > limit {
+        return Err(too_large(limit));
+    }
+    read_at_most(file, limit)
+}
+
+fn read_at_most(stream: impl Read, limit: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let length = stream.take(limit + 1).read_to_end(&mut bytes)?;
+    if length as u64 > limit { Err(too_large(limit)) } else { Ok(bytes) }
+}
+
+fn too_large(limit: u64) -> io::Error {
     io::Error::new(
         io::ErrorKind::FileTooLarge,
-        format!("the file exceeds the limit of {} MiB", BYTES_MAX >> 20),
+        format!("the file exceeds the limit of {} MiB", limit >> 20),
     )
 }
 
@@ -131,6 +147,7 @@ mod tests {
     #[test]
     fn an_endless_stream_is_rejected() {
         assert_eq!(read_stream(io::repeat(b'x')).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
+        assert_eq!(read_settings("/dev/zero").unwrap_err().to_string(), "the file exceeds the limit of 4 MiB");
     }
 
     proptest! {

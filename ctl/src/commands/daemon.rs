@@ -212,7 +212,7 @@ fn dns_defaults([servers, searches, options]: [Vec<String>; 3], problems: &mut P
 
 fn read(named: Option<&Path>) -> Result<File, CliError> {
     let path = named.unwrap_or(Path::new(CONFIG_FILE));
-    let text = match compose::text::read(path) {
+    let text = match compose::text::read_settings(path) {
         Ok(text) => text,
         Err(error) if named.is_none() && error.kind() == io::ErrorKind::NotFound => {
             return Ok(File::default());

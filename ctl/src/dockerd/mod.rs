@@ -103,7 +103,7 @@ fn flags(matches: &ArgMatches) -> Given {
 
 fn file(named: Option<&Path>) -> Result<Given, CliError> {
     let path = named.unwrap_or(Path::new(CONFIG_FILE));
-    match compose::text::read(path) {
+    match compose::text::read_settings(path) {
         Ok(text) => {
             let read =
                 file::read(&text).map_err(|source| CliError::DaemonJson { path: path.to_owned(), source })?;
