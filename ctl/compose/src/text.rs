@@ -59,10 +59,7 @@ fn read_at_most(stream: impl Read, limit: u64) -> io::Result<Vec<u8>> {
 }
 
 fn too_large(limit: u64) -> io::Error {
-    io::Error::new(
-        io::ErrorKind::FileTooLarge,
-        format!("the file exceeds the limit of {} MiB", limit >> 20),
-    )
+    io::Error::new(io::ErrorKind::FileTooLarge, format!("the file exceeds the limit of {} MiB", limit >> 20))
 }
 
 /// Decodes UTF-8, UTF-16 or UTF-32, as selected by the byte order mark. Without one, UTF-16 is detected by a zero byte in
@@ -147,7 +144,10 @@ mod tests {
     #[test]
     fn an_endless_stream_is_rejected() {
         assert_eq!(read_stream(io::repeat(b'x')).unwrap_err().kind(), io::ErrorKind::FileTooLarge);
-        assert_eq!(read_settings("/dev/zero").unwrap_err().to_string(), "the file exceeds the limit of 4 MiB");
+        assert_eq!(
+            read_settings("/dev/zero").unwrap_err().to_string(),
+            "the file exceeds the limit of 4 MiB"
+        );
     }
 
     proptest! {

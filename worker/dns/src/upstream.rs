@@ -141,7 +141,12 @@ impl Shared {
         Some(reply)
     }
 
-    async fn ask_servers(&self, outgoing: &Outgoing, request: &Request, transport: Transport) -> Option<Vec<u8>> {
+    async fn ask_servers(
+        &self,
+        outgoing: &Outgoing,
+        request: &Request,
+        transport: Transport,
+    ) -> Option<Vec<u8>> {
         let before = self.snapshot();
         let options = before.options;
         let mut failover = Failover::new(before.servers.len(), before.history.clone());

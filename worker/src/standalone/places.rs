@@ -10,9 +10,10 @@ use proto::{
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use tracing::debug;
-use worker_core::{templates, 
+use worker_core::{
     attached::{self, NetworkMembership},
     own_task::{self, Joined},
+    templates,
 };
 
 /// How much of its id is a container's name, as docker has it.
@@ -122,7 +123,8 @@ impl StandaloneContainers {
         if joins.is_empty() {
             return Ok(Vec::new());
         }
-        let task = own_task::task((id, self.0.id), spec.clone(), Vec::new(), Default::default(), Default::default());
+        let task =
+            own_task::task((id, self.0.id), spec.clone(), Vec::new(), Default::default(), Default::default());
         // An invalid template is reported when the container is prepared.
         let expanded = templates::fill(&task, &self.0.node.description).ok().flatten();
         let own: Vec<Alias> = own_names(id, expanded.as_ref().unwrap_or(spec)).collect();

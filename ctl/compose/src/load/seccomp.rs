@@ -18,7 +18,9 @@ impl Loader<'_> {
             for (nth, option) in options.iter_mut().enumerate() {
                 let file = option.as_text().and_then(file_of).map(|file| join(scope.directory, file));
                 let Some(file) = file else { continue };
-                if let Some(profile) = self.text(&file, &option.place, &path.nth(nth)) && self.report.has_room(profile.len() / 64, &option.place) {
+                if let Some(profile) = self.text(&file, &option.place, &path.nth(nth))
+                    && self.report.has_room(profile.len() / 64, &option.place)
+                {
                     option.value = Value::Text(format!("seccomp={profile}"));
                 }
             }

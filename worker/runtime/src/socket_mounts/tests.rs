@@ -69,7 +69,7 @@ fn only_visible_mounts_of_the_dead_socket_get_the_live_one() {
         assert!(!sandbox.reaches("plain"));
         refresh_in(&[sandbox.process()], std::slice::from_ref(&socket)).unwrap();
         let reached =
-            ["plain", "read only", "foreign", "covered", "removed"].map(|name| sandbox.reaches(name));
+            ["plain", "read only", "foreign", "covered/sock", "removed"].map(|name| sandbox.reaches(name));
         assert_eq!(reached, [true, true, false, false, false]);
         let read_only = |name: &str| -> Vec<bool> {
             let mounts = sandbox.mounts_at(&dir.path().join(name));
