@@ -85,6 +85,12 @@ fn whatever_happens_the_promises_are_kept_and_in_the_end_everything_converges() 
     assert!(containers as u64 > 20 * seeds, "only {containers} containers ran");
     let mut tally = Tally::default();
     summaries.iter().for_each(|summary| tally.add(&summary.tally));
+    // Any change in behavior reshuffles the histories, and a rare event may then need a few more of them.
+    let (mut seeds, most) = (seeds, seeds + 2 * SEEDS);
+    while !missing(&tally, seeds).is_empty() && seeds < most {
+        histories(first + seeds..first + seeds + 4).iter().for_each(|summary| tally.add(&summary.tally));
+        seeds += 4;
+    }
     let (held, words, partly) = (tally.held.len(), tally.acknowledged, tally.partly);
     println!("{:?}; {held} stops held back; {words} words of nodes, {partly} of a part", tally.requests);
     let (runs, numbers, images) = (tally.runs, tally.numbers, tally.images);
