@@ -146,7 +146,7 @@ async fn a_service_is_connected_and_disconnected_by_name() {
 #[tokio::test]
 async fn an_alias_that_is_no_name_is_refused_before_anything_is_sent() {
     let fake = Fake::start(script());
-    let ran = fake.shoal(&["network", "connect", "--alias=-x-", "--alias", "a b", "back", "web"]).await;
+    let ran = fake.shoal(&["network", "connect", "--alias=x..y", "--alias", "a b", "back", "web"]).await;
     assert!(ran.status == 2 && ran.stderr.matches("--alias: ").count() == 2, "{ran:?}");
     assert!(fake.script().calls.is_empty());
 }
