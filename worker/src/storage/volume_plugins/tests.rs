@@ -68,7 +68,7 @@ fn no_link_that_a_plugin_makes_leads_to_files_of_the_node() {
         fs::create_dir_all(made).unwrap();
     }
     fs::write(layer.join("data/file"), "of the image").unwrap();
-    symlink(&of_node, places.propagated.join("bad")).unwrap();
+    symlink(&of_node, places.propagated.join("link")).unwrap();
     let volumes = Volumes::new(folder.path());
     let mounted = |name: &str| {
         fs::create_dir_all(folder.path().join("volumes").join(name)).unwrap();
@@ -77,7 +77,7 @@ fn no_link_that_a_plugin_makes_leads_to_files_of_the_node() {
     };
     assert!(mounted("good").open().is_ok());
     assert!(places.propagated.join("good/file").exists());
-    assert!(mounted("bad").open().is_err());
+    assert!(mounted("link").open().is_err());
     assert_eq!(fs::read_dir(&of_node).unwrap().count(), 0, "the image's files went there");
 }
 
