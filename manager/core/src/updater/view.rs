@@ -233,7 +233,11 @@ impl<'a> View<'a> {
             }
             let order = order_in(state, service, key, self.config.order);
             let budget = budget.get_or_insert_with(|| Budget::of(state, service));
-            let Some(spared) = budget.grant(state, &slot, order) else { continue };
+            let Some(spared) = budget.grant(state, &slot, order) else {
+                // The fallback to stop-first ends when any node has the host ports free.
+                decision.lacking.extend((order != self.config.order).then_some(service.id));
+                continue;
+            };
             let (changes, progress) = slot::begin(state, service, &slot, order, now, ids);
             decision.propose(spared.into_iter().chain(unchanged(service)), changes);
             begun.push((key, progress));

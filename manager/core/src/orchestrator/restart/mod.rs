@@ -137,7 +137,11 @@ fn settle(
         Verdict::GiveUp { .. } => RolloutOrder::StartFirst,
     };
     let budget = budget.get_or_insert_with(|| Budget::of(state, service));
-    let Some(serving) = budget.grant(state, slot, as_if) else { return decision.wait(service.id, slot.key) };
+    let Some(serving) = budget.grant(state, slot, as_if) else {
+        // The fallback to stop-first ends when any node has the host ports free.
+        decision.lacking.extend((order != order_of(service)).then_some(service.id));
+        return decision.wait(service.id, slot.key);
+    };
     let changes = match verdict {
         Verdict::Restart { at, history } => {
             let (mut changes, new) = replace(state, service, slot, order, now, ids);
