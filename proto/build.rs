@@ -13,6 +13,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "control",
         "container",
         "dispatcher",
+        "distribution",
         "ca",
         "raft",
         "node",
@@ -27,6 +28,8 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     write_methods(&descriptors)?;
     write_secrets(&descriptors)?;
     let mut config = tonic_prost_build::Config::new();
+    // Chunks of blobs are passed on without a copy.
+    config.bytes([".shoal.v1.BlobChunk"]);
     // Secrets must not get into a log by way of the message they came in.
     config.skip_debug([
         ".shoal.v1.BackupKeyResponse",

@@ -12,6 +12,8 @@ pub const MAX_NAME: usize = 255;
 pub const MAX_TAG: usize = 128;
 /// The registry of names that have none.
 pub const DEFAULT_REGISTRY: &str = "docker.io";
+/// The registry name of images that the cluster itself stores. It is never resolved in DNS.
+pub const CLUSTER_REGISTRY: &str = "shoal.internal";
 /// The tag of references that have neither tag nor digest.
 pub const DEFAULT_TAG: &str = "latest";
 
@@ -55,6 +57,14 @@ pub fn split_registry(name: &str) -> (Option<&str>, &str) {
 /// Returns the canonical name of a registry: [`DEFAULT_REGISTRY`] for none, and for its alias `index.docker.io`.
 pub fn canonical_registry(registry: Option<&str>) -> &str {
     registry.filter(|&host| host != "index.docker.io").unwrap_or(DEFAULT_REGISTRY)
+}
+
+/// Returns a name with its registry and Docker Hub's defaults, such as `docker.io/library/nginx` for `nginx`.
+pub fn canonical_name(name: &str) -> String {
+    let (registry, path) = split_registry(name);
+    let registry = canonical_registry(registry);
+    let namespace = if registry == DEFAULT_REGISTRY && !path.contains('/') { "library/" } else { "" };
+    format!("{registry}/{namespace}{path}")
 }
 
 /// Checks for a DNS name or a bracketed IPv6 address, with an optional port that `is_port` accepts.

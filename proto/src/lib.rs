@@ -6,6 +6,7 @@
 //! something now and then waits, [`log_lines`] how the log is written, and [`events`] how who follows a cluster and a node hears both.
 
 pub mod aligned_timer;
+pub mod content_digest;
 pub mod convert;
 pub mod error_chain;
 pub mod events;

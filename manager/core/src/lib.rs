@@ -18,6 +18,7 @@
 //! | [`autoscaler`] | how many replicas a service needs |
 //! | [`cron`] | when a scheduled job runs |
 //! | [`image_watch`] | when an image's tag is resolved, and what a new digest leads to |
+//! | [`images`] | the cluster's own images, their replicas, and the sources of downloads |
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
 //! | [`payloads`] | which versions of secrets and configs are in use |
 //! | [`networks`] | each node's view of its networks, and published ports |
@@ -37,6 +38,7 @@ mod decision;
 pub mod dispatch;
 pub mod events;
 pub mod image_watch;
+pub mod images;
 pub mod ipam;
 pub mod liveness;
 mod moment;

@@ -24,7 +24,7 @@ pub fn of_propose(error: ProposeError) -> Status {
         ),
         ProposeError::Refused(Refusal::NameTaken(_) | Refusal::Exists(_)) => Status::already_exists(text),
         ProposeError::Refused(Refusal::NotFound(_)) => Status::not_found(text),
-        ProposeError::Refused(Refusal::InUse(_) | Refusal::PortTaken { .. }) => {
+        ProposeError::Refused(Refusal::InUse(_) | Refusal::PortTaken { .. } | Refusal::Catalog(_)) => {
             Status::failed_precondition(text)
         }
         ProposeError::Refused(

@@ -25,7 +25,8 @@ use std::{
 /// | 6 | managers that the group has let go, backups, generations of a cluster, trust in several roots, people and their roles, locked managers |
 /// | 7 | updates of services without what the state has already, changes that are put into bytes once for all logs and messages, with a short form for those of most tasks, certificates that others sign, managers that are replaced, where managers were before a founding, where slots have the data of their volumes, how nodes' disks are, limits of tasks on swap and disks, volumes of plugins, single containers in networks, logins of registries for all services, log drivers that send output elsewhere, affinities of services, taints of nodes, strategies of placement, jobs on a schedule, services whose number of tasks follows their load, down to none while nobody connects, services that read standard input, services that follow their image's tag, priorities of services and tasks that made room, tasks that are moved to nodes with fewer, devices by name, decisions that rest on what services can spare, which certificates of a node still count after their end |
 /// | 8 | the node access setting, tmpfs mount options, more permissive names |
-pub const FEATURE_LEVEL: u32 = 8;
+/// | 9 | the image catalog |
+pub const FEATURE_LEVEL: u32 = 9;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -35,6 +36,9 @@ pub const HOMES_LEVEL: u32 = 7;
 
 /// First level at which [`ClusterSpec::node_access`] can be enabled.
 pub const NODE_ACCESS_LEVEL: u32 = 8;
+
+/// First level at which the cluster stores images.
+pub const IMAGE_CATALOG_LEVEL: u32 = 9;
 
 pub use unreleased_levels::*;
 

@@ -1,7 +1,10 @@
 //! What a service or network has that whoever asks for it may not have themselves.
 
 use super::{is_own, volumes};
-use crate::state::{ObjectId, State};
+use crate::{
+    images::{self, ImageName},
+    state::{ObjectId, State},
+};
 use proto::model::{
     Autoscale, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, ServiceSpec, Task, TaskNetwork,
     Template, TemplateField, User,
@@ -58,7 +61,11 @@ impl Uses {
         let volumes = volumes
             .filter(|name| !is_own_volume(person, state, name))
             .map(|name| format!("volume {name} (its name must start with the stack name and `_`)"));
-        let of_others = others.filter_map(|object| state.words(object)).chain(volumes).collect();
+        let image = ImageName::parse(&container.image)
+            .map(|name| name.repository)
+            .filter(|name| images::is_internal(name) && images::access::check_read(person, name).is_err())
+            .map(|name| format!("image {name} (its name must start with `shoal.internal/STACK/`)"));
+        let of_others = others.filter_map(|object| state.words(object)).chain(volumes).chain(image).collect();
         Self { of_nodes, of_others }
     }
 }

@@ -1,6 +1,7 @@
 //! Changes to the state: what is written to the log and applied by every member.
 
 use super::{AuditEvent, ServiceUpdate};
+use crate::images::CatalogChange;
 use proto::model::{
     Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, GenericResources,
     ImageWatch, JobRun, Moved, Network, NetworkAddress, NetworkId, Node, NodeId, NodeLease, NodeStatus,
@@ -332,6 +333,13 @@ pub enum Change {
         /// The slot.
         slot: SlotKey,
     },
+    /// Changes the image catalog.
+    ChangeCatalog {
+        /// Applied in order.
+        changes: Vec<CatalogChange>,
+        /// The leader's time.
+        at: Timestamp,
+    },
 }
 
 /// A run of a job to begin.
@@ -397,6 +405,11 @@ impl Transaction {
             expect: vec![Expect { object: ObjectId::Cluster, version: changed.version }],
             changes: vec![Change::PutCluster(Box::new(Cluster { updated_at: now, ..changed }))],
         }
+    }
+
+    /// Changes the image catalog.
+    pub fn of_catalog(changes: Vec<CatalogChange>, at: Timestamp) -> Self {
+        Self::of(vec![Change::ChangeCatalog { changes, at }])
     }
 
     /// The same, resting on more.

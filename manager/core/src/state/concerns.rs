@@ -50,7 +50,8 @@ impl Change {
             | Change::DeletePayload(payload) => ObjectId::Payload(*payload),
             Change::PutStack(stack) => ObjectId::Stack(stack.id),
             Change::DeleteStack(stack) => ObjectId::Stack(*stack),
-            Change::Audit(_) => return [None, None],
+            // Access to the catalog is by repository: see `images::access`.
+            Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };
         [Some(one), None]
     }

@@ -4,7 +4,7 @@
 //! `SHOAL_WRITE=1` writes the journal of the current level if it is missing. Existing files never change.
 
 use super::{
-    Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample,
+    Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
     samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
@@ -29,7 +29,7 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39)];
+const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39), (9, 40)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
@@ -107,6 +107,7 @@ fn eventful() -> Journal {
     level_7_sample::add(&mut harness, store, front);
     level_7_sample::add_spec_diffs(&mut harness, web);
     level_8_sample::add(&mut harness);
+    level_9_sample::add(&mut harness);
     Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }
 }
 

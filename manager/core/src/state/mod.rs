@@ -20,6 +20,8 @@ mod journals;
 mod level_7_sample;
 #[cfg(test)]
 mod level_8_sample;
+#[cfg(test)]
+mod level_9_sample;
 mod loads;
 mod part;
 mod query;
@@ -47,6 +49,7 @@ pub use snapshot::{StateSnapshot, StateSnapshotError};
 pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
+use crate::images::Catalog;
 use audit::Audit;
 pub(crate) use btree::Map;
 use btree::Set;
@@ -85,6 +88,7 @@ pub struct State {
     tasks: Map<TaskKey, Arc<Task>>,
     payloads: Map<PayloadId, Arc<Payload>>,
     stacks: Map<StackId, Arc<Stack>>,
+    catalog: Arc<Catalog>,
     /// Names are unique among services that are not being removed.
     service_names: Map<Name, ServiceId>,
     /// Services that publish a port on every node and are not being removed.
@@ -130,6 +134,11 @@ pub struct State {
 const VERSIONS_SKIPPED: u64 = 1 << 32;
 
 impl State {
+    /// Returns the image catalog. The pointer changes whenever the catalog does.
+    pub fn catalog(&self) -> &Arc<Catalog> {
+        &self.catalog
+    }
+
     /// Makes sure that no version below this one, and none of the next so many network numbers, is given out: they may have
     /// been, in a time of which this state knows nothing.
     pub(crate) fn leap(&mut self, version: u64, network_numbers: u32) {

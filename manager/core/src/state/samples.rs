@@ -2,7 +2,9 @@
 //!
 //! `SHOAL_WRITE=1` writes the files of the current level and format if they are missing. Existing files never change.
 
-use super::{AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample};
+use super::{
+    AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
+};
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
@@ -57,6 +59,7 @@ fn sample() -> State {
     harness.apply(&audit_event());
     level_7_sample::add(&mut harness, store, front);
     level_8_sample::add(&mut harness);
+    level_9_sample::add(&mut harness);
     harness.state
 }
 
@@ -185,6 +188,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= 8 {
             level_8_sample::assert_present(&state);
+        }
+        if level >= 9 {
+            level_9_sample::assert_present(&state);
         }
     }
 }

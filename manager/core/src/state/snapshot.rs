@@ -1,6 +1,7 @@
 //! Serializable form of the state: the content of a snapshot.
 
 use super::{AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit};
+use crate::images::Catalog;
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
     Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
@@ -37,6 +38,8 @@ struct Flat<T> {
     audit: Vec<Arc<AuditRecord>>,
     #[serde(default)]
     homes: Vec<(VolumeBindingKey, VolumeBinding)>,
+    #[serde(default, skip_serializing_if = "Catalog::is_empty")]
+    catalog: Arc<Catalog>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -127,6 +130,7 @@ impl State {
             stacks: self.stacks().cloned().collect(),
             audit: self.audit(0).cloned().collect(),
             homes: self.homes.iter().map(|(key, home)| (key.clone(), *home)).collect(),
+            catalog: self.catalog.clone(),
         }
     }
 
@@ -167,6 +171,7 @@ impl State {
         }
         state.audit = Audit::of(image.audit);
         state.homes = image.homes.into_iter().collect();
+        state.catalog = image.catalog;
         state.touch_all();
         Ok(state)
     }

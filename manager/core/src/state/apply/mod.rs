@@ -10,7 +10,7 @@ mod sure;
 mod tasks;
 
 use super::{Change, Event, EventKind, IpamOwner, ObjectId, State, Transaction};
-use crate::networks::ports::PortNumber;
+use crate::{images::CatalogError, networks::ports::PortNumber};
 use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -94,6 +94,9 @@ pub enum Refusal {
         /// The node.
         node: NodeId,
     },
+    /// The image catalog does not allow the change.
+    #[error(transparent)]
+    Catalog(#[from] CatalogError),
 }
 
 impl State {
@@ -204,6 +207,12 @@ impl State {
                 Ok(self.detach_edition(*network, *container, *edition))
             }
             Change::LeaveData { service, slot } => Ok(self.leave_data(*service, *slot)),
+            Change::ChangeCatalog { changes, at } => {
+                let mut catalog = self.catalog.as_ref().clone();
+                changes.iter().try_for_each(|change| catalog.apply(change, *at, self))?;
+                self.catalog = Arc::new(catalog);
+                Ok(None)
+            }
         }
     }
 
@@ -270,6 +279,9 @@ impl State {
         }
         self.give_up_leases_of(id);
         self.forget_homes_on(id);
+        if self.catalog.stores.contains(&id) {
+            Arc::make_mut(&mut self.catalog).remove_node(id);
+        }
         self.nodes.remove_mut(&id);
         self.managers.remove_mut(&id);
         self.nodes_away.remove_mut(&id);

@@ -1,0 +1,84 @@
+//! Access to repositories, for users and for nodes.
+
+use super::{CatalogChange, ImageName, tracker::Scope};
+use crate::{requests::registry_login::login_for, state::State};
+use proto::{
+    image_reference::CLUSTER_REGISTRY,
+    model::{Name, NodeId, RegistryLogin, Task, User, UserRole, cluster::IMAGE_CATALOG_LEVEL},
+};
+use std::sync::Arc;
+
+/// The reason why a user may not use a repository.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum AccessDenied {
+    #[error("{user} is a viewer, and changing images requires an operator")]
+    ReadOnly { user: Name },
+    #[error("repository {repository} is out of scope: {user} may only use {allowed}")]
+    OutOfScope { user: Name, repository: String, allowed: String },
+}
+
+/// Whether all managers can apply changes to the catalog.
+pub fn is_enabled(state: &State) -> bool {
+    state.cluster().is_some_and(|cluster| cluster.feature_level >= IMAGE_CATALOG_LEVEL)
+}
+
+/// Checks that a user may read a repository. A user who is limited to stacks has `shoal.internal/STACK/` only.
+pub fn check_read(user: &User, repository: &str) -> Result<(), AccessDenied> {
+    let prefixes: Vec<String> =
+        user.stacks.iter().map(|stack| format!("{CLUSTER_REGISTRY}/{stack}/")).collect();
+    if prefixes.is_empty() || prefixes.iter().any(|prefix| repository.starts_with(prefix)) {
+        return Ok(());
+    }
+    let allowed = format!("names that start with {}", prefixes.join(" or "));
+    Err(AccessDenied::OutOfScope { user: user.name.clone(), repository: repository.to_owned(), allowed })
+}
+
+/// Checks that a user may write to a repository.
+pub fn check_write(user: &User, repository: &str) -> Result<(), AccessDenied> {
+    if user.level < UserRole::Operator {
+        return Err(AccessDenied::ReadOnly { user: user.name.clone() });
+    }
+    check_read(user, repository)
+}
+
+/// Checks every repository that a user's change reads or writes.
+pub fn check_change(user: &User, change: &CatalogChange) -> Result<(), AccessDenied> {
+    if let CatalogChange::MountBlob { from, .. } = change {
+        check_read(user, from)?;
+    }
+    change.repository().map_or(Ok(()), |repository| check_write(user, repository))
+}
+
+/// Whether a node is a manager, which may read the whole catalog.
+pub fn is_manager(state: &State, node: NodeId) -> bool {
+    state.node(node).is_some_and(|node| node.manager.is_some())
+}
+
+/// Whether a node may read a repository of the catalog. A worker needs a task that uses it.
+pub fn node_may_read(state: &State, node: NodeId, repository: &str) -> bool {
+    is_manager(state, node) || tasks_using(state, node, repository).next().is_some()
+}
+
+/// Returns the scope in which a node shares the blobs of an external image, if it has a task with these credentials for it.
+pub fn external_scope(
+    state: &State,
+    node: NodeId,
+    repository: &str,
+    login: Option<RegistryLogin>,
+) -> Option<Scope> {
+    let has_task = tasks_using(state, node, repository).any(|task| login_for(state, task) == login.as_ref());
+    has_task.then(|| Scope::External { repository: repository.to_owned(), login })
+}
+
+fn tasks_using<'a>(
+    state: &'a State,
+    node: NodeId,
+    repository: &'a str,
+) -> impl Iterator<Item = &'a Arc<Task>> {
+    state.tasks_on(node).filter(move |task| {
+        !task.status.state.is_terminal()
+            && ImageName::parse(&task.spec.task.container.image)
+                .is_some_and(|name| name.repository == repository)
+    })
+}

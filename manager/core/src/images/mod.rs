@@ -1,0 +1,26 @@
+//! The cluster's own images, and the distribution of all images between nodes.
+//!
+//! Names are in the replicated state, and content is on nodes.
+//!
+//! | Module | Decides |
+//! | --- | --- |
+//! | `catalog` | which tags, manifests and blobs exist |
+//! | `change` | whether a change to the catalog is valid, and its result |
+//! | [`access`] | which repositories a user or a node may use |
+//! | [`collection`] | what is no longer referenced |
+//! | [`replication`] | which nodes store the blobs |
+//! | [`tracker`] | from which node a blob is downloaded |
+
+pub mod access;
+mod catalog;
+mod change;
+pub mod collection;
+pub mod replication;
+#[cfg(any(test, feature = "testing"))]
+pub mod testing;
+#[cfg(test)]
+mod tests;
+pub mod tracker;
+
+pub use catalog::{Blob, Catalog, ImageName, Manifest, Repository, StoredManifest, Target, is_internal};
+pub use change::{CatalogChange, CatalogError};
