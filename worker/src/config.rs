@@ -62,6 +62,8 @@ impl DaemonSockets {
 pub struct Facilities {
     /// The images of the host.
     pub images: ImageStore,
+    /// The cluster's image catalog and the other nodes' blobs. Without it, images come from registries only.
+    pub cluster_images: Option<worker_images::ClusterHandle>,
     /// The way to the managers.
     pub connector: Arc<dyn Connector>,
     /// Random numbers for the back-off.

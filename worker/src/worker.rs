@@ -189,7 +189,8 @@ impl Worker {
         // As the runtime has it, which makes them there.
         let containers = config.data_dir.join("containers");
         let networks = Networks::recovered(networks);
-        let node = Node::new(&config, facilities.images.clone(), network, runtime, ledger, networks);
+        let mut node = Node::new(&config, facilities.images.clone(), network, runtime, ledger, networks);
+        node.pull.cluster.clone_from(&facilities.cluster_images);
         let node = Arc::new(node);
         join_all(strays.into_iter().map(|id| {
             warn!(task = %id, "removing orphaned container");

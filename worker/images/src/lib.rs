@@ -27,9 +27,11 @@
 //!
 //! `rules` is pure: references, documents, platforms, naming, layer order, removal. The rest is I/O.
 
+mod cluster;
 mod disk;
 mod load;
 mod pull;
+mod replicas;
 mod rules;
 mod store;
 mod unpack;
@@ -37,6 +39,7 @@ mod unpack;
 #[cfg(test)]
 mod tests;
 
+pub use cluster::{BlobOrigin, CatalogEntry, Cluster, ClusterError, ClusterHandle, PeerStream, Sources};
 pub use disk::blobs::BlobError;
 pub use disk::fs::FsError;
 pub use disk::layers::LayerError;
@@ -48,6 +51,7 @@ pub use pull::push::{PushState, PushStep, Pushed};
 pub use pull::request_error::{ConnectionFailure, RequestError};
 pub use pull::tags::list_tags;
 pub use pull::{BasicAuth, PullError, PullOptions};
+pub use replicas::{ReplicaError, ReplicaStore, Retained, Upload, WRITE_GRACE};
 pub use rules::config::{ConfigError, ImageConfig};
 pub use rules::digest::{DiffId, Digest, DigestError, DigestMismatch, ImageId};
 pub use rules::document::{ContentKind, DocumentError};
@@ -62,6 +66,7 @@ pub use store::image::{DiskUsage, Image, ImageDetails, ImageSummary};
 pub use store::refreshing::RefreshError;
 pub use store::removing::{Pruned, RemoveError, Removed};
 pub use store::saving::SaveError;
+pub use store::sharing::Exported;
 pub use store::{ImageStore, StoreError};
 pub use unpack::UnpackError;
 pub use unpack::limits::{ArchiveError, Limits};

@@ -89,6 +89,7 @@ impl Node {
         loop {
             let facilities = Facilities {
                 images: self.images.clone(),
+                cluster_images: None,
                 connector: Arc::new(self.manager.clone()),
                 jitter: Box::new(|| 0),
             };

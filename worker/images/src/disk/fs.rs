@@ -117,6 +117,16 @@ pub(crate) fn publish_file(file: &File, from: &Path, to: &Path) -> Result<(), Fs
     sync_parent(to)
 }
 
+/// Creates `to` as a hard link to `from`, or as a copy if they are on different file systems, and opens it.
+pub(crate) fn link_or_copy(from: &Path, to: &Path) -> Result<File, FsError> {
+    if fs::hard_link(from, to).is_err() {
+        let size = fs::metadata(from).map_err(FsError::at("stat", from))?.len();
+        super::room::Room::on(to.parent().unwrap_or(to)).take(size, 1)?;
+        fs::copy(from, to).map_err(FsError::at("write", to))?;
+    }
+    File::open(to).map_err(FsError::at("open", to))
+}
+
 /// Makes the names in the folder of `path` durable.
 pub(crate) fn sync_parent(path: &Path) -> Result<(), FsError> {
     let folder = path.parent().unwrap_or(Path::new("/"));

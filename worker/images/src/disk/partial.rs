@@ -21,9 +21,14 @@ pub(crate) fn prepare(root: &Path) -> Result<(), FsError> {
     create_private_folder(&root.join(FOLDER))
 }
 
+/// Returns the file of a partial blob.
+pub(crate) fn path(root: &Path, blob: Digest) -> PathBuf {
+    root.join(FOLDER).join(blob.hex())
+}
+
 /// Opens what there is of a blob, which may be nothing; `None` if another daemon is receiving it right now.
 pub(crate) fn open(root: &Path, blob: Digest) -> Result<Option<(File, PathBuf)>, FsError> {
-    let path = root.join(FOLDER).join(blob.hex());
+    let path = path(root, blob);
     loop {
         let file = File::options().read(true).write(true).create(true).truncate(false).open(&path);
         let file = file.map_err(FsError::at("open", &path))?;

@@ -5,6 +5,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use proto::error_chain::Chain;
 use tokio::sync::mpsc;
+use tokio::task::JoinHandle;
 use tracing::{debug, warn};
 
 use super::PullError;
@@ -20,7 +21,7 @@ use crate::store::{StoreError, blocking};
 /// The number of retries without progress after which mirrors are skipped.
 const MIRROR_RETRIES: u32 = 2;
 /// How many pieces may wait for the disk before the network has to.
-const PIECES: usize = 16;
+pub(super) const PIECES: usize = 16;
 
 /// Downloads a blob and stores it once its size and digest are right.
 ///
@@ -32,7 +33,17 @@ pub(crate) async fn download(
     blob: &Descriptor,
     report: impl Fn(u64),
 ) -> Result<(), PullError> {
-    let mut receiver = begin(core.clone(), scratch, blob).await?;
+    download_into(core, begin(core.clone(), scratch, blob).await?, registry, blob, report).await
+}
+
+/// Completes a blob that may have been received in part.
+pub(super) async fn download_into(
+    core: &Arc<Core>,
+    mut receiver: Receiver,
+    registry: &Registry,
+    blob: &Descriptor,
+    report: impl Fn(u64),
+) -> Result<(), PullError> {
     // Whether wrong content may be the fault of anything but the registry.
     let mut is_mixed = receiver.size() > 0 || registry.has_mirrors();
     let (mut is_second_go, mut backoff) = (false, registry.backoff());
@@ -77,7 +88,11 @@ pub(crate) async fn download(
 }
 
 /// Takes up what an earlier pull has left of the blob.
-async fn begin(core: Arc<Core>, scratch: Arc<Scratch>, blob: &Descriptor) -> Result<Receiver, PullError> {
+pub(super) async fn begin(
+    core: Arc<Core>,
+    scratch: Arc<Scratch>,
+    blob: &Descriptor,
+) -> Result<Receiver, PullError> {
     let (digest, size) = (blob.digest, blob.size);
     blocking(move || {
         let Some((file, path)) = partial::open(&core.root, digest)? else {
@@ -120,8 +135,15 @@ async fn receive(
     let (pieces, queue) = mpsc::channel(PIECES);
     let writer = tokio::task::spawn_blocking(move || write(receiver, queue));
     let sent = transfer(there, registry, source, blob, pieces, report).await;
+    Ok((join_writer(writer).await?, sent))
+}
+
+/// Waits for the thread that runs [`write`].
+pub(super) async fn join_writer(
+    writer: JoinHandle<Result<Receiver, FsError>>,
+) -> Result<Receiver, PullError> {
     match writer.await {
-        Ok(received) => Ok((received?, sent)),
+        Ok(received) => Ok(received?),
         Err(failed) if failed.is_panic() => std::panic::resume_unwind(failed.into_panic()),
         Err(_) => Err(StoreError::ShuttingDown.into()),
     }
@@ -167,7 +189,7 @@ async fn transfer(
 }
 
 /// Writes what comes until the sender is gone, be it that all was sent or that the pull was dropped.
-fn write(mut receiver: Receiver, mut queue: mpsc::Receiver<Bytes>) -> Result<Receiver, FsError> {
+pub(super) fn write(mut receiver: Receiver, mut queue: mpsc::Receiver<Bytes>) -> Result<Receiver, FsError> {
     while let Some(piece) = queue.blocking_recv() {
         if let Err(error) = receiver.write(&piece) {
             // Others need the room more, if that is why.

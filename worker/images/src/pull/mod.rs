@@ -8,6 +8,7 @@ mod fault;
 pub(crate) mod flight;
 mod http_client;
 pub mod lookup;
+mod peer_download;
 mod ping;
 pub mod progress;
 pub mod push;
@@ -26,6 +27,7 @@ use std::{fmt, io};
 use proto::http_proxy::ProxyConfig;
 
 use self::request_error::RequestError;
+use crate::cluster::{CatalogEntry, ClusterError, ClusterHandle};
 use crate::disk::fs::FsError;
 use crate::disk::layers::LayerError;
 use crate::rules::config::ConfigError;
@@ -54,6 +56,10 @@ pub struct PullOptions {
     pub proxies: ProxyConfig,
     /// Retries of pulls and pushes. Lookups and logins retry for 2 s at most.
     pub retry: RetryPolicy,
+    /// The cluster through which blobs are fetched. Required for names in `shoal.internal`.
+    pub cluster: Option<ClusterHandle>,
+    /// The image's entry in the cluster's catalog, if the caller has found one. No registry is contacted then.
+    pub catalog_entry: Option<CatalogEntry>,
 }
 
 impl Default for PullOptions {
@@ -66,6 +72,8 @@ impl Default for PullOptions {
             certs_dirs: certs_dir::DEFAULT_DIRS.map(PathBuf::from).into(),
             proxies: ProxyConfig::of_process().clone(),
             retry: RetryPolicy::default(),
+            cluster: None,
+            catalog_entry: None,
         }
     }
 }
@@ -268,6 +276,17 @@ pub enum PullError {
         /// The image.
         id: ImageId,
     },
+    /// The cluster's catalog does not have it.
+    #[error(
+        "{reference} not found in the cluster: list its images with `shoal image ls --cluster` on a manager"
+    )]
+    NotInCluster {
+        /// The image.
+        reference: Box<Reference>,
+    },
+    /// The cluster cannot supply it.
+    #[error(transparent)]
+    Cluster(#[from] ClusterError),
     /// The image does not run here.
     #[error(transparent)]
     Platform(#[from] PlatformError),

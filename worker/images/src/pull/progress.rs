@@ -10,6 +10,8 @@ use crate::rules::document::Descriptor;
 pub struct PullProgress {
     /// The layers in the manifest's order.
     pub layers: Vec<LayerProgress>,
+    /// Whether the latest bytes came from another node rather than from a registry.
+    pub from_peer: bool,
 }
 
 /// Shows how far one layer is.
@@ -50,7 +52,14 @@ impl Reporter {
             size: layer.size,
             state: LayerState::Waiting,
         };
-        self.0.send_replace(PullProgress { layers: layers.iter().map(waiting).collect() });
+        self.0.send_replace(PullProgress { layers: layers.iter().map(waiting).collect(), from_peer: false });
+    }
+
+    /// Reports received bytes and where they came from.
+    pub(crate) fn received(&self, digest: Digest, received: u64, from_peer: bool) {
+        self.0
+            .send_if_modified(|progress| std::mem::replace(&mut progress.from_peer, from_peer) != from_peer);
+        self.report(digest, LayerState::Downloading { received });
     }
 
     /// Reports on a layer; one that occurs several times is reported everywhere.

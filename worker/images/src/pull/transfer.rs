@@ -3,13 +3,15 @@
 use std::sync::Arc;
 
 use futures::{StreamExt, TryFutureExt, TryStreamExt};
+use proto::image_reference::CLUSTER_REGISTRY;
 use tracing::info;
 
 use super::download::download;
 use super::flight::Flights;
 use super::progress::{LayerState, Reporter};
 use super::registry::Registry;
-use super::{PullError, PullOptions};
+use super::{PullError, PullOptions, peer_download};
+use crate::cluster::{BlobOrigin, CatalogEntry, ClusterHandle};
 use crate::disk::scratch::Scratch;
 use crate::rules::config::{self, ParsedConfig};
 use crate::rules::digest::Digest;
@@ -31,6 +33,8 @@ struct Pull {
     core: Arc<Core>,
     flights: Arc<Flights>,
     registry: Registry,
+    peers: Option<(ClusterHandle, BlobOrigin)>,
+    catalog_entry: Option<CatalogEntry>,
     scratch: Workplace,
     progress: Reporter,
     reference: Reference,
@@ -66,11 +70,34 @@ pub(crate) async fn pull(
     progress: Reporter,
 ) -> Result<Image, PullError> {
     let registry = Registry::of(&reference, &options);
+    let catalog_entry = catalog_entry(&reference, &options).await?;
+    let origin = BlobOrigin {
+        reference: reference.clone(),
+        in_catalog: catalog_entry.is_some(),
+        auth: options.auth.clone(),
+    };
+    let peers = options.cluster.clone().map(|cluster| (cluster, origin));
     let begin = core.clone();
     let scratch = blocking(move || begin.begin().map_err(PullError::from)).await?;
     let scratch = Workplace(Some(Arc::new(scratch)));
     let (kind, surplus) = (options.kind, Surplus::default());
-    Pull { core, flights, registry, scratch, progress, reference, kind, surplus }.run().await
+    Pull { core, flights, registry, peers, catalog_entry, scratch, progress, reference, kind, surplus }
+        .run()
+        .await
+}
+
+/// Returns the image's entry in the cluster's catalog, or `None` if it comes from an external registry.
+async fn catalog_entry(
+    reference: &Reference,
+    options: &PullOptions,
+) -> Result<Option<CatalogEntry>, PullError> {
+    let entry = match (&options.cluster, options.catalog_entry) {
+        (Some(_), Some(entry)) => Some(entry),
+        _ if reference.registry() != CLUSTER_REGISTRY => return Ok(None),
+        (Some(cluster), None) => cluster.find(reference).await?,
+        (None, _) => None,
+    };
+    entry.map(Some).ok_or_else(|| PullError::NotInCluster { reference: Box::new(reference.clone()) })
 }
 
 impl Pull {
@@ -103,7 +130,10 @@ impl Pull {
     /// Gets the manifest for this node. Also returns the digest of what the name itself stands for, which is an
     /// index if there are several variants.
     async fn manifest(&self) -> Result<(Vec<u8>, Digest, Manifest), PullError> {
-        let mut bytes = self.registry.manifest(None).await?;
+        let mut bytes = match self.catalog_entry {
+            Some(entry) => self.catalog_manifest(entry.digest, entry.size).await?,
+            None => self.registry.manifest(None).await?,
+        };
         let asked_digest = Digest::of(&bytes);
         for _ in 0..=MAX_NESTING {
             match document::parse_as(self.kind, &bytes).map_err(|source| self.unusable(source))? {
@@ -111,11 +141,30 @@ impl Pull {
                 Document::Index(variants) => {
                     let image = self.reference.to_string();
                     let chosen = layout::pick(&self.core.platform, &image, variants)?;
-                    bytes = self.registry.manifest(Some(chosen.digest)).await?;
+                    bytes = match self.catalog_entry {
+                        Some(_) => self.catalog_manifest(chosen.digest, chosen.size).await?,
+                        None => self.registry.manifest(Some(chosen.digest)).await?,
+                    };
                 }
             }
         }
         Err(self.unusable(DocumentError::Nested))
+    }
+
+    /// Reads a manifest of the cluster's catalog, which nodes exchange like any other blob.
+    async fn catalog_manifest(&self, digest: Digest, size: u64) -> Result<Vec<u8>, PullError> {
+        document::check_size("the manifest", size).map_err(|source| self.unusable(source))?;
+        self.need(Needs { blobs: [digest].into(), ..Needs::default() }).await?;
+        self.fetch(&Descriptor {
+            media_type: String::new(),
+            digest,
+            size,
+            annotations: None,
+            platform: None,
+        })
+        .await?;
+        let core = self.core.clone();
+        Ok(blocking(move || core.blobs.read(digest).map_err(StoreError::from)).await?)
     }
 
     async fn config(&self, descriptor: &Descriptor) -> Result<ParsedConfig, PullError> {
@@ -143,8 +192,12 @@ impl Pull {
         if self.core.blobs.has(blob.digest) {
             return Ok(());
         }
-        let report = |received| self.progress.report(blob.digest, LayerState::Downloading { received });
-        download(&self.core, self.scratch.share(), &self.registry, blob, report).await
+        let report = |received, from_peer| self.progress.received(blob.digest, received, from_peer);
+        let (core, scratch, registry) = (&self.core, self.scratch.share(), &self.registry);
+        match &self.peers {
+            Some(peers) => peer_download::download(core, scratch, peers, registry, blob, report).await,
+            None => download(core, scratch, registry, blob, |received| report(received, false)).await,
+        }
     }
 
     async fn need(&self, needs: Needs) -> Result<(), PullError> {
@@ -167,9 +220,13 @@ impl Pull {
             ContentKind::Plugin => Vec::new(),
         };
         let (core, scratch) = (self.core.clone(), self.scratch.share());
+        let origin = match self.catalog_entry {
+            Some(_) => TagOrigin::Cluster(asked_digest),
+            None => TagOrigin::Registry(asked_digest),
+        };
         let image = blocking(move || {
             core.blobs.put(&scratch, &manifest)?;
-            core.commit(&scratch, vec![(recipe, layers, names)], TagOrigin::Registry(asked_digest))?;
+            core.commit(&scratch, vec![(recipe, layers, names)], origin)?;
             let index = core.catalog.read()?;
             core.image(&index, id)
         });

@@ -51,6 +51,8 @@ pub(crate) enum TagOrigin {
     Local,
     /// Pulled or pushed, with the digest that the tag then had in the registry.
     Registry(Digest),
+    /// Pulled from the cluster's catalog, with the digest that the tag then had there.
+    Cluster(Digest),
 }
 
 /// Maps names to manifests, and manifests to what they consist of. Every named manifest has a record.

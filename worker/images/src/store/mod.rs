@@ -8,6 +8,7 @@ mod reclaiming;
 pub mod refreshing;
 pub mod removing;
 pub mod saving;
+pub mod sharing;
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

@@ -89,7 +89,7 @@ impl ImageStore {
         Ok(self.run(move |core| core.move_tag(&tag, current)).await?)
     }
 
-    async fn origin(&self, name: &Reference) -> Result<Option<TagOrigin>, StoreError> {
+    pub(super) async fn origin(&self, name: &Reference) -> Result<Option<TagOrigin>, StoreError> {
         let name = name.clone();
         self.run(move |core| Ok(core.catalog.read()?.origin(&name))).await
     }

@@ -1,0 +1,79 @@
+//! Access to the image store for serving its content to other nodes, and for publishing it to the cluster.
+
+use std::fs::File;
+use std::io;
+use std::path::PathBuf;
+
+use proto::content_digest::ContentDigest;
+
+use super::{ImageStore, StoreError};
+use crate::disk::fs::FsError;
+use crate::disk::partial;
+use crate::replicas::ReplicaStore;
+use crate::rules::digest::Digest;
+use crate::rules::index::TagOrigin;
+use crate::rules::reference::Reference;
+
+/// An image whose blobs have been put into a replica store.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Exported {
+    /// The digest and size of the manifest.
+    pub manifest: (ContentDigest, u64),
+    /// The type of the manifest.
+    pub media_type: String,
+    /// The digests and sizes of the config and then the layers.
+    pub blobs: Vec<(ContentDigest, u64)>,
+}
+
+impl ImageStore {
+    /// Returns the file of a complete blob.
+    pub fn blob_file(&self, digest: Digest) -> Option<PathBuf> {
+        Some(self.core.blobs.path(digest)).filter(|path| path.is_file())
+    }
+
+    /// Opens a blob, or the file into which it is being downloaded. That file keeps its inode when it is complete.
+    pub fn open_blob(&self, digest: Digest) -> io::Result<File> {
+        let complete = || File::open(self.core.blobs.path(digest));
+        // The download can complete between the first two attempts.
+        complete().or_else(|_| File::open(partial::path(&self.core.root, digest))).or_else(|_| complete())
+    }
+
+    /// Returns the manifest of a tag that was loaded or set on this node, and not pushed since.
+    pub async fn local_manifest(&self, tag: &Reference) -> Result<Option<Digest>, StoreError> {
+        let tag = tag.clone();
+        self.run(move |core| {
+            let index = core.catalog.read()?;
+            let is_local = index.origin(&tag) == Some(TagOrigin::Local);
+            Ok(index.named(&tag).filter(|_| is_local).map(|(manifest, _)| manifest))
+        })
+        .await
+    }
+
+    /// Returns the digest that a tag had in the cluster's catalog, if that is where it came from.
+    pub async fn catalog_digest(&self, tag: &Reference) -> Result<Option<Digest>, StoreError> {
+        Ok(match self.origin(tag).await? {
+            Some(TagOrigin::Cluster(digest)) => Some(digest),
+            _ => None,
+        })
+    }
+
+    /// Puts an image's manifest, config and layers into a replica store.
+    pub async fn export(&self, name: &Reference, replicas: &ReplicaStore) -> Result<Exported, StoreError> {
+        let (query, replicas) = (name.to_string(), replicas.clone());
+        self.run(move |core| {
+            let image = core.sending(&query)?;
+            let import = |digest: Digest| -> Result<_, FsError> {
+                replicas.import(&digest.into(), &core.blobs.path(digest))?;
+                Ok((ContentDigest::from(digest), core.blobs.size(digest)?))
+            };
+            let layers = image.blobs.iter().map(|(digest, _)| *digest).filter(|digest| *digest != image.id.0);
+            let blobs = [image.id.0].into_iter().chain(layers).map(&import).collect::<Result<Vec<_>, _>>()?;
+            // Copies across file systems can take longer than the grace period.
+            for (digest, _) in &blobs {
+                replicas.renew(digest);
+            }
+            Ok(Exported { manifest: import(image.digest)?, media_type: image.media_type.clone(), blobs })
+        })
+        .await
+    }
+}
