@@ -7,6 +7,7 @@
 //! | --- | --- |
 //! | [`api`] | the gRPC services for users and joining nodes |
 //! | [`leader`] | the loops that run only on the leader |
+//! | [`images`] | image distribution: the tracker, replication and publishing |
 //! | [`dispatcher`] | sessions with the agents |
 //! | [`recovery`] | bootstrap, backups, forcing a new cluster, autolock |
 //! | [`rpc`] | authentication, rate limits, forwarding to the leader, error statuses |
@@ -17,6 +18,7 @@ pub mod caller;
 pub mod clock;
 pub mod consensus;
 pub mod dispatcher;
+pub mod images;
 pub mod leader;
 pub mod manager;
 pub mod recovery;

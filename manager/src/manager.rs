@@ -19,6 +19,7 @@ use crate::{
         store::{ProposeError, Store},
     },
     dispatcher::{Containers, DispatcherService, Hub, LogBroker, NetworkQuestions},
+    images::{DistributionService, Images},
     leader::{LeaderLoop, image_watch::LookUp, membership::Membership},
     recovery::{
         autolock::{self, LocksService, Vault, VaultError},
@@ -59,7 +60,7 @@ use tokio::{
 };
 use tonic::{
     Status,
-    service::Routes,
+    service::{Routes, RoutesBuilder},
     transport::{Channel, Server},
 };
 use tracing::{Instrument, info, warn};
@@ -108,6 +109,8 @@ pub struct ManagerConfig {
     pub credentials: Credentials,
     /// Asks registries for images that services follow.
     pub registries: Arc<dyn LookUp>,
+    /// Services that the daemon implements and the manager's listener serves, subject to the access table.
+    pub node_services: Routes,
 }
 
 /// Says why a manager could not be started.
@@ -213,7 +216,9 @@ impl Manager {
             leadership: leadership.clone(),
         };
         let membership = Membership::new(succession.clone(), hub.clone(), clock);
+        let images = Images::new(store.clone(), clock, config.credentials.clone(), &config.advertise_addr);
         let means = ControlDeps {
+            images: images.clone(),
             leadership: leadership.clone(),
             hub: hub.clone(),
             logs: logs.clone(),
@@ -252,7 +257,7 @@ impl Manager {
             clock,
             credentials: credentials.clone(),
         };
-        let mut routes = Routes::builder();
+        let mut routes = RoutesBuilder::from(config.node_services.clone());
         routes
             .add_service(consensus.service())
             .add_service(membership.server())
@@ -262,6 +267,7 @@ impl Manager {
             .add_service(BackupsService::server(store.clone(), clock))
             .add_service(LocksService::server(store.clone(), clock))
             .add_service(dispatcher.server())
+            .add_service(DistributionService::server(images.clone()))
             .add_service(people.server())
             .add_service(trust.server());
         let gate = AuthLayer::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);
@@ -298,6 +304,7 @@ impl Manager {
             membership,
             clock,
             registries: config.registries.clone(),
+            images,
         };
         tasks.spawn(leader.run());
         let (stop, stopped) = oneshot::channel();

@@ -8,12 +8,14 @@
 //! | `metrics` | the Prometheus endpoint |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |
+//! | `distribution` | blobs between nodes, replicas, and the image catalog |
 //! | `managers` | the known managers, and connecting to one |
 //! | `identity` | the node's certificate, addresses and membership record |
 //! | `config` | the daemon's settings |
 
 mod api;
 mod config;
+mod distribution;
 mod identity;
 mod images;
 mod machine;

@@ -12,7 +12,7 @@ use manager_core::{
     authz,
     state::{AuditEvent, Change, ObjectId, State, Transaction},
 };
-use proto::model::{Name, User};
+use proto::model::{Name, NodeId, User};
 
 /// Whoever makes a call, while it is answered.
 #[derive(Debug, Clone)]
@@ -21,6 +21,8 @@ pub struct Author {
     pub who: String,
     /// An address, or the node whose root it is.
     pub from: String,
+    /// The manager that received the request.
+    pub via: NodeId,
     /// The call, without its package.
     pub call: &'static str,
     /// Whether it only looks.
@@ -85,7 +87,8 @@ impl Author {
         }
     }
 
-    fn deed(&self, state: &State, objects: Vec<String>) -> Option<Change> {
+    /// Returns the audit record for these objects; `None` until the cluster exists.
+    pub(crate) fn deed(&self, state: &State, objects: Vec<String>) -> Option<Change> {
         state.cluster()?;
         let Self { who, from, call, .. } = self;
         let (who, from, call) = (who.clone(), from.clone(), (*call).to_owned());

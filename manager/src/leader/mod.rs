@@ -15,6 +15,7 @@ use crate::{
         store::{ProposeError, Store},
     },
     dispatcher::{AWAKE_PERIOD, Hub},
+    images::{Images, replication},
     recovery::backup,
 };
 use image_watch::LookUp;
@@ -77,6 +78,8 @@ pub struct LeaderLoop {
     pub clock: Clock,
     /// The way to ask for images.
     pub registries: Arc<dyn LookUp>,
+    /// Image distribution.
+    pub images: Images,
 }
 
 impl LeaderLoop {
@@ -174,6 +177,7 @@ impl LeaderLoop {
             backup::begin_always(&self.store, self.clock),
             autoscaling::decide_always(&self.store, &self.hub, self.clock),
             image_watch::follow_always(&self.store, self.clock, self.registries.clone()),
+            replication::run(&self.images),
             down_node_probe::knock_always(&self.store, &self.leadership)
         );
     }

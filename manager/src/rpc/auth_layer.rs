@@ -239,7 +239,7 @@ impl AuthLayer {
         };
         let from = caller.addr.map_or_else(|| node(via), |addr| addr.to_string());
         let call = rule.path.rsplit('/').next().unwrap_or(rule.path);
-        Ok(Author { who, from, call, reads: rule.reads, person, clock: self.clock })
+        Ok(Author { who, from, via, call, reads: rule.reads, person, clock: self.clock })
     }
 
     /// A certificate outlives the membership it was made for; the state does not. One that was demoted

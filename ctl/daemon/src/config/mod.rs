@@ -78,6 +78,11 @@ impl DaemonConfig {
         self.data_dir.join("backups")
     }
 
+    /// The directory of this node's copies of the cluster's images.
+    pub fn replica_dir(&self) -> PathBuf {
+        self.data_dir.join("replicas")
+    }
+
     /// The address to be reached by, where a person has given this one.
     pub fn advertised<'a>(&'a self, given: &'a str) -> &'a str {
         if given.is_empty() { &self.advertise_addr } else { given }

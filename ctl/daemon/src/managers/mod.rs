@@ -69,6 +69,8 @@ struct Inner {
     refusals: Mutex<Refusals>,
     /// Whether this node is leaving the cluster, so that its agent opens no session any more.
     leaving: AtomicBool,
+    /// The channel of the agent's latest session.
+    session: Mutex<Option<Channel>>,
 }
 
 impl Managers {
@@ -91,6 +93,7 @@ impl Managers {
             silence: watch::Sender::default(),
             refusals: Mutex::default(),
             leaving: AtomicBool::new(false),
+            session: Mutex::default(),
         };
         Self { inner: Arc::new(inner) }
     }
@@ -134,6 +137,11 @@ impl Managers {
     /// A channel to a manager, another one than the time before if that was of no use.
     pub fn dial(&self) -> Result<Channel, ConnectError> {
         self.dial_next(&self.addrs())
+    }
+
+    /// Returns the channel of the agent's latest session, so that other RPCs need no connection of their own.
+    pub fn session_channel(&self) -> Option<Channel> {
+        self.inner.session.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
     /// A channel to a manager that is not this node, another one than the time before.
@@ -208,6 +216,19 @@ impl Managers {
         loop {
             let silence = *calls.borrow_and_update();
             if silence.is_for_good(self.addrs().len(), Instant::now()) {
+                return;
+            }
+            // The sender lives as long as this.
+            let _ = calls.changed().await;
+        }
+    }
+
+    /// Waits until a node that was [`lost`](Self::lost) has a session again.
+    pub async fn regained(&self) {
+        let mut calls = self.inner.silence.subscribe();
+        loop {
+            let silence = *calls.borrow_and_update();
+            if !silence.is_for_good(self.addrs().len(), Instant::now()) {
                 return;
             }
             // The sender lives as long as this.
@@ -290,6 +311,7 @@ impl Connector for Managers {
         let leaving = self.inner.leaving.load(Ordering::Relaxed);
         self.inner.silence.send_modify(|silence| silence.call(Instant::now()));
         let channel = if leaving { Err("this node is leaving the cluster".into()) } else { self.dial() };
+        *self.inner.session.lock().unwrap_or_else(PoisonError::into_inner) = channel.as_ref().ok().cloned();
         std::future::ready(channel).boxed()
     }
 

@@ -19,7 +19,7 @@ use worker::{
     Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins, StandaloneContainers, Worker,
     WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network, users_in,
 };
-use worker_images::{Hold, ImageId, ImageStore, StoreError};
+use worker_images::{ClusterHandle, Hold, ImageId, ImageStore, StoreError};
 
 /// How long the agent may take to say goodbye when the daemon stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
@@ -58,6 +58,7 @@ impl Agent {
         api_listeners: &[SocketAddr],
         data_key: DataKey,
         managers: Managers,
+        cluster_images: ClusterHandle,
     ) -> Result<Self, AgentError> {
         let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
         let membership = managers.membership();
@@ -70,7 +71,7 @@ impl Agent {
         let users = users.transpose().map_err(AgentError::Users)?;
         let mut network = own_network(membership.node.to_string(), &config.run_dir);
         network.node_access.enabled = membership.node_access;
-        // Also closed on a worker, which listens there after a promotion or when it has lost its managers.
+        // Also closed on a worker, which serves blobs there.
         let cluster_listener = membership.listen_addr.parse::<SocketAddr>().ok();
         network.node_access.daemon_listeners =
             api_listeners.iter().copied().chain(cluster_listener).collect();
@@ -92,6 +93,7 @@ impl Agent {
         };
         let facilities = Facilities {
             images: images.clone(),
+            cluster_images: Some(cluster_images),
             connector: Arc::new(managers),
             jitter: Box::new(|| {
                 let mut bytes = [0; 4];

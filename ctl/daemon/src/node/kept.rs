@@ -62,6 +62,8 @@ impl Node {
         // The next cluster could not open it, as its key may go.
         remove_dir(worker::ledger_dir(&self.config.data_dir))?;
         self.clear_manager_dir()?;
+        self.distribution.disconnect();
+        remove_dir(self.config.replica_dir())?;
         self.vault.forget_cluster()?;
         self.identity.remove()?;
         self.set_trouble(None);

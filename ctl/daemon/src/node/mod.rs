@@ -27,6 +27,7 @@ mod roles;
 
 use crate::{
     config::DaemonConfig,
+    distribution::Distribution,
     identity::{IdentityStore, Membership},
     images::{lookup::ImageLookup, registries::Registries},
     managers::Managers,
@@ -70,6 +71,8 @@ pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
     /// The TCP addresses of the Docker API and the metrics endpoint.
     api_listeners: Arc<[SocketAddr]>,
+    /// The node's part in image distribution.
+    pub(crate) distribution: Distribution,
     identity: IdentityStore,
     /// Has the key that the node's files are encrypted with.
     vault: Vault,
@@ -149,6 +152,7 @@ impl Node {
         let vault = Vault::new(config.data_key());
         let identity = IdentityStore::new(config.identity_dir(), vault.clone());
         Self {
+            distribution: Distribution::new(&config),
             config: Arc::new(config),
             api_listeners: Arc::default(),
             identity,
@@ -233,6 +237,7 @@ impl Node {
         if let Some(Active { parts, manager, follower }) = taken {
             follower.end().await;
             parts.agent.stop().await;
+            self.distribution.disconnect();
             if let Some(manager) = manager {
                 manager.stop().await;
             }
@@ -342,6 +347,7 @@ impl Node {
             further_addrs: self.config.manager_addrs.clone(),
             credentials: credentials.clone(),
             registries: Arc::new(ImageLookup::new(&self.config)),
+            node_services: self.distribution.routes(),
         }
     }
 
@@ -377,8 +383,10 @@ impl Node {
             self.identity.clone(),
             self.config.manager_addrs.clone(),
         );
+        self.distribution.connect(managers.clone(), credentials.clone());
+        let (data_key, images) = (self.vault.open()?, self.distribution.handle());
         let agent =
-            Agent::start(&self.config, &self.api_listeners, self.vault.open()?, managers.clone()).await?;
+            Agent::start(&self.config, &self.api_listeners, data_key, managers.clone(), images).await?;
         Ok(Parts { managers, credentials, agent })
     }
 

@@ -234,11 +234,30 @@ async fn wait(
     tokio::select! {
         () = node.manager_failure() => {}
         () = node.manager_recovery(span) => {}
-        () = manager_rediscovery::be_found(&parts.managers, &parts.credentials) => {}
+        () = use_worker_port(node, parts) => {}
         // All only say "look again". The senders live as long as the node's parts.
         _ = told.changed() => {}
         _ = roots.changed() => {}
         () = tokio::time::sleep(span) => {}
+    }
+}
+
+/// Uses the cluster port of a worker: for serving blobs, and for rediscovery once it has lost its managers. Returns when a
+/// manager has found it. The port is free during each step, so a promotion can bind it.
+async fn use_worker_port(node: &Node, parts: &Parts) {
+    let membership = parts.managers.membership();
+    if membership.role == Role::Manager {
+        return std::future::pending().await;
+    }
+    loop {
+        tokio::select! {
+            () = node.distribution.serve(&membership.listen_addr, &parts.credentials) => {}
+            () = parts.managers.lost() => {}
+        }
+        tokio::select! {
+            () = manager_rediscovery::be_found(&parts.managers, &parts.credentials) => return,
+            () = parts.managers.regained() => {}
+        }
     }
 }
 

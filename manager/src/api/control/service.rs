@@ -6,6 +6,7 @@ use crate::{
     clock::Clock,
     consensus::{leadership::Leadership, store::Store},
     dispatcher::{Hub, LogBroker, NetworkQuestions},
+    images::Images,
     rpc::status::{author_of, of_propose},
 };
 use futures::{Stream, StreamExt};
@@ -15,7 +16,7 @@ use proto::{
     model::User,
     wire::{self, control_server},
 };
-use std::{ops::Deref, pin::Pin, sync::Arc};
+use std::{collections::BTreeSet, ops::Deref, pin::Pin, sync::Arc};
 use tonic::{Request, Response, Status};
 
 /// Answers people.
@@ -33,6 +34,8 @@ pub struct ControlDeps {
     pub leadership: Leadership,
     /// The agents' sessions.
     pub hub: Hub,
+    /// Image distribution.
+    pub images: Images,
     /// The log streams.
     pub logs: LogBroker,
     /// What nodes are asked about networks.
@@ -84,6 +87,14 @@ impl ControlService {
     /// The person who makes a call; `None` for root and managers.
     pub(super) fn person(&self) -> Option<&User> {
         self.store.author()?.person.as_ref()
+    }
+
+    /// Publishes those images that are local to the manager that received the request.
+    pub(super) async fn publish_images(&self, images: BTreeSet<String>) -> Result<(), Status> {
+        match self.store.author() {
+            Some(author) => self.images.publish(author, images).await,
+            None => Ok(()),
+        }
     }
 
     /// The service in the name of whoever makes a call.

@@ -45,9 +45,12 @@ impl ControlService {
             let mut spec = checked(&state, wanted.clone())?;
             note_volumes(&mut spec, None, self.person());
             let login = login_of(&spec, registry_login.as_ref());
+            let image = spec.task.container.image.clone();
             let created = service::create(&state, id, spec, self.clock.now());
             let mut transaction = created.map_err(of_service)?;
             registry_login::give(&state, &mut transaction, &login);
+            drop(state);
+            self.publish_images([image].into()).await?;
             match self.store.propose(transaction).await {
                 Ok(_) => break,
                 // Something came first at the same moment: looked at again, it is named.
@@ -85,6 +88,9 @@ impl ControlService {
         request: Request<UpdateServiceRequest>,
     ) -> Result<wire::Service, Status> {
         let UpdateServiceRequest { service: name, version, spec, registry_login } = request.into_inner();
+        let image =
+            spec.as_ref().and_then(|spec| Some(spec.task.as_ref()?.container.as_ref()?.image.clone()));
+        self.publish_images(image.into_iter().collect()).await?;
         let id = self
             .change_service(&name, |state, found| {
                 let mut spec = checked(state, spec.clone())?;

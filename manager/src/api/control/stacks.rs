@@ -58,6 +58,7 @@ impl ControlService {
             let (networks, payloads) = (networks.clone(), payloads.clone());
             let ids = NewIds { networks, payloads, ..NewIds::draw(&spec, &mut RandomIds) };
             let names: Vec<Name> = spec.services.iter().map(|one| one.spec.name.clone()).collect();
+            let images = spec.services.iter().map(|one| one.spec.task.container.image.clone()).collect();
             let applied = stack::apply(&state, spec, contents, prune, &ids, self.clock.now());
             let mut applied = applied.map_err(of_refusals)?;
             registry_login::give(&state, &mut applied.transaction, &logins);
@@ -69,6 +70,7 @@ impl ControlService {
                 let changes = self.foreseen(&applied.state, changes).await?;
                 return answer(&applied.state, applied.stack, &names, changes);
             }
+            self.publish_images(images).await?;
             if !applied.transaction.changes.is_empty() {
                 match self.store.propose(applied.transaction).await {
                     Ok(_) => info!(stack = %applied.stack, "stack changed"),

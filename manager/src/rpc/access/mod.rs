@@ -6,6 +6,7 @@ mod ca;
 mod containers;
 mod control;
 mod dispatcher;
+mod distribution;
 mod lock;
 mod people;
 mod raft;
@@ -21,6 +22,7 @@ use proto::model::{Name, Role, User, UserRole};
 const RULES: &[&[Rule]] = &[
     ca::RULES,
     dispatcher::RULES,
+    distribution::RULES,
     containers::RULES,
     raft::RULES,
     control::RULES,
