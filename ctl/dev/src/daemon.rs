@@ -74,6 +74,8 @@ pub enum DaemonError {
 pub(crate) struct Launch {
     pub program: PathBuf,
     pub args: Vec<String>,
+    /// Whether each daemon uses the default image store, in its data directory.
+    pub separate_images: bool,
 }
 
 /// The daemon of a node, if it runs.
@@ -124,9 +126,11 @@ fn arguments(roots: &Roots, node: &str, launch: &Launch) -> Result<Vec<CString>,
         ("--data-dir", roots.node_data(node).into_os_string()),
         ("--run-dir", roots.node_run(node).into_os_string()),
         ("--hostname", node.into()),
-        ("--image-dir", roots.images().into_os_string()),
     ] {
         words.extend([flag.into(), value]);
+    }
+    if !launch.separate_images {
+        words.extend(["--image-dir".into(), roots.images().into_os_string()]);
     }
     words.extend(launch.args.iter().map(OsString::from));
     let result: Result<_, _> = words.into_iter().map(|word| CString::new(word.into_vec())).collect();

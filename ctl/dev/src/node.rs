@@ -48,7 +48,11 @@ impl Node {
     /// The nodes of a cluster, managers first.
     pub(crate) fn all(roots: &Roots, record: &Record) -> Nodes {
         let fabric = Fabric::new(roots.clone(), record.subnet);
-        let launch = Launch { program: record.program.clone(), args: record.daemon_args.clone() };
+        let launch = Launch {
+            program: record.program.clone(),
+            args: record.daemon_args.clone(),
+            separate_images: record.separate_images,
+        };
         let places = crate::place::places(record.managers, record.workers).into_iter();
         let node = |place: crate::place::DevNode| Node {
             addr: record.subnet.host(place.number),

@@ -28,6 +28,8 @@ pub struct UpOptions {
     pub host_link: bool,
     /// The nodes' network; the first of 10.88.x.0/24 and 10.89.x.0/24 that is free if not given.
     pub subnet: Option<Subnet>,
+    /// Gives each node of a new cluster its own image store. An existing cluster keeps its setting.
+    pub separate_images: bool,
     /// Further arguments for every daemon.
     pub daemon_args: Vec<String>,
     /// How long the nodes may take to become ready.
@@ -86,6 +88,12 @@ pub enum OptionsError {
         /// What was asked for.
         want: Subnet,
     },
+    /// Separate image stores were requested for a cluster whose nodes share one.
+    #[error(
+        "cannot apply --separate-images: the nodes of cluster `{0}` already share an image store; run \
+         `shoal down` and start over"
+    )]
+    SharedImages(String),
     /// The folders belong to a cluster of another name.
     #[error(
         "directory `{folder}` belongs to cluster `{have}`, not `{want}`: use another directory or that name"
@@ -115,6 +123,7 @@ impl UpOptions {
             program: program.into(),
             host_link: true,
             subnet: None,
+            separate_images: false,
             daemon_args: Vec::new(),
             patience: Duration::from_secs(60),
         }

@@ -22,6 +22,8 @@ pub(crate) struct Record {
     pub workers: u8,
     pub subnet: Subnet,
     pub host_link: bool,
+    #[serde(default)]
+    pub separate_images: bool,
     pub program: PathBuf,
     pub daemon_args: Vec<String>,
     /// The cluster's ids of the nodes that have joined, by name: their cgroups are named for them.
@@ -90,6 +92,7 @@ impl Record {
             workers: options.workers(None)?,
             subnet,
             host_link: options.host_link,
+            separate_images: options.separate_images,
             program: options.program.clone(),
             daemon_args: options.daemon_args.clone(),
             ids: BTreeMap::new(),
@@ -107,6 +110,9 @@ impl Record {
         }
         if let Some(want) = options.subnet.filter(|subnet| *subnet != self.subnet) {
             return Err(OptionsError::Subnet { have: self.subnet, want });
+        }
+        if options.separate_images && !self.separate_images {
+            return Err(OptionsError::SharedImages(self.name));
         }
         Ok(Self {
             managers: options.managers(Some(self.managers))?,
@@ -180,6 +186,19 @@ mod tests {
         let roots = Roots::new("/nowhere", folder.path());
         fs::write(roots.record(), "{").unwrap();
         assert!(matches!(Record::load(&roots), Err(RecordError::Damaged { .. })));
+    }
+
+    #[test]
+    fn a_cluster_keeps_its_kind_of_image_store() {
+        let separate = UpOptions { separate_images: true, ..options() };
+        let record = Record::new(&separate, Subnet::default()).unwrap();
+        assert!(record.changed(&options()).unwrap().separate_images);
+
+        // A record of the previous version lacks the field.
+        let mut old = serde_json::to_value(Record::new(&options(), Subnet::default()).unwrap()).unwrap();
+        old.as_object_mut().unwrap().remove("separate_images").unwrap();
+        let shared: Record = serde_json::from_value(old).unwrap();
+        assert_eq!(shared.changed(&separate), Err(OptionsError::SharedImages("dev".into())));
     }
 
     #[test]

@@ -6,7 +6,7 @@
 //! <run>/host-link                         is there from before the link to the machine is made
 //! <data>/cluster.json                     what the cluster is made of
 //! <data>/m1/                              the daemon's data folder
-//! <data>/images/                          the images, shared by all nodes
+//! <data>/images/                          the shared image store, unless each node has its own
 //! ```
 
 use std::{

@@ -30,7 +30,9 @@ pub async fn up(options: UpOptions, progress: &(dyn Fn(&str) + Send + Sync)) -> 
     let (_lock, roots) = Lock::take(&options.roots)?;
     let mut record = record(&options, &roots).await?;
     record.save(&roots)?;
-    folders::make(&roots.images())?;
+    if !record.separate_images {
+        folders::make(&roots.images())?;
+    }
 
     let mut changed = network(&record, &roots, progress).await?;
     let nodes = Node::all(&roots, &record);

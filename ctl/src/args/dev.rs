@@ -21,6 +21,10 @@ pub struct UpArgs {
     /// access
     #[arg(long)]
     pub no_host_link: bool,
+    /// Give each node of a new cluster its own image store, as on separate machines [default: the nodes share
+    /// one store]
+    #[arg(long)]
+    pub separate_images: bool,
     /// Extra argument for every daemon, such as --daemon-arg=--log-level=debug
     #[arg(long = "daemon-arg", value_name = "ARG", allow_hyphen_values = true)]
     pub daemon_args: Vec<String>,

@@ -20,6 +20,7 @@ pub async fn up(session: &Session, args: UpArgs) -> Result<(), CliError> {
     options.managers = args.managers;
     options.workers = args.workers;
     options.host_link = !args.no_host_link;
+    options.separate_images = args.separate_images;
     options.daemon_args = args.daemon_args;
     if let Some(subnet) = &args.subnet {
         let mut problems = Problems::default();

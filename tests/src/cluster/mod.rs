@@ -64,6 +64,21 @@ pub struct TestCluster {
     lease: Option<pool::Lease>,
 }
 
+/// The nodes of a new cluster.
+#[derive(Clone, Copy)]
+struct Layout {
+    managers: u8,
+    workers: u8,
+    separate_images: bool,
+}
+
+impl Layout {
+    /// Returns a layout whose nodes share one image store.
+    fn new(managers: u8, workers: u8) -> Self {
+        Self { managers, workers, separate_images: false }
+    }
+}
+
 impl TestCluster {
     /// Starts a cluster and waits until every node is ready.
     pub fn start(managers: u8, workers: u8) -> Result<Self> {
@@ -72,25 +87,30 @@ impl TestCluster {
 
     /// Starts a cluster whose daemons have further arguments.
     pub fn start_with(managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
-        Self::start_program(managers, workers, &[&ANY_DISK, daemon_args].concat(), |_| program())
+        Self::start_program(Layout::new(managers, workers), &[&ANY_DISK, daemon_args].concat(), |_| program())
+    }
+
+    /// Starts a cluster in which each node has its own image store, in `images` of its data directory.
+    pub fn start_with_separate_images(managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
+        let layout = Layout { managers, workers, separate_images: true };
+        Self::start_program(layout, &[&ANY_DISK, daemon_args].concat(), |_| program())
     }
 
     /// Starts a cluster whose nodes have clocks that can be set.
     pub fn start_with_clocks(managers: u8, workers: u8) -> Result<Self> {
-        Self::start_program(managers, workers, &ANY_DISK, |dir| {
+        Self::start_program(Layout::new(managers, workers), &ANY_DISK, |dir| {
             clocks::program_with_clocks(dir, managers, workers)
         })
     }
 
     /// Starts a cluster whose daemons are this program, with no arguments but these.
     pub fn start_as(program: &Path, managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
-        Self::start_program(managers, workers, daemon_args, |_| Ok(program.to_owned()))
+        Self::start_program(Layout::new(managers, workers), daemon_args, |_| Ok(program.to_owned()))
     }
 
     /// Starts a cluster of a program, which may need files in the test's folder.
     fn start_program(
-        managers: u8,
-        workers: u8,
+        layout: Layout,
         daemon_args: &[&str],
         program: impl FnOnce(&Path) -> Result<PathBuf>,
     ) -> Result<Self> {
@@ -99,7 +119,7 @@ impl TestCluster {
         let dir = test_dir()?;
         let name = format!("t{:x}{number}", std::process::id());
         let program = program(dir.path())?;
-        Self::up(&name, roots_in(dir.path()), dir, (managers, workers), daemon_args, program)
+        Self::up(&name, roots_in(dir.path()), dir, layout, daemon_args, program)
     }
 
     /// Starts the daemons in `roots` and waits until every node is ready.
@@ -107,7 +127,7 @@ impl TestCluster {
         name: &str,
         roots: Roots,
         dir: tempfile::TempDir,
-        (managers, workers): (u8, u8),
+        Layout { managers, workers, separate_images }: Layout,
         daemon_args: &[&str],
         program: PathBuf,
     ) -> Result<Self> {
@@ -117,6 +137,7 @@ impl TestCluster {
             workers: Some(workers),
             roots: roots.clone(),
             host_link: false,
+            separate_images,
             daemon_args: daemon_args.iter().map(ToString::to_string).collect(),
             patience: SOON,
             ..UpOptions::new(name, program)
@@ -223,7 +244,7 @@ impl TestCluster {
         Ok(command)
     }
 
-    /// Loads the busybox image as `test:1` into the store that all nodes share.
+    /// Loads the busybox image as `test:1` on the first manager.
     pub fn load_busybox(&self) -> Result<()> {
         let path = self.dir().join("busybox.tar");
         images::busybox(&path, "test:1", json!({ "Cmd": ["sleep", "1000000"], "StopSignal": "SIGKILL" }))?;

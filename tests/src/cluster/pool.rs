@@ -4,7 +4,7 @@
 //! process that deletes the marker holds the lease. Only a passed audit writes the marker, so the cluster of a test that failed or
 //! was killed is never leased again.
 
-use super::{ANY_DISK, Guard, SOON, TestCluster, await_gone, program, roots_in, runtime, test_dir};
+use super::{ANY_DISK, Guard, Layout, SOON, TestCluster, await_gone, program, roots_in, runtime, test_dir};
 use anyhow::{Context, Result, ensure};
 use dev_cluster::Cluster;
 use std::{
@@ -53,8 +53,14 @@ impl TestCluster {
         let dir = tempfile::Builder::new().prefix("p").tempdir_in(&pool)?.keep();
         // Not named after the process, whose id may be reused while the cluster lives.
         let name = dir.file_name().context("no directory name")?.to_string_lossy().to_lowercase();
-        let mut cluster =
-            Self::up(&name, roots_in(&dir), test_dir()?, (managers, workers), &ANY_DISK, program()?)?;
+        let mut cluster = Self::up(
+            &name,
+            roots_in(&dir),
+            test_dir()?,
+            Layout::new(managers, workers),
+            &ANY_DISK,
+            program()?,
+        )?;
         cluster.lease = lease(dir);
         Ok(cluster)
     }
