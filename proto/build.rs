@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "node",
         "access",
         "backup",
+        "images",
         "lock",
         "plugin",
         "trust",

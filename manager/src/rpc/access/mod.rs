@@ -7,6 +7,7 @@ mod containers;
 mod control;
 mod dispatcher;
 mod distribution;
+mod images;
 mod lock;
 mod people;
 mod raft;
@@ -28,6 +29,7 @@ const RULES: &[&[Rule]] = &[
     control::RULES,
     people::RULES,
     backup::RULES,
+    images::RULES,
     lock::RULES,
     trust::RULES,
 ];
