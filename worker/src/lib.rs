@@ -61,6 +61,7 @@ pub use session::description::describe;
 pub use standalone::plugins::RunningPlugins;
 pub use standalone::{Join, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError};
 pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
+pub use storage::usage::{container_sizes, volume_size};
 pub use storage::volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
 pub use worker::{Handle, Worker, WorkerError, ledger_dir};
 pub use worker_core::{

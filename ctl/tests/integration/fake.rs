@@ -356,6 +356,7 @@ impl NodeLocal for Daemon {
         join(SwarmJoinRequest) -> SwarmJoinResponse;
         leave(SwarmLeaveRequest) -> SwarmLeaveResponse;
         unlock(UnlockRequest) -> UnlockResponse;
+        get_disk_usage(GetDiskUsageRequest) -> GetDiskUsageResponse;
         pull_image(PullImageRequest) -> Self::PullImageStream;
         list_images(ListImagesRequest) -> ListImagesResponse;
         inspect_image(InspectImageRequest) -> InspectImageResponse;

@@ -67,6 +67,7 @@ pub use store::refreshing::RefreshError;
 pub use store::removing::{Pruned, RemoveError, Removed};
 pub use store::saving::SaveError;
 pub use store::sharing::Exported;
+pub use store::usage::ImageTotals;
 pub use store::{ImageStore, StoreError};
 pub use unpack::UnpackError;
 pub use unpack::limits::{ArchiveError, Limits};

@@ -88,6 +88,12 @@ impl ReplicaStore {
         if self.0.root.exists() { size_on_disk(&self.0.root) } else { Ok(0) }
     }
 
+    /// Returns the size of each blob in bytes, including those that share their file with the image store.
+    pub fn blob_sizes(&self) -> Result<Vec<u64>, FsError> {
+        // A blob may be deleted meanwhile.
+        Ok(self.files_in("blobs")?.iter().filter_map(|path| Some(fs::metadata(path).ok()?.len())).collect())
+    }
+
     /// Starts a blob. `algorithm` is the expected one; with another, [`Upload::commit`] reads the content again.
     pub fn upload(&self, algorithm: Algorithm) -> Result<Upload, FsError> {
         let path = self.upload_path()?;

@@ -2,5 +2,6 @@
 
 pub(crate) mod disks;
 pub(crate) mod plugins;
+pub(crate) mod usage;
 pub(crate) mod volume_plugins;
 pub(crate) mod volumes;

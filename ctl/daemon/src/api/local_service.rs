@@ -1,7 +1,7 @@
 //! Local gRPC service: user requests addressed to this daemon rather than to the cluster.
 
 use crate::{
-    api::{containers, standalone, volumes},
+    api::{containers, disk_usage, standalone, volumes},
     images::{self, archives, push, resolve},
     node::{Initialized, Node, NodeError, Snapshot, Standing},
 };
@@ -193,6 +193,13 @@ impl node_local_server::NodeLocal for LocalService {
         let key = key.map_err(|error| Status::invalid_argument(error.to_string()))?;
         self.node.unlock(&key).await.map_err(of_node)?;
         Ok(Response::new(UnlockResponse {}))
+    }
+
+    async fn get_disk_usage(
+        &self,
+        _: Request<wire::GetDiskUsageRequest>,
+    ) -> Result<Response<wire::GetDiskUsageResponse>, Status> {
+        disk_usage::measure(self).await.map(Response::new)
     }
 
     async fn load_image(

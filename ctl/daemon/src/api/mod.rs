@@ -2,6 +2,7 @@
 
 pub(crate) mod backups;
 pub(crate) mod containers;
+mod disk_usage;
 pub(crate) mod docker;
 pub(crate) mod local_service;
 pub(crate) mod plugins;

@@ -42,6 +42,20 @@ pub async fn list(node: &Node) -> Result<ListVolumesResponse, Status> {
     .await
 }
 
+/// Returns the size of each volume in bytes, and whether a task or a service needs it.
+pub async fn sizes(node: &Node) -> Result<Vec<(u64, bool)>, Status> {
+    let (volumes, needs) = (of(node), Needs::of(node.standing()));
+    blocking(move || {
+        let tasks = needs.tasks()?;
+        let measure = |volume: &NamedVolume| match worker::volume_size(volume) {
+            Ok(size) => Ok((size, !needs.users(&volume.name, &tasks).is_empty())),
+            Err(error) => Err(Status::internal(format!("cannot measure volume {}: {error}", volume.name))),
+        };
+        volumes.list().map_err(of_volume)?.iter().map(measure).collect()
+    })
+    .await
+}
+
 /// Names the plugins that have volumes.
 pub async fn plugins(node: &Node) -> Result<BTreeSet<String>, Status> {
     let volumes = of(node);

@@ -76,5 +76,6 @@ fn answer(found: &RemoteImage) -> ResolveImageResponse {
         warning: String::new(),
         media_type: found.media_type.clone(),
         size_bytes: found.size,
+        replaces_published: false,
     }
 }

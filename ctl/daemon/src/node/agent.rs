@@ -3,7 +3,7 @@
 use crate::{config::DaemonConfig, managers::Managers};
 use proto::{
     error_chain::full_chain,
-    model::{NodeId, Task, TaskState},
+    model::{NodeId, Task, TaskId, TaskState},
 };
 use std::{
     collections::BTreeMap,
@@ -135,6 +135,11 @@ impl Agent {
         u32::try_from(self.handle.board().running()).unwrap_or(u32::MAX)
     }
 
+    /// Whether a task's container is running.
+    pub fn is_running(&self, task: TaskId) -> bool {
+        self.handle.board().state(task) == Some(TaskState::Running)
+    }
+
     /// What people are to know of the node.
     pub fn warning(&self) -> Option<String> {
         if self.has_failed() {
@@ -154,8 +159,7 @@ impl Agent {
         let holds = self.images.holds().await?;
         let runs = |hold: &Hold| {
             let task = hold.owner.parse().ok()?;
-            (self.handle.board().state(task) == Some(TaskState::Running))
-                .then(|| (hold.image, hold.owner.clone()))
+            self.is_running(task).then(|| (hold.image, hold.owner.clone()))
         };
         Ok(holds.iter().filter_map(runs).collect())
     }

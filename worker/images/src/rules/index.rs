@@ -169,6 +169,15 @@ impl Index {
         let unique = own.blobs.values().sum::<u64>() + own.layers.values().sum::<u64>();
         (size, unique)
     }
+
+    /// Returns the bytes that the selected images take together. A shared layer counts once.
+    pub(crate) fn total_size(&self, is_selected: impl Fn(ImageId) -> bool) -> u64 {
+        let mut parts = Parts::default();
+        for record in self.manifests.values().filter(|record| is_selected(record.id)) {
+            parts.collect(&record.layers);
+        }
+        parts.blobs.values().chain(parts.layers.values()).sum()
+    }
 }
 
 /// Holds the sizes of layers, each counted once.
@@ -213,6 +222,7 @@ mod tests {
         index.add(Digest::of(b"m2"), two, &[]);
         assert_eq!(index.sizes(one_id), (116, 6));
         assert_eq!(index.sizes(two_id), (110, 0));
+        assert_eq!((index.total_size(|_| true), index.total_size(|id| id == two_id)), (116, 110));
     }
 
     #[test]

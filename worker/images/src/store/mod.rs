@@ -9,6 +9,7 @@ pub mod refreshing;
 pub mod removing;
 pub mod saving;
 pub mod sharing;
+pub(crate) mod usage;
 
 use std::io::{Read, Write};
 use std::path::{Path, PathBuf};

@@ -153,6 +153,11 @@ impl Volumes {
         }
     }
 
+    /// Returns the directory of a task's anonymous volumes, which may not exist.
+    pub(crate) fn anonymous_dir(&self, task: TaskId) -> PathBuf {
+        self.of_tasks.join(task.to_string())
+    }
+
     /// The plugins whose volumes there may be.
     pub(crate) fn plugins(&self) -> &VolumePlugins {
         &self.plugins
@@ -201,7 +206,7 @@ impl Volumes {
         origin: Origin,
         options: &VolumeOptions,
     ) -> Result<Volume, VolumeError> {
-        let folder = self.of_tasks.join(task.to_string()).join(number.to_string());
+        let folder = self.anonymous_dir(task).join(number.to_string());
         // No plugin has it.
         let options = VolumeOptions { is_local: true, ..options.clone() };
         make(&folder, &format!("{task}/{number}"), origin, &options, &self.plugins)
@@ -209,7 +214,7 @@ impl Volumes {
 
     /// Removes the volumes of a task's own. Waits for the disk.
     pub(crate) fn remove_of_task(&self, task: TaskId) -> Result<(), VolumeError> {
-        let path = self.of_tasks.join(task.to_string());
+        let path = self.anonymous_dir(task);
         remove_tree(&path).map_err(|source| VolumeError::Remove { path, source })
     }
 }
