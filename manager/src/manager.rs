@@ -111,6 +111,8 @@ pub struct ManagerConfig {
     pub registries: Arc<dyn LookUp>,
     /// Services that the daemon implements and the manager's listener serves, subject to the access table.
     pub node_services: Routes,
+    /// Supplies the blobs for backups with images.
+    pub blobs: Arc<dyn backup::BlobFiles>,
 }
 
 /// Says why a manager could not be started.
@@ -264,7 +266,7 @@ impl Manager {
             .add_service(CaService::server(store.clone(), clock, credentials))
             .add_service(control.server())
             .add_service(containers.server())
-            .add_service(BackupsService::server(store.clone(), clock))
+            .add_service(BackupsService::server(store.clone(), clock, config.blobs.clone()))
             .add_service(LocksService::server(store.clone(), clock))
             .add_service(dispatcher.server())
             .add_service(DistributionService::server(images.clone()))

@@ -247,3 +247,68 @@ fn every_manager_writes_a_backup_that_falls_due_though_nobody_asks() -> Result<(
     }
     cluster.finish()
 }
+
+#[test]
+fn a_backup_has_the_blobs_of_images_only_if_asked_and_a_new_node_runs_them() -> Result<()> {
+    const OMITTED: &str = "the names of the cluster's images, but not their content";
+    let cluster = TestCluster::start_with_separate_images(1, 0, &[])?;
+    let stderr_of = |args: &[&str]| -> Result<String> {
+        let output = cluster.run("m1", args)?;
+        let stderr = String::from_utf8(output.stderr)?;
+        ensure!(output.status.success(), "{stderr}");
+        Ok(stderr)
+    };
+    let path = |name: &str| cluster.dir().join(name);
+    let [names, full] = ["names.backup", "full.backup"].map(|name| path(name).display().to_string());
+    ensure!(!stderr_of(&["swarm", "backup", "create", &names])?.contains(OMITTED));
+
+    cluster.load_busybox()?;
+    cluster.shoal(&["service", "create", "-q", "--name", "app", "--replicas", "0", "test:1"])?;
+    fs::write(path("key"), cluster.shoal(&["swarm", "backup", "key"])?)?;
+    for args in [&["create"][..], &["create", &names], &["verify", &names]] {
+        let stderr = stderr_of(&[&["swarm", "backup"], args].concat())?;
+        ensure!(stderr.contains(OMITTED) && stderr.contains("--with-images"), "{args:?}: {stderr}");
+    }
+    ensure!(cluster.refused(&["swarm", "backup", "create", "--with-images"])?.contains("<FILE>"));
+    ensure!(!stderr_of(&["swarm", "backup", "create", "--with-images", &full])?.contains(OMITTED));
+    let verified = cluster.shoal(&["swarm", "backup", "verify", &full])?;
+    ensure!(verified.contains("It includes the cluster's images"), "{verified}");
+
+    // This removes the node's image store too.
+    destroy(&cluster, "m1")?;
+    cluster.on(cluster.node("m1").start())?;
+    let whole = fs::read(&full)?;
+    fs::write(path("cut"), &whole[..whole.len() - 1])?;
+    let restore_from = |file: &str| {
+        let args = restore(&cluster, &path("key"), &path(file));
+        stderr_of(&args.iter().map(String::as_str).collect::<Vec<_>>())
+    };
+    let error = restore_from("cut").err().context("a truncated backup was restored")?.to_string();
+    ensure!(error.contains("the backup is truncated"), "{error}");
+    ensure!(!cluster.node("m1").data_dir().join("replicas").exists(), "the failed restore left blobs");
+    let stderr = restore_from("names.backup")?;
+    ensure!(stderr.contains(OMITTED) && stderr.contains("load or push"), "{stderr}");
+    cluster.shoal(&["swarm", "leave", "--force"])?;
+
+    ensure!(!restore_from("full.backup")?.contains(OMITTED));
+    cluster.shoal(&[
+        "service",
+        "update",
+        "-d",
+        "--constraint-add",
+        "node.role==manager",
+        "--replicas",
+        "1",
+        "app",
+    ])?;
+    cluster.wait_until("the service runs", SOON, || Ok(cluster.running("app")?.len() == 1))?;
+    cluster.wait_until("the catalog lists the restored copies", SOON, || {
+        let state = cluster.state("m1")?;
+        let (node, blobs) = (state.managers().next().context("no manager")?.id, &state.catalog().blobs);
+        Ok(!blobs.is_empty() && blobs.values().all(|blob| blob.replicas.contains(&node)))
+    })?;
+    let former =
+        cluster.state("m1")?.nodes().find(|node| node.manager.is_none()).context("no former manager")?.id;
+    cluster.shoal(&["node", "rm", "--force", &former.to_string()])?;
+    cluster.finish()
+}

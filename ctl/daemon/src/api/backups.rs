@@ -9,6 +9,8 @@ use proto::wire::{
     InitResponse, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest, StoredBackup,
     node_backups_server,
 };
+use std::io::{self, Cursor, Read};
+use tokio::sync::mpsc;
 use tonic::{Request, Response, Status, Streaming};
 
 /// Answers people on this node.
@@ -37,15 +39,45 @@ impl node_backups_server::NodeBackups for LocalBackups {
         request: Request<Streaming<RestoreBackupRequest>>,
     ) -> Result<Response<InitResponse>, Status> {
         let mut messages = request.into_inner();
-        let (mut options, mut file) = (None, Vec::new());
-        while let Some(message) = messages.message().await? {
-            options = options.or(message.options);
-            file.extend(message.data);
-        }
-        let options =
-            options.ok_or_else(|| Status::invalid_argument("the first message must contain the options"))?;
+        let Some(RestoreBackupRequest { options: Some(options), data }) = messages.message().await? else {
+            return Err(Status::invalid_argument("the first message must contain the options"));
+        };
+        let file = Box::new(MessageReader::new(data, messages));
         let node = self.node.clone();
         Ok(Response::new(made(to_its_end(async move { node.restore(file, options).await }).await?)))
+    }
+}
+
+/// A blocking reader of the data in a restore request. At most two messages wait in memory.
+struct MessageReader {
+    current: Cursor<Vec<u8>>,
+    queue: mpsc::Receiver<io::Result<Vec<u8>>>,
+}
+
+impl MessageReader {
+    fn new(first: Vec<u8>, mut messages: Streaming<RestoreBackupRequest>) -> Self {
+        let (sender, queue) = mpsc::channel(1);
+        tokio::spawn(async move {
+            while let Some(next) = messages.message().await.transpose() {
+                let data = next
+                    .map(|next| next.data)
+                    .map_err(|status| io::Error::other(status.message().to_owned()));
+                if sender.send(data).await.is_err() {
+                    return;
+                }
+            }
+        });
+        Self { current: Cursor::new(first), queue }
+    }
+}
+
+impl Read for MessageReader {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        while self.current.position() == self.current.get_ref().len() as u64 {
+            let Some(next) = self.queue.blocking_recv() else { return Ok(0) };
+            self.current = Cursor::new(next?);
+        }
+        self.current.read(buffer)
     }
 }
 

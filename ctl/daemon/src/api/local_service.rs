@@ -374,6 +374,7 @@ fn of_node(error: NodeError) -> Status {
         | NodeError::Outlived
         | NodeError::Vault(VaultError::Locked { .. } | VaultError::NotLocked)
         | NodeError::Backup(_)
+        | NodeError::BackupBlobs(_)
         | NodeError::Refound(ForceNewClusterError::NoCluster | ForceNewClusterError::Gap(_))
         | NodeError::Listen { .. }
         | NodeError::Enrol(_)

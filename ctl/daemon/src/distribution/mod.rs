@@ -2,6 +2,7 @@
 //!
 //! The leader assigns every source and authorizes every request, so a node's certificate alone fetches nothing.
 
+pub(crate) mod backups;
 pub(crate) mod catalog;
 mod replicate;
 pub(crate) mod server;

@@ -1,6 +1,7 @@
 //! Why a node could not be brought into or out of a cluster.
 
 use crate::{
+    distribution::backups::RestoreBlobsError,
     identity::{IdentityError, enrol::EnrolError},
     node::agent::AgentError,
 };
@@ -87,6 +88,9 @@ pub enum NodeError {
     /// A backup is of no use.
     #[error(transparent)]
     Backup(#[from] BackupError),
+    /// The images of a backup cannot be restored.
+    #[error(transparent)]
+    BackupBlobs(#[from] RestoreBlobsError),
     /// The cluster can't be founded anew.
     #[error(transparent)]
     Refound(#[from] ForceNewClusterError),

@@ -348,6 +348,7 @@ impl Node {
             credentials: credentials.clone(),
             registries: Arc::new(ImageLookup::new(&self.config)),
             node_services: self.distribution.routes(),
+            blobs: Arc::new(self.distribution.clone()),
         }
     }
 

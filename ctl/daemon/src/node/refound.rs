@@ -27,6 +27,7 @@ use proto::{
     wire::{InitRequest, RestoreOptions},
 };
 use std::{
+    io::Read,
     sync::Arc,
     time::{Duration, SystemTime},
 };
@@ -88,7 +89,11 @@ impl Node {
     }
 
     /// Makes a cluster of a backup, with this node as its only manager.
-    pub async fn restore(&self, file: Vec<u8>, options: RestoreOptions) -> Result<Initialized, NodeError> {
+    pub async fn restore(
+        &self,
+        file: Box<dyn Read + Send>,
+        options: RestoreOptions,
+    ) -> Result<Initialized, NodeError> {
         let _turn = self.turn.lock().await;
         self.check_outside()?;
         let mut problems = Problems::default();
@@ -98,8 +103,8 @@ impl Node {
         let addresses = address::read(given, None, &mut problems);
         let given = Given::new(given, &self.config.advertise_addr);
         let (key, addresses) = finish(key.zip(addresses), problems)?;
-        let opened = tokio::task::spawn_blocking(move || backup::open(&file, &key)).await;
-        let (header, state) = opened.map_err(|error| NodeError::Needed(error.to_string()))??;
+        let opened = tokio::task::spawn_blocking(move || backup::read_state(file, &key)).await;
+        let (header, state, blobs) = opened.map_err(|error| NodeError::Needed(error.to_string()))??;
         let before = state.cluster().cloned().ok_or(NodeError::NothingLeft)?;
 
         let membership = Membership {
@@ -119,6 +124,7 @@ impl Node {
         self.clear_manager_dir()?;
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
+            self.distribution.restore_blobs(blobs).await?;
             let cluster = force_new_cluster::restore(&config, state, node, Clock::start().now()).await?;
             let following =
                 ClusterGeneration { generation: cluster.generation.number, ..ClusterGeneration::default() };

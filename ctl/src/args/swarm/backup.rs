@@ -24,6 +24,9 @@ pub enum BackupCommand {
 /// Options of `swarm backup create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
+    /// Include the content of the images that the cluster stores, not only their names; requires FILE
+    #[arg(long, requires = "file")]
+    pub with_images: bool,
     /// File to write the backup to [default: every manager writes to its own backup directory]
     pub file: Option<String>,
 }

@@ -4,19 +4,21 @@ use super::Session;
 use crate::{
     args::swarm::backup::{BackupCommand, CreateArgs, KeyArgs, LsArgs, RestoreArgs, VerifyArgs},
     error::CliError,
-    output::{backups, listing, times},
+    output::{backups, listing, sizes, times},
 };
-use ::daemon::backup::{BackupKey, KeyError, VerifyError, verify, whole_file};
+use ::daemon::backup::{BackupError, BackupKey, Header, KeyError, VerifyError, verify, whole_file};
 use proto::wire::{
     ExportBackupRequest, GetBackupKeyRequest, ListBackupsRequest, ListBackupsResponse, RestoreBackupRequest,
     RestoreOptions, StartBackupRequest,
 };
 use std::{
-    fs,
+    fs::File,
     io::{self, Read},
     path::{Path, PathBuf},
+    sync::mpsc,
     time::{Duration, Instant},
 };
+use tonic::Code;
 
 /// Where the key may be, besides in a file.
 const KEY_VARIABLE: &str = "SHOAL_BACKUP_KEY";
@@ -25,7 +27,14 @@ const WRITE_TIME_MAX: Duration = Duration::from_secs(60);
 /// How often that is looked at.
 const LOOK: Duration = Duration::from_millis(50);
 /// Bytes of a backup in one message.
-const PIECE_BYTES: usize = 1 << 20;
+const PIECE_BYTES: u64 = 1 << 20;
+/// The warning of `create` and `verify`.
+const OMITS_IMAGES: &str = "shoal: this backup has the names of the cluster's images, but not their content: to include \
+                            it, run 'shoal swarm backup create --with-images FILE'";
+/// The warning of `restore`.
+const RESTORED_WITHOUT_IMAGES: &str = "shoal: this backup has the names of the cluster's images, but not their content. \
+                                       Returning nodes supply their copies: check 'shoal image ls --cluster', and \
+                                       load or push the images that have none";
 
 /// Says why a backup can't be written, read or tried.
 #[derive(Debug, thiserror::Error)]
@@ -66,13 +75,23 @@ pub enum BackupFault {
          'shoal swarm backup ls'"
     )]
     NotWritten,
+    /// The leader is of an older version.
+    #[error(
+        "--with-images is not supported by this cluster, which stores no images: omit it, or upgrade all managers"
+    )]
+    ImagesUnsupported,
+    /// The stream ended early.
+    #[error("the manager sent an incomplete backup, so no file was written: try again")]
+    Incomplete,
 }
 
 /// Carries a command out.
 pub async fn run(session: &Session, command: BackupCommand) -> Result<(), CliError> {
     match command {
-        BackupCommand::Create(CreateArgs { file: Some(file) }) => export(session, Path::new(&file)).await,
-        BackupCommand::Create(CreateArgs { file: None }) => create(session).await,
+        BackupCommand::Create(CreateArgs { file: Some(file), with_images }) => {
+            export(session, Path::new(&file), with_images).await
+        }
+        BackupCommand::Create(CreateArgs { file: None, .. }) => create(session).await,
         BackupCommand::Ls(args) => ls(session, args).await,
         BackupCommand::Verify(args) => try_out(session, args).await,
         BackupCommand::Restore(args) => restore(session, args).await,
@@ -80,18 +99,40 @@ pub async fn run(session: &Session, command: BackupCommand) -> Result<(), CliErr
     }
 }
 
-/// Writes one backup to a file. It is there whole or not at all.
-async fn export(session: &Session, path: &Path) -> Result<(), CliError> {
+/// Streams a backup into a file, which appears only once it is complete.
+async fn export(session: &Session, path: &Path, with_images: bool) -> Result<(), CliError> {
     let mut backups = session.client().await?.backups();
-    let mut pieces =
-        backups.export_backup(ExportBackupRequest {}).await.map_err(CliError::cluster)?.into_inner();
-    let mut backup = Vec::new();
+    let started = match with_images {
+        true => backups.export_backup_with_images(ExportBackupRequest {}).await,
+        false => backups.export_backup(ExportBackupRequest {}).await,
+    };
+    let mut pieces = match started {
+        Err(status) if with_images && status.code() == Code::Unimplemented => {
+            return Err(BackupFault::ImagesUnsupported.into());
+        }
+        started => started.map_err(CliError::cluster)?.into_inner(),
+    };
+    let failed = |source| BackupFault::Write { path: path.to_owned(), source };
+    let (mut file, mut header, mut written) = (whole_file::Writer::create(path).map_err(failed)?, None, 0);
     while let Some(piece) = pieces.message().await.map_err(CliError::cluster)? {
-        backup.extend(piece.data);
+        if written == 0 {
+            header = Some(Header::read(&piece.data));
+        }
+        file.append(&piece.data).map_err(failed)?;
+        written += piece.data.len() as u64;
     }
-    whole_file::write(path, &backup)
-        .map_err(|source| BackupFault::Write { path: path.to_owned(), source })?;
-    Ok(session.printer.line(&path.display().to_string())?)
+    let omits_images = match header {
+        Some(Ok((header, header_bytes))) if header.file_bytes(header_bytes) == written => header.omits_images,
+        // This CLI cannot check the file of a newer manager.
+        Some(Err(BackupError::NewerFormat(_))) => false,
+        _ => return Err(BackupFault::Incomplete.into()),
+    };
+    file.commit().map_err(failed)?;
+    session.printer.line(&path.display().to_string())?;
+    if omits_images {
+        session.printer.note(OMITS_IMAGES);
+    }
+    Ok(())
 }
 
 /// Has every manager write a backup, and waits for this node's.
@@ -104,7 +145,11 @@ async fn create(session: &Session) -> Result<(), CliError> {
     loop {
         let listed = listed(session).await?.backups;
         if let Some(written) = listed.iter().find(|backup| backup.created_at >= begun.created_at) {
-            return Ok(session.printer.line(&written.path)?);
+            session.printer.line(&written.path)?;
+            if begun.omits_images {
+                session.printer.note(OMITS_IMAGES);
+            }
+            return Ok(());
         }
         if Instant::now() > until {
             return Err(BackupFault::NotWritten.into());
@@ -126,37 +171,61 @@ async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
 }
 
 async fn try_out(session: &Session, args: VerifyArgs) -> Result<(), CliError> {
-    let backup = read(&args.file)?;
+    let file =
+        File::open(&args.file).map_err(|source| BackupFault::Read { path: args.file.into(), source })?;
     let key = match given_key(&args.key)? {
         Some(key) => key,
         None => key_of_cluster(session).await?,
     };
     let key: BackupKey = key.parse().map_err(BackupFault::Key)?;
-    let found = verify(backup, key).await.map_err(|error| BackupFault::Verify(Box::new(error)))?;
+    let found = verify(Box::new(file), key).await.map_err(|error| BackupFault::Verify(Box::new(error)))?;
     let made = times::go_text(found.header.created_at.0);
-    Ok(session.printer.line(&format!(
+    session.printer.line(&format!(
         "This backup can be restored: cluster {} at {made} (services: {}, tasks: {}, nodes: {}).",
         found.header.cluster, found.services, found.tasks, found.nodes
-    ))?)
+    ))?;
+    if let Some(bytes) = found.header.image_bytes() {
+        session.printer.line(&format!("It includes the cluster's images ({}).", sizes::decimal(bytes)))?;
+    }
+    if found.header.omits_images {
+        session.printer.note(OMITS_IMAGES);
+    }
+    Ok(())
 }
 
 async fn restore(session: &Session, args: RestoreArgs) -> Result<(), CliError> {
-    let backup = read(&args.file)?;
+    let failed = |source| BackupFault::Read { path: PathBuf::from(&args.file), source };
+    let file = File::open(&args.file).map_err(failed)?;
+    let data = read_piece(&file).map_err(failed)?;
+    // The daemon reports an invalid header.
+    let omits_images = Header::read(&data).is_ok_and(|(header, _)| header.omits_images);
     let options = RestoreOptions {
         key: given_key(&args.key)?.ok_or(BackupFault::NoKey)?,
         advertise_addr: args.advertise_addr.unwrap_or_default(),
         listen_addr: args.listen_addr.unwrap_or_default(),
         data_path_addr: args.data_path_addr.unwrap_or_default(),
     };
-    let first = RestoreBackupRequest { options: Some(options), data: Vec::new() };
-    let pieces =
-        backup.chunks(PIECE_BYTES).map(|data| RestoreBackupRequest { options: None, data: data.to_vec() });
-    let messages: Vec<_> = [first].into_iter().chain(pieces).collect();
+    let first = RestoreBackupRequest { options: Some(options), data };
+    let (report, read_errors) = mpsc::channel();
+    let rest = std::iter::from_fn(move || {
+        let data = read_piece(&file).map_err(|error| report.send(error)).ok()?;
+        (!data.is_empty()).then_some(RestoreBackupRequest { options: None, data })
+    });
+    let messages = [first].into_iter().chain(rest);
     let client = session.client().await?;
     let made = client.node_backups().restore_backup(tokio_stream::iter(messages)).await;
-    let made = made.map_err(CliError::node)?.into_inner();
+    // The daemon sees a read error only as a truncated file.
+    let made = made.map_err(|status| match read_errors.try_recv() {
+        Ok(source) => failed(source).into(),
+        Err(_) => CliError::node(status),
+    });
+    let made = made?.into_inner();
     let lock = super::unlock_key::told(&client).await?;
-    Ok(session.printer.data(super::founded_anew(&made) + super::RESTORED + &lock)?)
+    session.printer.data(super::founded_anew(&made) + super::RESTORED + &lock)?;
+    if omits_images {
+        session.printer.note(RESTORED_WITHOUT_IMAGES);
+    }
+    Ok(())
 }
 
 async fn key_of_cluster(session: &Session) -> Result<String, CliError> {
@@ -182,6 +251,9 @@ fn given_key(args: &KeyArgs) -> Result<Option<String>, BackupFault> {
     }
 }
 
-fn read(path: &str) -> Result<Vec<u8>, BackupFault> {
-    fs::read(path).map_err(|source| BackupFault::Read { path: path.into(), source })
+/// Reads up to one message of a backup. The result is empty at the end of the file.
+fn read_piece(file: &File) -> io::Result<Vec<u8>> {
+    let mut data = Vec::new();
+    file.take(PIECE_BYTES).read_to_end(&mut data)?;
+    Ok(data)
 }

@@ -4,6 +4,7 @@
 //! shoal backup\n
 //! {"format":1,"cluster":"…",…}\n      readable without the key
 //! pieces of 64 KiB, each sealed       the state as a snapshot has it
+//! chunks of the catalog's blobs       in format 2 only; see `blobs`
 //! ```
 //!
 //! The pieces are sealed with XChaCha20-Poly1305 in the STREAM construction (Hoang, Reyhanitabar, Rogaway, Vizár 2015): none
@@ -22,15 +23,19 @@ use manager_core::state::{State, StateSnapshot, StateSnapshotError};
 use proto::model::{ClusterId, Timestamp, cluster::FEATURE_LEVEL};
 use serde::{Deserialize, Serialize};
 
-/// The newest format that this program reads, and the one it writes.
-const FORMAT: u32 = 1;
+/// The newest format, which is that of a backup with images.
+pub(super) const FORMAT: u32 = 2;
+/// The format of a backup without blobs.
+const FORMAT_WITHOUT_BLOBS: u32 = 1;
+/// An upper bound of the magic line and the header together.
+pub(super) const HEADER_BYTES_MAX: u64 = 4096;
 const MAGIC: &[u8] = b"shoal backup\n";
 /// Bytes of the state in one piece.
-const PIECE: usize = 64 << 10;
+pub(super) const PIECE: usize = 64 << 10;
 /// What sealing adds to a piece.
-const TAG: usize = 16;
+pub(super) const TAG: usize = 16;
 /// What the construction leaves of the cipher's 24 bytes.
-const NONCE: usize = 19;
+pub(super) const NONCE: usize = 19;
 
 /// What can be known of a backup without its key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -50,6 +55,19 @@ pub struct Header {
     /// Bytes of the state.
     bytes: u64,
     nonce: [u8; NONCE],
+    /// Whether the state lists images whose blobs are not in the file.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub omits_images: bool,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) blobs: Option<BlobSection>,
+}
+
+/// Describes the blobs that follow the state.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct BlobSection {
+    /// The encrypted size.
+    pub bytes: u64,
+    pub nonce: [u8; NONCE],
 }
 
 /// Says why a backup can't be made or used.
@@ -104,19 +122,32 @@ pub enum BackupError {
     /// The state is not whole.
     #[error(transparent)]
     Image(#[from] StateSnapshotError),
+    /// The file or the stream failed.
+    #[error("cannot read the backup")]
+    Read(#[source] std::io::Error),
     /// No random bytes.
     #[error("cannot get random bytes from the system")]
     Random(#[from] getrandom::Error),
 }
 
-/// Writes a state down, encrypted.
+/// Returns an encrypted backup of a state, without the blobs of its images.
 pub fn seal(state: &State, key: &BackupKey, created_at: Timestamp) -> Result<Vec<u8>, BackupError> {
+    seal_with(state, key, created_at, None)
+}
+
+/// Returns the header and the encrypted state. The caller appends the section that `blobs` describes.
+pub(super) fn seal_with(
+    state: &State,
+    key: &BackupKey,
+    created_at: Timestamp,
+    blobs: Option<BlobSection>,
+) -> Result<Vec<u8>, BackupError> {
     let cluster = state.cluster().ok_or(BackupError::NoCluster)?;
     let image = rmp_serde::to_vec_named(&state.as_image())?;
     let mut nonce = [0; NONCE];
     getrandom::fill(&mut nonce)?;
     let header = Header {
-        format: FORMAT,
+        format: if blobs.is_some() { FORMAT } else { FORMAT_WITHOUT_BLOBS },
         cluster: cluster.id,
         generation: cluster.generation.number,
         feature_level: cluster.feature_level,
@@ -124,6 +155,8 @@ pub fn seal(state: &State, key: &BackupKey, created_at: Timestamp) -> Result<Vec
         key: key.name(),
         bytes: image.len() as u64,
         nonce,
+        omits_images: blobs.is_none() && !state.catalog().blobs.is_empty(),
+        blobs,
     };
     let mut file = MAGIC.to_vec();
     file.extend(serde_json::to_vec(&header).expect("a header has only numbers and texts"));
@@ -158,14 +191,26 @@ impl Header {
         Ok((header, MAGIC.len() + end + 1))
     }
 
-    /// Bytes of the sealed state.
-    fn sealed_bytes(&self) -> u64 {
+    /// Returns the bytes that images take in the file, or `None` if it has none.
+    pub fn image_bytes(&self) -> Option<u64> {
+        self.blobs.as_ref().map(|section| section.bytes)
+    }
+
+    /// Returns the size of the complete file, given the header's size from [`Header::read`].
+    pub fn file_bytes(&self, header_bytes: usize) -> u64 {
+        self.sealed_bytes()
+            .saturating_add(header_bytes as u64)
+            .saturating_add(self.image_bytes().unwrap_or(0))
+    }
+
+    /// Returns the size of the encrypted state.
+    pub(super) fn sealed_bytes(&self) -> u64 {
         let pieces = self.bytes.div_ceil(PIECE as u64).max(1);
         self.bytes.saturating_add(pieces.saturating_mul(TAG as u64))
     }
 }
 
-/// Reads a state from a backup, if all of it is there and nothing was changed.
+/// Authenticates and decodes the header and the state of a backup. `file` must end after the state.
 pub fn open(file: &[u8], key: &BackupKey) -> Result<(Header, State), BackupError> {
     let (header, begin) = Header::read(file)?;
     if header.feature_level > FEATURE_LEVEL {
@@ -270,8 +315,8 @@ mod tests {
         harness.edit_cluster(|cluster| cluster.feature_level = FEATURE_LEVEL + 1);
         let file = seal(&harness.state, &key("a"), Timestamp(7)).unwrap();
         assert!(matches!(open(&file, &key("a")), Err(BackupError::NewerLevel(_))));
-        let newer = [MAGIC, b"{\"format\":2,\"all\":\"new\"}\n"].concat();
-        assert!(matches!(open(&newer, &key("a")), Err(BackupError::NewerFormat(2))));
+        let newer = [MAGIC, b"{\"format\":3,\"all\":\"new\"}\n"].concat();
+        assert!(matches!(open(&newer, &key("a")), Err(BackupError::NewerFormat(3))));
     }
 
     /// A backup of little, whose header makes up a good part of it.

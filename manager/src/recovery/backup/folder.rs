@@ -1,6 +1,6 @@
 //! A manager's folder of backups.
 
-use super::{Header, whole_file};
+use super::{Header, file::HEADER_BYTES_MAX, whole_file};
 use proto::model::{ClusterId, Timestamp};
 use std::{
     fs::{self, DirBuilder, File},
@@ -10,8 +10,6 @@ use std::{
 };
 
 const ENDING: &str = "backup";
-/// More than a header has.
-const HEADER_BYTES_MAX: u64 = 4096;
 
 /// A folder of backups; it need not be there.
 #[derive(Debug, Clone)]

@@ -1,9 +1,13 @@
 //! Golden backups, one for each file format. Every later version must restore them.
 //!
 //! `backup-N.bin` is the backup and `backup-N.state.bin` the unencrypted snapshot in it. `SHOAL_WRITE=1` writes both for the
-//! current format if they are missing. Existing files never change.
+//! newest format if they are missing. Existing files never change.
 
-use crate::recovery::backup::{BackupKey, Header, open, seal};
+use crate::recovery::backup::{
+    BackupKey,
+    file::FORMAT,
+    testing::{Blobs, add_blobs, read_all, seal_with_images},
+};
 use manager_core::{
     state::State,
     testing::{TestHarness, node, service},
@@ -25,14 +29,15 @@ fn secret() -> String {
     "0123456789abcdef".repeat(4096)
 }
 
-fn sample() -> State {
+fn sample() -> (State, Blobs) {
     let mut harness = TestHarness::new();
     harness.edit_cluster(|cluster| cluster.generation.number = 3);
-    harness.add(node(1));
+    let node = harness.add(node(1));
     harness.add_secret("password", &secret());
     harness.create(service("web"));
     harness.settle();
-    harness.state
+    let blobs = add_blobs(&mut harness, node, &[0, 3, 65_538]);
+    (harness.state, blobs)
 }
 
 fn golden_path(format: u32, extension: &str) -> PathBuf {
@@ -42,19 +47,19 @@ fn golden_path(format: u32, extension: &str) -> PathBuf {
 
 #[test]
 fn backups_of_every_format_are_restored_whole() {
-    let sample = sample();
-    let backup = seal(&sample, &key(), CREATED_AT).unwrap();
-    let current = Header::read(&backup).unwrap().0.format;
-    if std::env::var_os("SHOAL_WRITE").is_some() && !golden_path(current, "bin").exists() {
-        fs::write(golden_path(current, "bin"), backup).unwrap();
-        fs::write(golden_path(current, "state.bin"), rmp_serde::to_vec_named(&sample.to_image()).unwrap())
+    let (sample, sample_blobs) = sample();
+    let backup = seal_with_images(&sample, &sample_blobs, &key(), CREATED_AT);
+    if std::env::var_os("SHOAL_WRITE").is_some() && !golden_path(FORMAT, "bin").exists() {
+        fs::write(golden_path(FORMAT, "bin"), backup).unwrap();
+        fs::write(golden_path(FORMAT, "state.bin"), rmp_serde::to_vec_named(&sample.to_image()).unwrap())
             .unwrap();
     }
-    for format in 1..=current {
+    for format in 1..=FORMAT {
         let read = |extension| {
             fs::read(golden_path(format, extension)).expect("each format has golden files; see SHOAL_WRITE")
         };
-        let (header, state) = open(&read("bin"), &key()).unwrap();
+        let (header, state, blobs) = read_all(&read("bin"), &key()).unwrap();
+        assert!(if format == 1 { blobs.is_empty() } else { blobs == sample_blobs }, "format {format}");
         let expected = State::from_image(rmp_serde::from_slice(&read("state.bin")).unwrap()).unwrap();
         assert_eq!(state, expected, "format {format}");
         assert_eq!((header.format, header.cluster, header.generation), (format, ClusterId::from_bits(1), 3));

@@ -7,15 +7,21 @@
 //!
 //! A file can be made into a cluster again (see [`crate::recovery::force_new_cluster`]), and [`verify`] tries just that beforehand.
 
+mod blobs;
+mod export;
 mod file;
 mod folder;
 #[cfg(test)]
 mod golden_tests;
 mod keeping;
 mod service;
+#[cfg(test)]
+mod testing;
 mod verify;
 
 pub use crate::recovery::secret_key::KeyError;
+pub use blobs::{BlobReader, BlobSink, BlobWriter, read_state};
+pub use export::BlobFiles;
 pub use file::{BackupError, Header, open, seal};
 pub use folder::{Folder, Stored};
 pub use keeping::{begin_always, write_always, write_last};

@@ -1,6 +1,10 @@
 //! What managers answer about backups.
 
-use super::{BackupError, BackupKey, seal};
+use super::{
+    BackupError, BackupKey, BlobFiles,
+    export::{self, MESSAGE_BYTES},
+    seal,
+};
 use crate::{
     clock::Clock,
     consensus::store::{ProposeError, Store},
@@ -22,24 +26,26 @@ use std::{pin::Pin, sync::Arc};
 use tonic::{Request, Response, Status};
 use tracing::info;
 
-/// Bytes in one message.
-const PIECE_BYTES: usize = 1 << 20;
-
 /// Answers people, and managers that ask for the cluster's generation.
 pub struct BackupsService {
     store: Store,
     clock: Clock,
+    blobs: Arc<dyn BlobFiles>,
 }
 
 impl BackupsService {
     /// The service for a listener.
-    pub fn server(store: Store, clock: Clock) -> backups_server::BackupsServer<Self> {
-        backups_server::BackupsServer::new(Self { store, clock })
+    pub fn server(
+        store: Store,
+        clock: Clock,
+        blobs: Arc<dyn BlobFiles>,
+    ) -> backups_server::BackupsServer<Self> {
+        backups_server::BackupsServer::new(Self { store, clock, blobs })
     }
 
     /// The same in the name of who asks.
     fn by<T>(&self, request: &Request<T>) -> Result<Self, Status> {
-        Ok(Self { store: self.store.by(author_of(request)?), clock: self.clock })
+        Ok(Self { store: self.store.by(author_of(request)?), clock: self.clock, blobs: self.blobs.clone() })
     }
 
     /// Changes the cluster, again if somebody else did at the same moment, unless all is well already.
@@ -86,6 +92,20 @@ fn cluster_of(state: &State) -> Result<Arc<Cluster>, Status> {
 impl backups_server::Backups for BackupsService {
     type ExportBackupStream =
         Pin<Box<dyn futures::Stream<Item = Result<BackupPiece, Status>> + Send + 'static>>;
+    type ExportBackupWithImagesStream = Self::ExportBackupStream;
+
+    async fn export_backup_with_images(
+        &self,
+        request: Request<ExportBackupRequest>,
+    ) -> Result<Response<Self::ExportBackupWithImagesStream>, Status> {
+        let key = BackupKey::of_secret(&self.by(&request)?.with_key().await?.backups.key);
+        Ok(Response::new(export::with_images(
+            self.store.snapshot(),
+            key,
+            self.clock.now(),
+            self.blobs.clone(),
+        )))
+    }
 
     async fn export_backup(
         &self,
@@ -98,7 +118,7 @@ impl backups_server::Backups for BackupsService {
         let file = file.map_err(|error: BackupError| Status::internal(error.to_string()))?;
         info!(bytes = file.len(), "backup sent");
         let pieces: Vec<_> =
-            file.chunks(PIECE_BYTES).map(|data| Ok(BackupPiece { data: data.to_vec() })).collect();
+            file.chunks(MESSAGE_BYTES).map(|data| Ok(BackupPiece { data: data.to_vec() })).collect();
         Ok(Response::new(Box::pin(stream::iter(pieces))))
     }
 
@@ -112,7 +132,8 @@ impl backups_server::Backups for BackupsService {
             .change(|state| Wish::Change(backups::begin(state, now, BackupKey::new_secret)))
             .await?;
         let created_at = begun.backups.last_at.map_or(now.0, |at| at.0);
-        Ok(Response::new(StartBackupResponse { created_at }))
+        let omits_images = !self.store.snapshot().catalog().blobs.is_empty();
+        Ok(Response::new(StartBackupResponse { created_at, omits_images }))
     }
 
     async fn get_backup_key(

@@ -1,6 +1,6 @@
 //! Trying a backup: it is restored into a folder that is thrown away, and a manager's group started on it.
 
-use super::{BackupError, BackupKey, Header, open};
+use super::{BackupError, BackupKey, Header, read_state};
 use crate::{
     clock::new_id,
     consensus::raft::{AddressBook, Entry, Feed, Member, Network, Raft, StateMachine, raft_id_of, settings},
@@ -15,7 +15,7 @@ use pki::{Authority, Credentials, Issue, Material};
 use proto::model::{Cluster, NodeId, Role};
 use std::{
     fs::DirBuilder,
-    io,
+    io::{self, Read},
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
     sync::Arc,
@@ -93,14 +93,22 @@ impl Drop for Scratch {
     }
 }
 
-/// Restores a backup into a folder that is thrown away, starts the consensus group of a single manager on it, has that write
-/// something, and compares its state with the backup.
-pub fn verify(file: Vec<u8>, key: BackupKey) -> BoxFuture<'static, Result<Verified, VerifyError>> {
+/// Authenticates a whole backup, restores its state into a temporary directory, commits an entry with a single manager on it,
+/// and compares that manager's state with the backup.
+pub fn verify(
+    file: Box<dyn Read + Send>,
+    key: BackupKey,
+) -> BoxFuture<'static, Result<Verified, VerifyError>> {
     Box::pin(restored(file, key))
 }
 
-async fn restored(file: Vec<u8>, key: BackupKey) -> Result<Verified, VerifyError> {
-    let opened = tokio::task::spawn_blocking(move || open(&file, &key)).await;
+async fn restored(file: Box<dyn Read + Send>, key: BackupKey) -> Result<Verified, VerifyError> {
+    let read = move || -> Result<_, BackupError> {
+        let (header, state, blobs) = read_state(file, &key)?;
+        blobs.copy_to(&mut io::sink())?;
+        Ok((header, state))
+    };
+    let opened = tokio::task::spawn_blocking(read).await;
     let (header, state) = opened.map_err(|error| VerifyError::Group(error.to_string()))??;
     let scratch = Scratch::make()?;
     try_in(&scratch.0, &state).await?;
