@@ -60,7 +60,7 @@ pub trait Cluster: Send + Sync {
     /// Logs a warning, in the background, if the catalog has another image under a local tag.
     fn compare(&self, tag: &Reference, local: ImageId);
 
-    /// Waits until this node is not otherwise downloading a blob. Also returns the file in its replica store, if any.
+    /// Waits until this node is not otherwise downloading a blob. Also returns the verified file in its replica store, if any.
     fn lock_blob(&self, digest: Digest) -> BoxFuture<'_, (OwnedMutexGuard<()>, Option<PathBuf>)>;
 
     /// Prepares the download of a blob.

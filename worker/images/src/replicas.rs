@@ -108,6 +108,16 @@ impl ReplicaStore {
         File::open(self.path(digest)).and_then(|file| file.set_modified(SystemTime::now())).is_ok()
     }
 
+    /// Returns whether a blob matches its digest. If not, it is deleted, so that the leader's next audit replaces it.
+    pub fn verify(&self, digest: &ContentDigest) -> Result<bool, FsError> {
+        let path = self.path(digest);
+        let is_intact = hash_file(&path, digest.algorithm())? == *digest;
+        if !is_intact {
+            remove_if_there(&path)?;
+        }
+        Ok(is_intact)
+    }
+
     /// Adds a verified blob of the image store.
     pub fn import(&self, digest: &ContentDigest, from: &Path) -> Result<(), FsError> {
         if self.renew(digest) {
@@ -201,22 +211,22 @@ impl Upload {
     pub fn commit(self, expected: &ContentDigest) -> Result<(), ReplicaError> {
         let mut actual = self.hasher.digest();
         if actual.algorithm() != expected.algorithm() {
-            actual = self.hash_again(expected.algorithm()).map_err(FsError::at("read", &self.path))?;
+            actual = hash_file(&self.path, expected.algorithm())?;
         }
         if actual != *expected {
             return Err(ReplicaError::Digest { expected: expected.clone(), actual });
         }
         Ok(self.store.publish(&self.file, &self.path, expected)?)
     }
+}
 
-    fn hash_again(&self, algorithm: Algorithm) -> std::io::Result<ContentDigest> {
-        let (mut file, mut hasher, mut buffer) =
-            (File::open(&self.path)?, Hasher::new(algorithm), vec![0; 1 << 16]);
-        loop {
-            match file.read(&mut buffer)? {
-                0 => return Ok(hasher.digest()),
-                count => hasher.update(&buffer[..count]),
-            }
+fn hash_file(path: &Path, algorithm: Algorithm) -> Result<ContentDigest, FsError> {
+    let mut file = File::open(path).map_err(FsError::at("open", path))?;
+    let (mut hasher, mut buffer) = (Hasher::new(algorithm), vec![0; 1 << 16]);
+    loop {
+        match file.read(&mut buffer).map_err(FsError::at("read", path))? {
+            0 => return Ok(hasher.digest()),
+            count => hasher.update(&buffer[..count]),
         }
     }
 }
@@ -251,6 +261,17 @@ mod tests {
         }
         std::mem::forget(store.upload(Algorithm::Sha256).unwrap());
         assert!(ReplicaStore::open(root.path()).unwrap().files_in("uploads").unwrap().is_empty());
+    }
+
+    #[test]
+    fn verification_deletes_a_corrupt_blob() {
+        let root = tempfile::tempdir().unwrap();
+        let store = ReplicaStore::open(root.path()).unwrap();
+        let digest = ContentDigest::of(Algorithm::Sha256, b"right");
+        put(&store, b"right", &digest).unwrap();
+        assert!(store.verify(&digest).unwrap());
+        fs::write(store.path(&digest), b"wrong").unwrap();
+        assert!(!store.verify(&digest).unwrap() && !store.path(&digest).exists());
     }
 
     #[test]

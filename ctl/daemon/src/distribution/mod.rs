@@ -130,6 +130,17 @@ impl Distribution {
         lock.lock_owned().await
     }
 
+    /// Returns the file of a blob in the replica store, if it is there and matches its digest.
+    async fn intact_replica(&self, digest: ContentDigest) -> Option<PathBuf> {
+        let replicas = self.replicas().await.ok()?;
+        let path = Some(replicas.path(&digest)).filter(|path| path.is_file())?;
+        let is_intact = blocking(move || replicas.verify(&digest)).await.ok()?;
+        if !is_intact {
+            warn!(path = %path.display(), "deleted a corrupt replica; fetching the blob from another node");
+        }
+        is_intact.then_some(path)
+    }
+
     async fn find_image(&self, reference: &Reference) -> Result<FindImageResponse, Status> {
         let (mut leader, request) = (self.leader()?, FindImageRequest { reference: reference.to_string() });
         match ask(leader.find_image(request)).await {
@@ -188,8 +199,7 @@ impl Cluster for Distribution {
         async move {
             let digest = ContentDigest::from(digest);
             let lock = self.lock(digest.clone()).await;
-            let replica = self.replicas().await.ok().map(|replicas| replicas.path(&digest));
-            (lock, replica.filter(|path| path.is_file()))
+            (lock, self.intact_replica(digest).await)
         }
         .boxed()
     }
