@@ -1,6 +1,6 @@
 //! The `Blobs` service. A manager serves it on its own listener, and a worker opens the cluster port for it.
 
-use super::{Distribution, ask, blocking, failed, sources::STALL_TIMEOUT};
+use super::{Distribution, LEADER_TIMEOUT, ask, blocking, failed, sources::STALL_TIMEOUT};
 use bytes::Bytes;
 use futures::{StreamExt, stream, stream::BoxStream};
 use pki::{Credentials, Identity, PeerInfo};
@@ -21,7 +21,7 @@ use tokio::{
     net::TcpListener,
     time::{Instant, sleep},
 };
-use tonic::{Request, Response, Status, service::Routes, transport::Server};
+use tonic::{Code, Request, Response, Status, service::Routes, transport::Server};
 use tracing::{debug, warn};
 use worker_images::Reference;
 
@@ -33,6 +33,8 @@ const FOLLOW_INTERVAL: Duration = Duration::from_millis(10);
 const KEEPALIVE: Duration = Duration::from_secs(30);
 /// The maximum number of concurrent requests on one connection to a worker.
 const STREAMS_MAX: u32 = 32;
+/// The delay between attempts to authorize an export.
+const EXPORT_RETRY_DELAY: Duration = Duration::from_millis(100);
 /// The delay before a worker retries binding its port.
 const BIND_RETRY_DELAY: Duration = Duration::from_secs(10);
 
@@ -72,6 +74,26 @@ impl Distribution {
         ask(leader.authorize_peer(wire::AuthorizePeerRequest { node_id: peer.to_string(), digest }))
             .await
             .map(drop)
+    }
+
+    /// Checks that the caller is the leader, and waits for this node's session after a restart or an election. Fails with
+    /// `FAILED_PRECONDITION`, the only error for which the leader rejects the service instead of leaving its image unpublished.
+    async fn authorize_export(&self, peer: NodeId, tag: &Reference) -> Result<(), Status> {
+        let deadline = Instant::now() + LEADER_TIMEOUT;
+        loop {
+            match self.authorize(peer, None).await {
+                Ok(()) => return Ok(()),
+                Err(status) if status.code() == Code::PermissionDenied => return Err(status),
+                Err(_) if Instant::now() < deadline => sleep(EXPORT_RETRY_DELAY).await,
+                Err(status) => {
+                    return Err(Status::failed_precondition(format!(
+                        "cannot publish image {}: {}; try again",
+                        tag.familiar(),
+                        status.message()
+                    )));
+                }
+            }
+        }
     }
 
     async fn open_blob(&self, digest: &ContentDigest) -> Result<File, Status> {
@@ -153,7 +175,7 @@ impl blobs_server::Blobs for Distribution {
         if local.is_none_or(|digest| digest.to_string() == request.known_digest) {
             return Ok(Response::new(Default::default()));
         }
-        self.authorize(peer, None).await?;
+        self.authorize_export(peer, &tag).await?;
         let exported = images.export(&tag, &self.replicas().await?).await.map_err(|error| {
             Status::failed_precondition(format!(
                 "cannot publish image {}: {}",
