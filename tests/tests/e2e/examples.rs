@@ -34,7 +34,7 @@ fn run(cluster: &TestCluster, directory: &Path, script: &str) -> Result<()> {
 }
 
 fn start(managers: u8, workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start(managers, workers)?;
+    let cluster = TestCluster::start_with_separate_images(managers, workers, &[])?;
     for version in ["1", "2"] {
         cluster.load_example(version)?;
     }

@@ -39,6 +39,7 @@ mod forwarding;
 mod health;
 mod histories;
 mod idle;
+mod image_distribution;
 mod image_tags;
 mod images;
 mod isolation;

@@ -1,6 +1,6 @@
 //! Who gets in, and what they may do: over the network, at real managers.
 
-mod callers;
+pub(crate) mod callers;
 mod hostile_worker;
 mod limits;
 mod people;
@@ -11,7 +11,7 @@ use anyhow::Result;
 use tests::cluster::TestCluster;
 
 /// What lets someone in as this.
-fn join_token(cluster: &TestCluster, role: &str) -> Result<String> {
+pub(crate) fn join_token(cluster: &TestCluster, role: &str) -> Result<String> {
     Ok(cluster.shoal(&["swarm", "join-token", "-q", role])?.trim().to_owned())
 }
 
@@ -24,7 +24,7 @@ fn user_token(cluster: &TestCluster, name: &str, role: &str, stacks: &[&str]) ->
 }
 
 /// Does what takes calls on the network, from the place of a node there.
-fn from_node<T: Send + 'static>(
+pub(crate) fn from_node<T: Send + 'static>(
     cluster: &TestCluster,
     node: &str,
     work: impl AsyncFnOnce() -> Result<T> + Send + 'static,

@@ -158,6 +158,17 @@ impl Registry {
         Ok(described)
     }
 
+    /// Returns the digest of each successful request for a blob of a repository, from the access log.
+    pub fn blob_downloads(&self, repository: &str) -> Result<Vec<String>> {
+        let request = format!("\"GET /v2/{repository}/blobs/");
+        let log = fs::read_to_string(self.root.join("log"))?;
+        let digests = log.lines().filter_map(|line| {
+            let (digest, rest) = line.split_once(&request)?.1.split_once(" HTTP/1.1\" ")?;
+            rest.starts_with("20").then(|| digest.to_owned())
+        });
+        Ok(digests.collect())
+    }
+
     /// Damages the largest blob that the registry keeps, without its noticing.
     pub fn damage_largest_blob(&self) -> Result<()> {
         let mut files = Vec::new();
