@@ -39,7 +39,7 @@ pub struct CheckArgs {
     /// Data directory that the daemon will use
     #[arg(long, value_name = "DIR", default_value = "/var/lib/shoal")]
     pub data_dir: PathBuf,
-    /// Address that a manager will listen on (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
+    /// Address that the node will listen on (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
     /// Output format for each check: 'json' or a Go template

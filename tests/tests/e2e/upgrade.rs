@@ -39,6 +39,13 @@ fn level(cluster: &TestCluster) -> Result<u32> {
     })
 }
 
+/// Returns the names of the published images, from the audit log.
+fn published(cluster: &TestCluster) -> Result<BTreeSet<String>> {
+    let audit = cluster.shoal(&["swarm", "audit", "--format", "{{.Objects}}"])?;
+    let images = audit.lines().filter_map(|line| line.strip_prefix("image ")?.split_once('@'));
+    Ok(images.map(|(name, _)| name.to_owned()).collect())
+}
+
 /// Stops a node's daemon gracefully and starts `binary` in its place. Containers keep running.
 fn restart(cluster: &TestCluster, name: &str, binary: &Path) -> Result<()> {
     let node = cluster.node(name).with_program(binary);
@@ -193,6 +200,7 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
         ensure!(level(cluster)? == RELEASED_LEVEL, "the feature level rose before m3 was upgraded");
         let error = cluster.refused(&["swarm", "update", "--node-access"])?;
         ensure!(error.contains("upgrade all managers first"), "{error}");
+        ensure!(published(cluster)?.is_empty(), "an image was published before m3 was upgraded");
         restart(cluster, name, binary)?;
         all_ready(cluster)?;
         work(cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
@@ -200,6 +208,8 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     cluster
         .wait_until("the feature level is the current one", SOON, || Ok(level(cluster)? == FEATURE_LEVEL))?;
     work(cluster, "m2", steps.len())?;
+    let images = published(cluster)?;
+    ensure!(images.contains("docker.io/library/example:1"), "only {images:?} were published after the upgrade");
 
     let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {

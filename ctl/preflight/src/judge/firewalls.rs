@@ -15,7 +15,7 @@ const NAME: &str = "other firewalls";
 /// What the other nodes need to reach.
 #[derive(Debug, Clone, Copy)]
 pub struct Cluster<'a> {
-    /// The managers' TCP port.
+    /// The cluster's TCP port. Managers require it; on workers it lets other nodes fetch images.
     pub port: u16,
     /// The networks that nodes connect from; empty if unknown.
     pub sources: &'a [IpNet],
@@ -68,15 +68,15 @@ fn closed(chain: &ClosedChain, cluster: Cluster<'_>) -> Option<Check> {
     (!openings.is_empty()).then(|| Check::warning(NAME, found, allow_input(chain, &openings)))
 }
 
-/// The managers' port authenticates its clients. VXLAN does not, so it is never opened to every source.
+/// The cluster port authenticates its clients. VXLAN does not, so it is never opened to every source.
 fn openings(family: &str, cluster: Cluster<'_>) -> Vec<Opening> {
-    let managers = |source| Opening { source, protocol: "tcp", port: cluster.port };
+    let cluster_port = |source| Opening { source, protocol: "tcp", port: cluster.port };
     if cluster.sources.is_empty() {
-        return vec![managers(None)];
+        return vec![cluster_port(None)];
     }
     let other_family = |source: &IpNet| family == if source.addr().is_ipv4() { "ip6" } else { "ip" };
     let sources = cluster.sources.iter().copied().filter(|source| !other_family(source)).map(Some);
-    sources.flat_map(|source| [managers(source), Opening { source, protocol: "udp", port: VXLAN }]).collect()
+    sources.flat_map(|source| [cluster_port(source), Opening { source, protocol: "udp", port: VXLAN }]).collect()
 }
 
 #[cfg(test)]

@@ -16,7 +16,7 @@ struct Wanted {
     remedy: &'static str,
 }
 
-/// Whether a manager could listen where it is told to.
+/// Checks that the daemon can listen on its cluster address.
 pub fn listen_addr(addr: SocketAddr, tried: &Result<(), String>) -> Check {
     match tried {
         Ok(()) => Check::ok("listen address", addr.to_string()),
@@ -38,7 +38,7 @@ fn wanted(listen_addr: SocketAddr) -> [Wanted; 2] {
         Wanted {
             protocol: Protocol::Tcp,
             addr: listen_addr,
-            remedy: "stop that process, or give managers another port with --listen-addr of 'swarm init' and 'swarm join'",
+            remedy: "stop that process, or choose another port with --listen-addr of 'swarm init' and 'swarm join'",
         },
         Wanted {
             protocol: Protocol::Udp,

@@ -8,7 +8,7 @@ use pki::{
 };
 use proto::{
     model::{ClusterId, NodeId, Role, RootCa},
-    wire::{RemoveUserRequest, access_client::AccessClient},
+    wire::{BlobDescriptor, ExportImageRequest, ReadBlobRequest, RemoveUserRequest, ReplicateBlobRequest, RetainBlobsRequest, access_client::AccessClient, blobs_client::BlobsClient},
 };
 use std::time::{Duration, SystemTime};
 use tests::cluster::TestCluster;
@@ -34,6 +34,7 @@ const USERS: [(&str, &str, &[&str]); 4] = [
 #[test]
 fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
     let cluster = TestCluster::start(2, 0)?;
+    cluster.load_busybox()?;
     let [worker, manager] = ["worker", "manager"].map(|role| join_token(&cluster, role));
     let (worker, manager) = (worker?, manager?);
     let users = USERS.map(|(name, role, stacks)| user_token(&cluster, name, role, stacks));
@@ -45,6 +46,9 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
         let (manager, credentials) = callers::node(&addr, &manager, "manager").await?;
         let worker = callers::node(&addr, &worker, "worker").await?.0;
         let mut all = vec![callers::stranger(&addr).await?, worker, manager];
+        for node in &all[1..] {
+            check_blobs_are_denied(node).await?;
+        }
         let mut certificates = Vec::new();
         for token in &users {
             certificates.push(callers::certificate(&addr, token).await?);
@@ -72,7 +76,9 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
         // Both have left with their last call. Managers of an earlier group may learn that there is a later one.
         let open = [GET_ROOT, "/shoal.v1.Backups/GetGeneration"];
         for (former, open) in all[1..3].iter().zip([&open[..1], &open]) {
-            for path in paths() {
+            check_blobs_are_denied(former).await?;
+            // Membership is checked by the leader, which these handlers ask after they have parsed the request.
+            for path in paths().filter(|path| !path.starts_with("/shoal.v1.Blobs/")) {
                 ensure!(
                     former.may(&path).await? == open.contains(&path.as_str()),
                     "{path}, by a node that was removed"
@@ -124,6 +130,22 @@ async fn table_of(callers: &[callers::Caller]) -> Result<Vec<String>> {
     let leave = lines.pop().unwrap_or_default();
     lines.insert(place.unwrap_or_default(), leave);
     Ok(lines)
+}
+
+/// Checks that valid requests to `Blobs` are denied to a node that is not the leader and was assigned no download.
+async fn check_blobs_are_denied(node: &callers::Caller) -> Result<()> {
+    let mut client = BlobsClient::new(node.channel.clone());
+    let blob = Some(BlobDescriptor { digest: format!("sha256:{}", "0".repeat(64)), size_bytes: 1 });
+    let export = ExportImageRequest { reference: "test:1".to_owned(), ..Default::default() };
+    let errors = [
+        client.read_blob(ReadBlobRequest { blob: blob.clone(), offset: 0 }).await.err(),
+        client.replicate_blob(ReplicateBlobRequest { blob }).await.err(),
+        client.retain_blobs(RetainBlobsRequest::default()).await.err(),
+        client.export_image(export).await.err(),
+    ];
+    let is_denied = |error: &tonic::Status| error.code() == tonic::Code::PermissionDenied;
+    ensure!(errors.iter().all(|error| error.as_ref().is_some_and(is_denied)), "{errors:#?}");
+    Ok(())
 }
 
 /// What somebody has to show for whom this authority has signed.

@@ -1,6 +1,7 @@
 //! A node that was away while all managers it knew were replaced.
 
 use super::{become_so, is_now};
+use crate::access::{callers, from_node};
 use anyhow::{Result, ensure};
 use proto::model::Role;
 use std::net::TcpStream;
@@ -28,9 +29,14 @@ fn a_node_that_was_away_while_all_managers_were_replaced_is_found_by_the_new_one
     let said = cluster.refused_on("w3", &["node", "ls"])?;
     ensure!(said.contains("no known manager accepts this node"), "{said}");
     let door = (away.addr(), 2377);
-    // Not at once, as its managers may start at the same moment. The other worker is called back, and leads nobody.
-    cluster.wait_until("it hears who knocks", SOON, || {
-        cluster.on(cluster.node("w2").exec_in_netns(move || TcpStream::connect(door).is_ok()))
+    // The port serves blobs over TLS until the node has lost its managers for good. Then the other worker's probe makes it
+    // call back, and find no leader there.
+    cluster.wait_until("it listens for probes", SOON, || {
+        from_node(&cluster, "w2", async move || {
+            let error = callers::root(&format!("{}:{}", door.0, door.1)).await.err();
+            let code = error.and_then(|error| error.downcast_ref().map(tonic::Status::code));
+            Ok(code != Some(tonic::Code::Unimplemented) && TcpStream::connect(door).is_ok())
+        })
     })?;
 
     cluster.on(cluster.node("w1").start())?;

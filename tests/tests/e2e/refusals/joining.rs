@@ -25,7 +25,7 @@ fn token(cluster: &TestCluster, role: &str) -> Result<String> {
 fn is_outside(cluster: &TestCluster, before: &str) -> Result<()> {
     let state = cluster.shoal_on("w1", &["system", "info", "--format", "{{.Swarm.LocalNodeState}}"])?;
     ensure!(state.trim() == "inactive", "{state}");
-    for left in ["identity", "manager"] {
+    for left in ["identity", "manager", "replicas"] {
         ensure!(!cluster.node("w1").data_dir().join(left).exists(), "`{left}` was left behind");
     }
     let now = made(cluster)?;
