@@ -5,8 +5,9 @@
 
 use super::{
     Broken, Kept, agents_know_what_managers_know, drained_nodes_empty_out,
-    idle_services_follow_their_clients, no_leases_are_left, nodes_know_their_networks, nothing_else_runs,
-    rollouts_end, services_run_as_wanted, stacks_come_and_go, tags_are_followed, tasks_that_wait_have_to,
+    idle_services_follow_their_clients, images_are_replicated, no_leases_are_left, nodes_know_their_networks,
+    nothing_else_runs, rollouts_end, services_run_as_wanted, stacks_come_and_go, tags_are_followed,
+    tasks_that_wait_have_to,
 };
 use crate::sim::{World, wishes::Behaviour};
 use manager_core::state::State;
@@ -30,6 +31,7 @@ pub fn check(world: &World) -> Kept {
     tags_are_followed::check(world)?;
     idle_services_follow_their_clients::check(world)?;
     drained_nodes_empty_out::check(state, world.now)?;
+    images_are_replicated::check(state)?;
     no_leases_are_left::check(state)?;
     nothing_else_runs::check(world)?;
     agents_know_what_managers_know::check(world)?;

@@ -75,6 +75,8 @@ pub enum Happening {
     ClientActs { client: ClientNo },
     /// A leader looks whether it has to ask for images that services follow.
     FollowImages,
+    /// Users change the image catalog, and the leader replicates and collects it.
+    MaintainCatalog,
     /// The registry answers a leader.
     RegistryAnswers { member: MemberNo, term: u64, request: Box<image_watch::Request> },
 

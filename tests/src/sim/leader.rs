@@ -102,7 +102,7 @@ pub enum Waiter {
         /// What is acknowledged.
         sequence: u64,
     },
-    /// What follows loads or images: it looks again in any case.
+    /// A periodic loop, which ignores the result.
     Follower,
     /// A person.
     Request(RequestId),

@@ -14,6 +14,7 @@
 //! | [`dispatcher`], [`sessions`] | the two halves of the agents' sessions |
 //! | [`network`], [`wire`] | links, partitions, and connections that deliver in order or break |
 //! | `loads`, `figures`, [`images`] | what services have to do, what their tags stand for, and that they follow it |
+//! | `catalog` | pushes, replication and garbage collection of the cluster's own images |
 //! | [`clients`] | who connects to services that may be idle |
 //! | [`schedules`], `clocks` | when jobs run, and what managers' machines take the time for |
 //! | [`hosts`], [`containers`], [`kernels`] | machines, daemons, ledgers, containers, what kernels hold of networks |
@@ -26,6 +27,7 @@
 //! What must hold is in [`invariants`](crate::invariants), a file for each promise.
 
 mod automation;
+mod catalog;
 pub mod clients;
 mod clocks;
 pub mod containers;

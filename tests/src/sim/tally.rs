@@ -1,6 +1,9 @@
 //! How much of what happened in a history: one in which nothing does would find nothing.
 
-use manager_core::state::{Change, State, Transaction};
+use manager_core::{
+    images::{CatalogChange, is_internal},
+    state::{Change, State, Transaction},
+};
 use proto::model::{Autoscale, CarriedOut, TaskId};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -66,6 +69,9 @@ impl Tally {
                     let is_new = last.is_some_and(|last| last.revision == service.revision.number);
                     self.images += usize::from(is_new);
                 }
+                Change::ChangeCatalog { changes, .. } => {
+                    changes.last().and_then(catalog_change).into_iter().for_each(|what| self.done(what));
+                }
                 _ => {}
             }
         }
@@ -84,6 +90,19 @@ impl Tally {
         self.images += other.images;
         self.asleep += other.asleep;
         self.waited += other.waited;
+    }
+}
+
+/// Names a transaction of the catalog by its last change.
+fn catalog_change(change: &CatalogChange) -> Option<&'static str> {
+    match change {
+        CatalogChange::PutManifest { repository, .. } if is_internal(repository) => Some("push an image"),
+        CatalogChange::PutManifest { .. } => Some("publish an image"),
+        CatalogChange::DeleteTag { .. } | CatalogChange::DeleteManifest { .. } => Some("delete an image"),
+        CatalogChange::AddReplica { .. } => Some("replicate blobs"),
+        CatalogChange::ReleaseReplicas { .. } => Some("release replicas"),
+        CatalogChange::Collect => Some("collect images"),
+        _ => None,
     }
 }
 

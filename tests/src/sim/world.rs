@@ -72,6 +72,8 @@ pub struct World {
     pub(super) rng: Rng,
     /// Ids have a stream of their own, so that asking a loop once more changes nothing else.
     pub(super) ids: Rng,
+    /// A separate generator for changes to the image catalog.
+    pub(super) catalog_rng: Rng,
     pub(super) leaderless_since: Option<Duration>,
     /// The entry that a leader was writing when its process ended.
     pub(super) left_behind: Option<Vec<Batch>>,
@@ -118,6 +120,7 @@ impl World {
             wall_ahead_ms: 0,
             rng,
             ids,
+            catalog_rng: Rng::new(settings.seed ^ 0xca7a_1065).fork(),
             leaderless_since: None,
             left_behind: None,
             misfortune: settings.faults,
@@ -170,6 +173,7 @@ impl World {
             self.after(Duration::from_secs(1), Happening::UserActs);
             self.after(Duration::from_secs(10), Happening::ClientComes);
             self.after(Duration::from_secs(1), Happening::FollowImages);
+            self.after(Duration::from_secs(1), Happening::MaintainCatalog);
         }
         if self.settings.faults {
             self.after(Duration::from_secs(5), Happening::Fault);
@@ -325,6 +329,7 @@ impl World {
             Happening::ClientComes => self.client_comes(),
             Happening::ClientActs { client } => self.client_acts(client),
             Happening::FollowImages => self.follow_images(),
+            Happening::MaintainCatalog => self.maintain_catalog(),
             Happening::RegistryAnswers { member, term, request } => {
                 self.registry_answers(member, term, &request);
             }

@@ -70,7 +70,11 @@ fn await_versions(
             let pid = pids.get(&task).context("a task has just started")?;
             found.insert(node, fs::read_to_string(format!("/proc/{pid}/root/version"))?);
         }
-        ensure!(found == *expected, "{found:?}\n{}", shoal(cluster, via, &format!("service ps --no-trunc {service}"))?);
+        ensure!(
+            found == *expected,
+            "{found:?}\n{}",
+            shoal(cluster, via, &format!("service ps --no-trunc {service}"))?
+        );
         Ok(true)
     })
 }
@@ -101,7 +105,10 @@ fn blobs(cluster: &TestCluster, via: &str, image: &str) -> Result<Vec<(BlobDescr
     let mut blobs = Vec::new();
     for digest in catalog.repositories[&name.repository].closure(manifest) {
         let blob = &catalog.blobs[digest];
-        blobs.push((BlobDescriptor { digest: digest.to_string(), size_bytes: blob.size }, blob.replicas.clone()));
+        blobs.push((
+            BlobDescriptor { digest: digest.to_string(), size_bytes: blob.size },
+            blob.replicas.clone(),
+        ));
     }
     blobs.sort_by_key(|(blob, _)| std::cmp::Reverse(blob.size_bytes));
     Ok(blobs)
@@ -136,7 +143,8 @@ fn await_three_copies(
 fn an_image_loaded_on_one_manager_runs_on_every_node() -> Result<()> {
     let cluster = TestCluster::start_with_separate_images(3, 2, &[])?;
     let statuses = cluster.shoal(&["node", "ls", "--format", "{{.ManagerStatus}} {{.Hostname}}"])?;
-    let manager = |status| statuses.lines().find_map(|line| line.strip_prefix(status)).context(statuses.clone());
+    let manager =
+        |status| statuses.lines().find_map(|line| line.strip_prefix(status)).context(statuses.clone());
     let (leader, follower) = (manager("Leader ")?, manager("Reachable ")?);
     let publications = |image: &str| -> Result<Vec<String>> {
         let audit = cluster.shoal(&["swarm", "audit", "--format", "{{.User}} {{.Call}} {{.Objects}}"])?;
@@ -168,7 +176,8 @@ fn an_image_loaded_on_one_manager_runs_on_every_node() -> Result<()> {
     // A worker's image stays on that worker.
     let local = "shoal.internal/local:1";
     load(&cluster, "w1", local, "local")?;
-    let create = "service create -d --no-resolve-image --name local --mode global --constraint node.role==worker";
+    let create =
+        "service create -d --no-resolve-image --name local --mode global --constraint node.role==worker";
     shoal(&cluster, leader, &format!("{create} {local}"))?;
     await_task_error(&cluster, "local", "not found in the cluster")?;
     await_versions(&cluster, leader, "local", &only_on("w1", "local"))?;
@@ -230,7 +239,11 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
         await_versions(&cluster, "m1", name, &everywhere(&cluster, name))?;
         let downloads = registry.blob_downloads(name)?.split_off(before);
         let is_once = downloads.len() == 2 && downloads[0] != downloads[1];
-        ensure!(is_once, "expected one download of the config and one of the layer: {downloads:#?}{}", cluster.logs());
+        ensure!(
+            is_once,
+            "expected one download of the config and one of the layer: {downloads:#?}{}",
+            cluster.logs()
+        );
         Ok(())
     };
     shoal(&cluster, "m1", &format!("{create} --name public {host}/public:1"))?;
@@ -252,7 +265,8 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
     let on = |node: &str| format!("service create -d --constraint node.hostname=={node}");
     with_credentials(&format!("{} --with-registry-auth --name first {host}/private:1", on("w1")))?;
     await_versions(&cluster, "m1", "first", &only_on("w1", "private"))?;
-    let pinned = shoal(&cluster, "m1", "service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} first")?;
+    let pinned =
+        shoal(&cluster, "m1", "service inspect --format {{.Spec.TaskTemplate.ContainerSpec.Image}} first")?;
     ensure!(pinned.contains("@sha256:"), "{pinned}");
 
     shoal(&cluster, "m1", &format!("{} --name anonymous {pinned}", on("w2")))?;
@@ -262,7 +276,10 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
     ensure!(!images.contains("private"), "{images}");
 
     let before = registry.blob_downloads("private")?;
-    with_credentials(&format!("{} --with-registry-auth --no-resolve-image --name second {pinned}", on("w3")))?;
+    with_credentials(&format!(
+        "{} --with-registry-auth --no-resolve-image --name second {pinned}",
+        on("w3")
+    ))?;
     await_versions(&cluster, "m1", "second", &only_on("w3", "private"))?;
     let after = registry.blob_downloads("private")?;
     ensure!(!before.is_empty() && after == before, "w3 did not get the blobs from w1: {after:#?}");
@@ -287,7 +304,10 @@ fn images_start_although_firewalls_close_the_port_of_workers() -> Result<()> {
     for service in ["external", "loaded"] {
         await_versions(&cluster, "m1", service, &everywhere(&cluster, service))?;
         let states = shoal(&cluster, "m1", &format!("service ps --format {{{{.CurrentState}}}} {service}"))?;
-        ensure!(states.lines().all(|state| state.starts_with("Running")), "a task of {service} failed: {states}");
+        ensure!(
+            states.lines().all(|state| state.starts_with("Running")),
+            "a task of {service} failed: {states}"
+        );
     }
     cluster.finish()
 }
@@ -297,7 +317,8 @@ fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_i
     let cluster = TestCluster::start_with_separate_images(3, 2, &[])?;
     let mut names = node_names(&cluster)?;
     // Of equally loaded replicas, the one with the lowest ID is assigned first.
-    let managers: Vec<String> = names.values().filter(|name| MANAGERS.contains(&name.as_str())).cloned().collect();
+    let managers: Vec<String> =
+        names.values().filter(|name| MANAGERS.contains(&name.as_str())).cloned().collect();
     let [corrupt, survivor, publisher] = [0, 1, 2].map(|index| managers[index].as_str());
     for name in ["damaged", "orphan"] {
         load(&cluster, publisher, &format!("{name}:1"), name)?;
@@ -315,7 +336,11 @@ fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_i
     await_three_copies(&cluster, survivor, "orphan:1", &names)?;
     update(&format!("--constraint-rm {NOWHERE} --constraint-add node.hostname==w1 damaged"))?;
     await_versions(&cluster, survivor, "damaged", &only_on("w1", "damaged"))?;
-    ensure!(has_logged(&cluster, "w1", "node sent a corrupt blob")?, "w1 did not try {corrupt}{}", cluster.logs());
+    ensure!(
+        has_logged(&cluster, "w1", "node sent a corrupt blob")?,
+        "w1 did not try {corrupt}{}",
+        cluster.logs()
+    );
     update("--constraint-rm node.hostname==w1 damaged")?;
     await_versions(&cluster, survivor, "damaged", &everywhere(&cluster, "damaged"))?;
     ensure!(has_logged(&cluster, corrupt, "deleted a corrupt replica")?, "{corrupt} trusted its own replica");

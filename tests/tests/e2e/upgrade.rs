@@ -209,7 +209,10 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
         .wait_until("the feature level is the current one", SOON, || Ok(level(cluster)? == FEATURE_LEVEL))?;
     work(cluster, "m2", steps.len())?;
     let images = published(cluster)?;
-    ensure!(images.contains("docker.io/library/example:1"), "only {images:?} were published after the upgrade");
+    ensure!(
+        images.contains("docker.io/library/example:1"),
+        "only {images:?} were published after the upgrade"
+    );
 
     let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {

@@ -120,7 +120,7 @@ fn missing(tally: &Tally, seeds: u64) -> Vec<&'static str> {
 }
 
 /// How often at least people get what they ask for in ten histories, and managers do something of their own accord.
-const KINDS: [(&str, u64); 23] = [
+const KINDS: [(&str, u64); 29] = [
     ("create a service", 50),
     ("update a service", 50),
     ("roll a service back", 4),
@@ -144,6 +144,12 @@ const KINDS: [(&str, u64); 23] = [
     ("follow connections", 1),
     ("follow a query", 1),
     ("follow a schedule", 1),
+    ("push an image", 30),
+    ("publish an image", 30),
+    ("delete an image", 10),
+    ("replicate blobs", 30),
+    ("release replicas", 10),
+    ("collect images", 20),
 ];
 
 #[test]

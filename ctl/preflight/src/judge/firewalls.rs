@@ -76,7 +76,9 @@ fn openings(family: &str, cluster: Cluster<'_>) -> Vec<Opening> {
     }
     let other_family = |source: &IpNet| family == if source.addr().is_ipv4() { "ip6" } else { "ip" };
     let sources = cluster.sources.iter().copied().filter(|source| !other_family(source)).map(Some);
-    sources.flat_map(|source| [cluster_port(source), Opening { source, protocol: "udp", port: VXLAN }]).collect()
+    sources
+        .flat_map(|source| [cluster_port(source), Opening { source, protocol: "udp", port: VXLAN }])
+        .collect()
 }
 
 #[cfg(test)]

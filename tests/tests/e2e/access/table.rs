@@ -8,7 +8,10 @@ use pki::{
 };
 use proto::{
     model::{ClusterId, NodeId, Role, RootCa},
-    wire::{BlobDescriptor, ExportImageRequest, ReadBlobRequest, RemoveUserRequest, ReplicateBlobRequest, RetainBlobsRequest, access_client::AccessClient, blobs_client::BlobsClient},
+    wire::{
+        BlobDescriptor, ExportImageRequest, ReadBlobRequest, RemoveUserRequest, ReplicateBlobRequest,
+        RetainBlobsRequest, access_client::AccessClient, blobs_client::BlobsClient,
+    },
 };
 use std::time::{Duration, SystemTime};
 use tests::cluster::TestCluster;
