@@ -144,7 +144,7 @@ pub fn of_grant(error: GrantError) -> Status {
 pub fn of_shared_login(error: SharedLoginError) -> Status {
     match error {
         SharedLoginError::NotFound(_) => Status::not_found(error.to_string()),
-        SharedLoginError::Registry(_) | SharedLoginError::Empty => {
+        SharedLoginError::Registry(_) | SharedLoginError::Internal | SharedLoginError::Empty => {
             Status::invalid_argument(error.to_string())
         }
         SharedLoginError::TooMany | SharedLoginError::NoCluster => {

@@ -4,6 +4,7 @@
 use crate::state::{Change, Expect, ObjectId, State, Transaction};
 use proto::{
     convert::{ImageReferenceError, check_image_reference, registry_of},
+    image_reference::CLUSTER_REGISTRY,
     model::{Cluster, Name, RegistryLogin, Service, SharedLogin, Task, Timestamp},
 };
 use std::collections::BTreeMap;
@@ -17,6 +18,9 @@ pub enum SharedLoginError {
     /// Not the name of a registry.
     #[error(transparent)]
     Registry(#[from] ImageReferenceError),
+    /// The cluster's own registry.
+    #[error("{CLUSTER_REGISTRY} is the cluster's own registry, and nodes need no credentials for it")]
+    Internal,
     /// Nobody would ask.
     #[error("registry credentials require a username and a password or token")]
     Empty,
@@ -38,6 +42,9 @@ pub fn share(state: &State, login: RegistryLogin, now: Timestamp) -> Result<Tran
     check_image_reference(&image)?;
     if registry_of(&image) != login.registry {
         return Err(ImageReferenceError::Host(login.registry).into());
+    }
+    if login.registry == CLUSTER_REGISTRY {
+        return Err(SharedLoginError::Internal);
     }
     if login.username.is_empty() || login.password.is_empty() {
         return Err(SharedLoginError::Empty);
@@ -179,6 +186,8 @@ mod tests {
             assert!(matches!(refused(&harness, named), SharedLoginError::Registry(_)), "{registry}");
         }
         assert_eq!(refused(&harness, login("")), SharedLoginError::Empty);
+        let internal = RegistryLogin { registry: CLUSTER_REGISTRY.to_owned(), ..login("one") };
+        assert_eq!(refused(&harness, internal), SharedLoginError::Internal);
     }
 
     #[test]

@@ -46,7 +46,7 @@ impl Fault {
             RequestError::Status { status, code, message, .. } => Self::of_status(*status, code, message),
             RequestError::Connection { scheme, .. } => Self::Connection(scheme),
             RequestError::Certificates(_) => Self::Setup,
-            RequestError::Invalid(_) => Self::Other,
+            RequestError::ClusterRegistry | RequestError::Invalid(_) => Self::Other,
         }
     }
 

@@ -9,6 +9,7 @@ use std::time::Duration;
 use bytes::Bytes;
 use proto::error_chain::full_chain;
 use proto::http_proxy::ProxyConfig;
+use proto::image_reference::CLUSTER_REGISTRY;
 use reqwest::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderName};
 use reqwest::redirect::Policy;
 use reqwest::{Client, Method, Proxy, Response, Url};
@@ -193,6 +194,10 @@ impl HttpClient {
     }
 
     async fn host(&self, url: &Url) -> Result<Arc<Host>, RequestError> {
+        // Every request passes here, including redirects and those to token servers.
+        if url.host_str().is_some_and(|host| host.trim_end_matches('.') == CLUSTER_REGISTRY) {
+            return Err(RequestError::ClusterRegistry);
+        }
         let origin = url.origin().ascii_serialization();
         let mut hosts = self.hosts.lock().await;
         if let Some(host) = hosts.get(&origin) {

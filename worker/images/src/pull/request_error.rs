@@ -4,6 +4,7 @@ use std::error::Error;
 use std::time::Duration;
 use std::{io, iter};
 
+use proto::image_reference::CLUSTER_REGISTRY;
 use rustls::{AlertDescription, CertificateError};
 
 use super::certs_dir::{CertsDirError, DEFAULT_DIRS};
@@ -44,6 +45,12 @@ pub enum RequestError {
     /// A file in `certs.d` cannot be used.
     #[error(transparent)]
     Certificates(#[from] CertsDirError),
+    /// The host is the name of the cluster's own registry, which must not be looked up in DNS.
+    #[error(
+        "{CLUSTER_REGISTRY} is the cluster's own registry and has no network address, login or plugins: name images \
+         {CLUSTER_REGISTRY}/NAME, or use a manager's --registry-addr"
+    )]
+    ClusterRegistry,
     /// The response violates the protocol, or the request cannot be built.
     #[error("{0}")]
     Invalid(String),
@@ -76,7 +83,7 @@ impl RequestError {
         match self {
             Self::Status { status, code, .. } => is_transient_status(*status) || code == "TOOMANYREQUESTS",
             Self::Connection { is_transient, .. } => *is_transient,
-            Self::Certificates(_) | Self::Invalid(_) => false,
+            Self::Certificates(_) | Self::ClusterRegistry | Self::Invalid(_) => false,
         }
     }
 
