@@ -11,6 +11,8 @@ pub enum SystemCommand {
     Info(InfoArgs),
     /// Show the client and daemon versions
     Version(VersionArgs),
+    /// Show the disk usage of this node
+    Df(DfArgs),
     /// Check that this machine meets the requirements for a node
     Check(CheckArgs),
     /// Proxy stdin and stdout to the Docker API socket (used by DOCKER_HOST=ssh://USER@HOST)
@@ -30,6 +32,14 @@ pub struct InfoArgs {
 pub struct VersionArgs {
     /// Output format: 'json' or a Go template
     #[arg(short, long)]
+    pub format: Option<String>,
+}
+
+/// Options of `system df`.
+#[derive(Debug, Args)]
+pub struct DfArgs {
+    /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
+    #[arg(long)]
     pub format: Option<String>,
 }
 

@@ -1,6 +1,7 @@
 //! `shoal system`, and its short forms.
 
 pub mod check;
+mod df;
 mod dial_stdio;
 pub mod info;
 pub mod version;
@@ -13,6 +14,7 @@ pub async fn run(session: &Session, command: SystemCommand) -> Result<(), CliErr
     match command {
         SystemCommand::Info(args) => info::run(session, args).await,
         SystemCommand::Version(args) => version::run(session, args).await,
+        SystemCommand::Df(args) => df::run(session, args).await,
         SystemCommand::Check(args) => check::run(session, args).await,
         SystemCommand::DialStdio => dial_stdio::run(session).await,
     }
