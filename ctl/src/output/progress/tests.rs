@@ -3,7 +3,7 @@
 use super::*;
 use crate::output::{
     fixtures::{self, NOW_MS},
-    screen,
+    screen, stack_progress,
 };
 use proto::wire::{self, DesiredState, Task, TaskState, service_spec::Mode};
 
@@ -338,4 +338,18 @@ fn a_global_service_waits_for_every_node_and_names_it() {
         .unwrap();
     assert_eq!((step.arrived, step.wanted, step.outcome), (1, 2, None));
     assert_eq!(step.lines[1].name, "agent.host-2");
+}
+
+#[test]
+fn a_transfer_between_nodes_is_shown_for_services_and_stacks_and_fits_a_terminal() {
+    const PROGRESS: &str = "1 of 2 layers from other nodes, 40%";
+    let message = format!("pulling image shoal.internal/app:1@sha256:{}: {PROGRESS}", "a".repeat(64));
+    let (service, mut pulling) = (service(1), task("1", 0, TaskState::Preparing, ""));
+    pulling.status.as_mut().unwrap().message.clone_from(&message);
+    let step = spec_progress(&service).view(&view(&service, &[pulling]), NOW_MS).unwrap();
+    let part = stack_progress::Part { name: "shop_web".into(), step: Some(step.clone()) };
+    for (step, name) in [(step, "1/1"), (stack_progress::together([&part].into_iter()), "shop_web 0/1")] {
+        assert!(screen::changes(None, &step)[0].ends_with(&message));
+        assert_eq!(screen::picture(&step, [80, 24])[1], format!("{name}: pulling image: {PROGRESS}"));
+    }
 }
