@@ -10,7 +10,8 @@ use hyper_util::rt::TokioIo;
 use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
     InfoResponse, Role, access_client::AccessClient, backups_client::BackupsClient,
-    containers_client::ContainersClient, control_client::ControlClient, locks_client::LocksClient,
+    cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
+    control_client::ControlClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
     node_backups_client::NodeBackupsClient, node_local_client::NodeLocalClient,
     node_plugins_client::NodePluginsClient, trust_client::TrustClient,
 };
@@ -30,6 +31,7 @@ const KEEPALIVE_PERIOD: Duration = Duration::from_secs(10);
 #[derive(Debug, Clone)]
 pub struct Client {
     channel: Channel,
+    is_context: bool,
 }
 
 impl Client {
@@ -79,6 +81,16 @@ impl Client {
         ContainersClient::new(self.channel.clone())
     }
 
+    /// Returns the client for the images that the cluster stores.
+    pub fn cluster_images(&self) -> ClusterImagesClient<Channel> {
+        ClusterImagesClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for the manager's image store if this is a context, which cannot use [`Client::node`].
+    pub fn manager_images(&self) -> Option<ManagerImagesClient<Channel>> {
+        self.is_context.then(|| ManagerImagesClient::new(self.channel.clone()))
+    }
+
     /// The calls about backups.
     pub fn backups(&self) -> BackupsClient<Channel> {
         BackupsClient::new(self.channel.clone())
@@ -119,7 +131,7 @@ async fn greet(host: &Host, stream: Box<dyn Stream>) -> Result<Client, ConnectEr
     }
     let connected = endpoint.connect_with_connector(tower::service_fn(once)).await;
     let channel = connected.map_err(|source| ConnectError::Greeting { host: host.clone(), source })?;
-    Ok(Client { channel })
+    Ok(Client { channel, is_context: matches!(host, Host::Cluster(_)) })
 }
 
 /// Why this node can't speak for the cluster; `None` if it can.

@@ -6,6 +6,7 @@ use crate::{
         container_proxy::{ContainersService, Forwards},
         control::{ControlDeps, ControlService},
         event_log::EventLog,
+        images::ClusterImagesService,
         trust::TrustService,
         users::UsersService,
     },
@@ -270,6 +271,9 @@ impl Manager {
             .add_service(LocksService::server(store.clone(), clock))
             .add_service(dispatcher.server())
             .add_service(DistributionService::server(images.clone()))
+            .add_service(
+                ClusterImagesService { store: store.clone(), clock, images: images.clone() }.server(),
+            )
             .add_service(people.server())
             .add_service(trust.server());
         let gate = AuthLayer::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);

@@ -1,4 +1,4 @@
-//! Arguments of `shoal image`, which manages the images of the connected node.
+//! Arguments of `shoal image`, which manages the images of the connected node and of the cluster.
 
 use super::list::{ListArgs, filter_keys};
 use clap::{Args, Subcommand};
@@ -60,6 +60,9 @@ pub struct LsArgs {
     /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
+    /// List the images that the cluster stores, and the nodes that have copies; --quiet prints names
+    #[arg(long)]
+    pub cluster: bool,
     /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
@@ -88,6 +91,9 @@ pub struct RmArgs {
     /// Remove the image even if it has several tags, along with all of them
     #[arg(short, long)]
     pub force: bool,
+    /// Remove NAME:TAG, or NAME@DIGEST with all of its tags, from the cluster instead of this node
+    #[arg(long, conflicts_with = "force")]
+    pub cluster: bool,
     /// Image names or IDs
     #[arg(required = true, value_name = "IMAGE")]
     pub images: Vec<String>,
@@ -121,7 +127,7 @@ pub struct PushArgs {
     /// Hide progress output
     #[arg(short, long)]
     pub quiet: bool,
-    /// Local image name, which also determines the registry and repository to push to
+    /// Local image name, which also determines the registry and repository to push to; shoal.internal/NAME is the cluster
     #[arg(value_name = "NAME[:TAG]")]
     pub reference: String,
 }

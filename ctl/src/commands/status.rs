@@ -12,7 +12,8 @@ use crate::{
     },
 };
 use proto::wire::{
-    GetClusterRequest, InfoRequest, ListNodesRequest, ListServicesRequest, ListTasksRequest, Role,
+    GetClusterRequest, InfoRequest, ListClusterImagesRequest, ListNodesRequest, ListServicesRequest,
+    ListTasksRequest, Role,
 };
 use std::error::Error;
 use tonic::Code;
@@ -35,16 +36,24 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
 }
 
 async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
-    let (cluster, nodes, services) = tokio::try_join!(
+    let (cluster, nodes, services, images) = tokio::try_join!(
         async { client.control().get_cluster(GetClusterRequest {}).await },
         async { client.control().list_nodes(ListNodesRequest {}).await },
         async { client.control().list_services(ListServicesRequest {}).await },
+        async {
+            match client.cluster_images().list_cluster_images(ListClusterImagesRequest {}).await {
+                // Older managers store no images.
+                Err(error) if error.code() == Code::Unimplemented => Ok(Default::default()),
+                listed => listed.map(tonic::Response::into_inner),
+            }
+        },
     )?;
     let mut observed = Observed {
         root_ca: pki::validity(&cluster.get_ref().root_ca_pem),
         nodes: nodes.into_inner().nodes,
         services: services.into_inner().services,
         tasks: Vec::new(),
+        images,
     };
     // One request per service: a service that is removed meanwhile must not hide the others' tasks.
     for service in observed.services.iter().filter(|service| needs_tasks(service)) {

@@ -52,8 +52,12 @@ mod tests {
 
     #[test]
     fn the_reclaimable_share_is_shown_unless_the_size_is_zero() {
-        let images =
-            DiskUsage { total_count: 3, active_count: 1, size_bytes: 3_000_000, reclaimable_bytes: 2_000_000 };
+        let images = DiskUsage {
+            total_count: 3,
+            active_count: 1,
+            size_bytes: 3_000_000,
+            reclaimable_bytes: 2_000_000,
+        };
         let rows = rows(&GetDiskUsageResponse { images: Some(images), ..Default::default() });
         let expected = "\
 TYPE               TOTAL     ACTIVE    SIZE      RECLAIMABLE

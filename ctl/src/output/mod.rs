@@ -2,9 +2,11 @@
 
 pub mod audit;
 pub mod backups;
+pub mod cluster_images;
 pub mod cluster_settings;
 pub mod containers;
 pub mod contexts;
+pub mod disk_usage;
 pub mod drains;
 pub mod events;
 pub mod fits;

@@ -90,7 +90,9 @@ fn is_slot(line: &Line) -> bool {
 fn place(nth: usize, line: &Line, step: &Step, width: usize) -> String {
     let name = if is_slot(line) { format!("{}/{}", nth + 1, step.wanted) } else { line.name.clone() };
     // An image name with a digest would push the progress of the pull past the end of the line.
-    if let Some((_, progress)) = line.reason.strip_prefix(PULLING_IMAGE).and_then(|rest| rest.split_once(": ")) {
+    if let Some((_, progress)) =
+        line.reason.strip_prefix(PULLING_IMAGE).and_then(|rest| rest.split_once(": "))
+    {
         return format!("{name}: {PULLING_IMAGE}: {}", quote::one_line(progress));
     }
     match line.state {

@@ -111,6 +111,35 @@ async fn a_file_from_standard_input_is_deployed_under_the_name_given() {
 }
 
 #[tokio::test]
+async fn a_new_published_image_that_replaces_no_task_is_warned_of() {
+    let fake = Fake::start(script());
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("a.yml").display().to_string();
+    std::fs::write(&file, "services: {web: {image: 'app:1'}}").unwrap();
+    let deploy = ["stack", "deploy", "--detach", "-c", &file, "shop"];
+    fake.shoal(&deploy).await;
+    for replaces_published in [false, true] {
+        {
+            let mut script = fake.script();
+            script.service.spec = script.applied[0].spec.as_ref().unwrap().services[0].spec.clone();
+            let (reference, is_published) = ("app:1".into(), true);
+            script.resolved = Some(ResolveImageResponse {
+                reference,
+                is_published,
+                replaces_published,
+                ..Default::default()
+            });
+        }
+        let Ran { stderr, .. } = fake.shoal(&deploy).await;
+        assert_eq!(
+            stderr.contains("`shoal service update --force shop_web`"),
+            replaces_published,
+            "{stderr}"
+        );
+    }
+}
+
+#[tokio::test]
 async fn an_image_that_can_not_be_pinned_is_warned_of_once_whatever_number_of_services_has_it() {
     let warning = "image app:1 was loaded from an archive".to_owned();
     let resolved = ResolveImageResponse { reference: "app:1".into(), warning, ..Default::default() };

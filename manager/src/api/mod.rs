@@ -4,6 +4,7 @@ pub mod ca;
 pub mod container_proxy;
 pub(crate) mod control;
 pub mod event_log;
+pub(crate) mod images;
 pub(crate) mod pending_root;
 pub(crate) mod trust;
 pub(crate) mod users;

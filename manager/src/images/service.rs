@@ -67,28 +67,31 @@ impl DistributionService {
         };
         is_allowed.then_some(Scope::Catalog)
     }
+}
 
-    /// Returns the user, or root on the calling manager, who changes the catalog.
-    fn author(
+impl Images {
+    /// Returns the author of a request that the manager `via` makes for a user or, if `user_id` is empty, for its root.
+    pub(crate) fn author(
         &self,
-        state: &State,
         via: NodeId,
-        request: &wire::ChangeCatalogRequest,
+        call: &'static str,
+        user_id: &str,
+        client_addr: &str,
     ) -> Result<Author, Status> {
-        let mut person = None;
-        if !request.user_id.is_empty() {
-            let user = authz::find(state, Proof::Certificate(parse(&request.user_id)?));
+        let (state, mut person) = (self.0.store.snapshot(), None);
+        if !user_id.is_empty() {
+            let user = authz::find(&state, Proof::Certificate(parse(user_id)?));
             person = Some(user.cloned().ok_or_else(|| Status::unauthenticated("the user has been removed"))?);
         }
         let node = || state.words(ObjectId::Node(via)).unwrap_or_default();
         Ok(Author {
             who: person.as_ref().map_or_else(|| "root".to_owned(), |user| user.name.to_string()),
-            from: if request.client_addr.is_empty() { node() } else { request.client_addr.clone() },
+            from: if client_addr.is_empty() { node() } else { client_addr.to_owned() },
             via,
-            call: "ChangeCatalog",
+            call,
             reads: false,
             person,
-            clock: self.0.0.clock,
+            clock: self.0.clock,
         })
     }
 }
@@ -229,7 +232,7 @@ impl distribution_server::Distribution for DistributionService {
         if changes.iter().any(|change| change.repository().is_none()) {
             return Err(Status::invalid_argument("only the leader changes replicas"));
         }
-        let author = self.author(&state, via, &request)?;
+        let author = self.0.author(via, "ChangeCatalog", &request.user_id, &request.client_addr)?;
         drop(state);
         if let Some(user) = &author.person {
             let checked = changes.iter().try_for_each(|change| access::check_change(user, change));

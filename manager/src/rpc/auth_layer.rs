@@ -76,6 +76,14 @@ impl AuthLayer {
         Box::pin(async move { self.answer(caller, request).await.unwrap_or_else(Status::into_http) })
     }
 
+    /// Authorizes an RPC that is not forwarded to the leader, against this manager's state, which the handler must have
+    /// brought up to date. Returns the user, or `None` for root and for managers.
+    pub fn authorize(&self, caller: &Caller, path: &str) -> Result<Option<User>, Status> {
+        let rule = rule_of(path).filter(|rule| may(rule.who, caller.kind)).ok_or_else(|| refusal(caller))?;
+        self.check_membership(caller, rule.who)?;
+        person(&self.store.latest(), caller, rule)
+    }
+
     /// Answers within the time that the call has.
     async fn answer(self, caller: Caller, request: Request<Body>) -> Result<Response<Body>, Status> {
         let path = request.uri().path();
@@ -304,11 +312,16 @@ impl NetworkAuthLayer {
         let peer = peer.ok_or_else(|| Status::internal("the connection has no peer information"))?;
         let caller = Caller::of_peer(&peer, request.uri().path(), request.headers())
             .map_err(|refused| forward::of_passer(request.headers(), refused))?;
-        if let Some(room) = self.limits.count(&caller, self.gate.knows(&caller))? {
+        let is_known = self.gate.knows(&caller);
+        // An upload can outlast the timeout for connections of unknown callers.
+        if is_known {
+            peer.known.set();
+        }
+        if let Some(room) = self.limits.count(&caller, is_known)? {
             request.extensions_mut().insert(room);
         }
         let answer = self.gate.clone().answer(caller, request).await.unwrap_or_else(Status::into_http);
-        // Only now, since the leader hears of new users first.
+        // Again, because the leader learns of new users first.
         if self.gate.knows(&caller) {
             peer.known.set();
         }

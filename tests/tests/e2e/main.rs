@@ -8,6 +8,7 @@ mod autoscale;
 mod backup;
 mod change;
 mod clocks;
+mod cluster_image_commands;
 mod compose_files;
 mod compose_values;
 mod confinement;

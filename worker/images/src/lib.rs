@@ -43,9 +43,9 @@ pub use cluster::{BlobOrigin, CatalogEntry, Cluster, ClusterError, ClusterHandle
 pub use disk::blobs::BlobError;
 pub use disk::fs::FsError;
 pub use disk::layers::LayerError;
-pub use load::{LoadError, Loaded};
+pub use load::{LoadCheck, LoadError, Loaded};
 pub use pull::certs_dir::CertsDirError;
-pub use pull::lookup::{RemoteImage, log_in, look_up, look_up_news, plugin_config};
+pub use pull::lookup::{RemoteImage, declared_platforms, log_in, look_up, look_up_news, plugin_config};
 pub use pull::progress::{LayerProgress, LayerState, PullProgress};
 pub use pull::push::{PushState, PushStep, Pushed};
 pub use pull::request_error::{ConnectionFailure, RequestError};

@@ -2,9 +2,11 @@
 
 use crate::{
     api::{containers, disk_usage, standalone, volumes},
+    distribution::catalog::Actor,
     images::{self, archives, push, resolve},
     node::{Initialized, Node, NodeError, Snapshot, Standing},
 };
+use docker_api::RemoteClient;
 use manager::{
     StartError,
     recovery::{
@@ -206,7 +208,8 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<Streaming<LoadImageRequest>>,
     ) -> Result<Response<LoadImageResponse>, Status> {
-        images::load(&self.store, request.into_inner()).await.map(Response::new)
+        let loaded = images::load(&self.store, request.into_inner(), None).await?;
+        Ok(Response::new(images::load_response(&loaded)))
     }
 
     async fn pull_image(
@@ -236,8 +239,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<ResolveImageRequest>,
     ) -> Result<Response<ResolveImageResponse>, Status> {
-        let registries = self.node.registries();
-        resolve::resolve(&self.store, &registries, request.into_inner()).await.map(Response::new)
+        resolve::resolve(&self.node, &self.store, request.into_inner()).await.map(Response::new)
     }
 
     async fn remove_image(
@@ -275,8 +277,9 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<PushImageRequest>,
     ) -> Result<Response<Self::PushImageStream>, Status> {
-        let registries = self.node.registries();
-        let steps = push::push(self.store.clone(), &registries, request.into_inner())?;
+        let actor =
+            Actor { user: None, addr: request.extensions().get::<RemoteClient>().map(|client| client.addr) };
+        let steps = push::push(self.store.clone(), self.node.clone(), actor, request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
 

@@ -5,6 +5,7 @@ pub(crate) mod containers;
 mod disk_usage;
 pub(crate) mod docker;
 pub(crate) mod local_service;
+pub(crate) mod manager_images;
 pub(crate) mod plugins;
 pub(crate) mod socket;
 pub(crate) mod standalone;

@@ -9,11 +9,15 @@ use manager_core::{
 use proto::{
     content_digest::ContentDigest,
     model::PersonId,
-    wire::{AwaitReplicasRequest, ChangeCatalogRequest, ReadCatalogVersionRequest},
+    wire::{
+        AuthorizeImageLoadRequest, AwaitReplicasRequest, ChangeCatalogRequest, LoadedImage,
+        ReadCatalogVersionRequest, cluster_images_client::ClusterImagesClient,
+    },
 };
 use std::net::IpAddr;
 use tokio::time::timeout;
 use tonic::Status;
+use worker_images::Loaded;
 
 /// On whose behalf the catalog is changed. The default is root on this manager.
 #[derive(Debug, Clone, Copy, Default)]
@@ -68,6 +72,21 @@ impl Distribution {
         let error =
             rmp_serde::from_slice(&response.error).map_err(|error| Status::internal(error.to_string()))?;
         Err(ChangeError::Rejected(error))
+    }
+
+    /// Has the leader check that images may be loaded into this manager's store, and audit that.
+    pub(crate) async fn authorize_load(&self, actor: Actor, images: &[Loaded]) -> Result<(), Status> {
+        let to_wire = |image: &Loaded| LoadedImage {
+            id: image.id.to_string(),
+            references: image.references.iter().map(ToString::to_string).collect(),
+        };
+        let request = AuthorizeImageLoadRequest {
+            user_id: actor.user.map(|user| user.to_string()).unwrap_or_default(),
+            client_addr: actor.addr.map(|addr| addr.to_string()).unwrap_or_default(),
+            images: images.iter().map(to_wire).collect(),
+        };
+        let mut leader = ClusterImagesClient::new(self.leader_channel()?);
+        ask(leader.authorize_image_load(request)).await.map(drop)
     }
 
     /// Waits until a manifest and its blobs are on two nodes, unless no second node is reachable. Returns the number of

@@ -115,10 +115,12 @@ impl Distribution {
 
     /// Returns a client that reaches the leader over the connection of the agent's session.
     fn leader(&self) -> Result<DistributionClient<Channel>, Status> {
+        self.leader_channel().map(DistributionClient::new)
+    }
+
+    fn leader_channel(&self) -> Result<Channel, Status> {
         let channel = self.link()?.managers.session_channel();
-        channel
-            .map(DistributionClient::new)
-            .ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
+        channel.ok_or_else(|| Status::unavailable("this node has not reached a manager yet"))
     }
 
     async fn lock(&self, digest: ContentDigest) -> OwnedMutexGuard<()> {

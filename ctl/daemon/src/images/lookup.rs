@@ -1,8 +1,15 @@
 //! Resolves image references for the cluster's leader, using this node's registry settings.
 
-use crate::{config::DaemonConfig, images::registries::settings};
+use crate::{
+    images::{catalog_lookup, registries::settings},
+    node::Node,
+};
 use manager::leader::image_watch::LookUp;
-use manager_core::image_watch::{FoundImage, Look, Request};
+use manager_core::{
+    image_watch::{FoundImage, Look, Request},
+    images::is_internal,
+    state::State,
+};
 use proto::{error_chain::full_chain, model::Platform};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
@@ -13,13 +20,13 @@ use worker_images::{
 /// How long a registry may take. Runs of jobs wait no longer either.
 const PATIENCE: Duration = Duration::from_secs(30);
 
-/// The node's settings for registries; who asks comes with each question.
-pub struct ImageLookup(PullOptions);
+/// Looks up the images that services follow, in the cluster's catalog or at their registries.
+pub struct ImageLookup(Node);
 
 impl ImageLookup {
-    /// Goes by a node's settings.
-    pub fn new(config: &DaemonConfig) -> Self {
-        Self(settings(config))
+    /// Uses a node's catalog and registry settings. Credentials come with each request.
+    pub fn new(node: Node) -> Self {
+        Self(node)
     }
 }
 
@@ -29,8 +36,19 @@ impl LookUp for ImageLookup {
         let reference = read(&request.question.image)?;
         let login = request.login.clone();
         let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
-        let options = PullOptions { auth, ..self.0.clone() };
-        match timeout(PATIENCE, look(&reference, request, &options)).await {
+        let options = PullOptions { auth, ..settings(&self.0.config) };
+        let catalog = catalog_lookup::catalog_state(&self.0).await;
+        let source = match catalog.as_ref() {
+            Some(state) if is_internal(&reference.name()) => Source::Catalog(&self.0, state),
+            Some(state) if catalog_lookup::digest_in(state, &reference).is_some() => {
+                return Err(format!(
+                    "{} was published from a manager and has no registry: push it as shoal.internal/NAME:TAG and follow that",
+                    reference.familiar()
+                ));
+            }
+            _ => Source::Registry(&options),
+        };
+        match timeout(PATIENCE, look(&reference, request, source)).await {
             Ok(look) => look,
             Err(_) => {
                 let seconds = PATIENCE.as_secs();
@@ -40,21 +58,36 @@ impl LookUp for ImageLookup {
     }
 }
 
+/// The location of a followed image.
+#[derive(Clone, Copy)]
+enum Source<'a> {
+    Registry(&'a PullOptions),
+    Catalog(&'a Node, &'a State),
+}
+
 /// Looks at the newest tag that the question is about, and also at the present one if that is older.
-async fn look(reference: &Reference, request: &Request, options: &PullOptions) -> Result<Look, String> {
+async fn look(reference: &Reference, request: &Request, source: Source<'_>) -> Result<Look, String> {
     let mut newer = None;
     if let (Some(range), Some(present)) = (&request.question.tags, reference.tag()) {
-        let tags = list_tags(reference, options).await.map_err(|error| full_chain(&error))?;
+        let tags: Vec<String> = match source {
+            Source::Registry(options) => {
+                list_tags(reference, options).await.map_err(|error| full_chain(&error))?
+            }
+            Source::Catalog(_, state) => {
+                let repository = state.catalog().repositories.get(&reference.name());
+                repository.into_iter().flat_map(|repository| repository.tags.keys().cloned()).collect()
+            }
+        };
         if let Some(tag) = range.newest(present, tags.iter().map(String::as_str)) {
             newer = Some(read(&format!("{}:{tag}", reference.name()))?);
         }
     }
     let Some(newer) = newer else {
-        return Ok(Look { newest: news(reference, request.known.as_deref(), options).await?, present: None });
+        return Ok(Look { newest: news(reference, request.known.as_deref(), source).await?, present: None });
     };
-    let newest = news(&newer, request.known.as_deref(), options).await?;
+    let newest = news(&newer, request.known.as_deref(), source).await?;
     // It may have been removed from the registry, which takes nothing away from the newer one.
-    let present = news(reference, request.present.as_deref(), options).await.unwrap_or_default();
+    let present = news(reference, request.present.as_deref(), source).await.unwrap_or_default();
     Ok(Look { newest, present })
 }
 
@@ -62,10 +95,19 @@ async fn look(reference: &Reference, request: &Request, options: &PullOptions) -
 async fn news(
     reference: &Reference,
     known: Option<&str>,
-    options: &PullOptions,
+    source: Source<'_>,
 ) -> Result<Option<FoundImage>, String> {
     let known = known.and_then(|digest| digest.parse().ok());
-    let found = look_up_news(reference, known, options).await.map_err(|error| full_chain(&error))?;
+    let found = match source {
+        Source::Registry(options) => {
+            look_up_news(reference, known, options).await.map_err(|error| full_chain(&error))?
+        }
+        Source::Catalog(node, state) => {
+            let found = catalog_lookup::describe(node, state, reference).await;
+            let found = found.map_err(|reason| format!("cannot resolve {reference}: {reason}"))?;
+            Some(found).filter(|found| found.pinned.digest() != known)
+        }
+    };
     Ok(found.map(|found| FoundImage { reference: found.pinned.familiar(), platforms: platforms_of(&found) }))
 }
 

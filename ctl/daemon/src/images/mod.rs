@@ -1,6 +1,8 @@
 //! Local API for this node's images.
 
 pub(crate) mod archives;
+pub(crate) mod catalog_lookup;
+pub(crate) mod cluster_push;
 pub(crate) mod lookup;
 pub(crate) mod push;
 pub(crate) mod registries;
@@ -20,7 +22,8 @@ use std::io::{self, Read};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 use worker_images::{
-    ImageStore, ImageUse, LayerProgress, LayerState, LoadError, PullError, Reference, RemoveError, StoreError,
+    ImageStore, ImageUse, LayerProgress, LayerState, LoadCheck, LoadError, Loaded, PullError, Reference,
+    RemoveError, StoreError,
 };
 
 /// Pieces of an archive that may wait to be unpacked.
@@ -28,15 +31,22 @@ const PIECES_WAITING: usize = 16;
 /// Steps of a pull that may wait for the reader.
 pub const STEPS_WAITING: usize = 64;
 
-/// Takes in an archive as it arrives.
+/// Loads an archive while it arrives. A `check` that fails must return a [`Status`].
 pub async fn load(
     store: &ImageStore,
     mut pieces: Streaming<LoadImageRequest>,
-) -> Result<LoadImageResponse, Status> {
+    check: Option<LoadCheck>,
+) -> Result<Vec<Loaded>, Status> {
     let (sender, receiver) = mpsc::channel(PIECES_WAITING);
     let loading = tokio::spawn({
         let store = store.clone();
-        async move { store.load(Arriving { pieces: receiver, piece: Bytes::new() }).await }
+        let archive = Arriving { pieces: receiver, piece: Bytes::new() };
+        async move {
+            match check {
+                Some(check) => store.load_checked(archive, check).await,
+                None => store.load(archive).await,
+            }
+        }
     });
     while let Some(piece) = pieces.next().await {
         let piece = piece
@@ -48,7 +58,11 @@ pub async fn load(
         }
     }
     drop(sender);
-    let loaded = loading.await.map_err(|_| Status::cancelled("the daemon is stopping"))?.map_err(of_load)?;
+    loading.await.map_err(|_| Status::cancelled("the daemon is stopping"))?.map_err(of_load)
+}
+
+/// Lists the names of loaded images, and the IDs of those that have none.
+pub fn load_response(loaded: &[Loaded]) -> LoadImageResponse {
     let mut answer = LoadImageResponse::default();
     for image in loaded {
         if image.references.is_empty() {
@@ -56,7 +70,7 @@ pub async fn load(
         }
         answer.references.extend(image.references.iter().map(Reference::familiar));
     }
-    Ok(answer)
+    answer
 }
 
 /// An archive that arrives in pieces, read by the thread that unpacks it.
@@ -131,7 +145,7 @@ pub fn pulled_as(image: &worker_images::Image, reference: &Reference) -> PullPro
 /// The status for a pull that failed.
 pub fn of_pull(error: &PullError) -> Status {
     match error {
-        PullError::NotFound { .. } => Status::not_found(full_chain(error)),
+        PullError::NotFound { .. } | PullError::NotInCluster { .. } => Status::not_found(full_chain(error)),
         _ => Status::failed_precondition(full_chain(error)),
     }
 }
@@ -204,7 +218,10 @@ pub async fn remove(
 }
 
 fn of_load(error: LoadError) -> Status {
-    Status::invalid_argument(full_chain(&error))
+    match error {
+        LoadError::Rejected(error) => Status::from_error(error),
+        error => Status::invalid_argument(full_chain(&error)),
+    }
 }
 
 /// The status for a store that failed.

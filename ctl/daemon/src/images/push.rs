@@ -1,8 +1,9 @@
 //! Pushes the node's images to registries.
 
-use crate::images::registries::Registries;
+use crate::{distribution::catalog::Actor, images::cluster_push, node::Node};
 use proto::{
     error_chain::full_chain,
+    image_reference::CLUSTER_REGISTRY,
     wire::{PullProgress, PushImageRequest},
 };
 use tokio::sync::mpsc;
@@ -12,18 +13,31 @@ use worker_images::{ImageStore, PullError, PushState, PushStep, Reference, Store
 /// Steps that may wait for the reader.
 const STEPS_WAITING: usize = 64;
 
-/// Pushes an image, telling of each of its parts.
+/// Pushes an image to its registry or to the cluster, and streams the progress of each blob.
 pub fn push(
     store: ImageStore,
-    registries: &Registries,
+    node: Node,
+    actor: Actor,
     request: PushImageRequest,
 ) -> Result<mpsc::Receiver<Result<PullProgress, Status>>, Status> {
     let reference: Reference = request
         .reference
         .parse()
         .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
-    let options = registries.options(&reference, request.registry_login);
     let (steps, receiver) = mpsc::channel(STEPS_WAITING);
+    if reference.registry() == CLUSTER_REGISTRY {
+        tokio::spawn(async move {
+            let results = match cluster_push::push(&node, &store, actor, &reference).await {
+                Ok(progress) => progress.into_iter().map(Ok).collect(),
+                Err(status) => vec![Err(status)],
+            };
+            for result in results {
+                let _ = steps.send(result).await;
+            }
+        });
+        return Ok(receiver);
+    }
+    let options = node.registries().options(&reference, request.registry_login);
     tokio::spawn(async move {
         let tell = |now: PushStep| {
             // A slow reader misses steps, not the end.

@@ -2,14 +2,15 @@
 
 use crate::config::DaemonConfig;
 use manager::Manager;
-use proto::{model::RegistryLogin, wire};
+use proto::{image_reference::CLUSTER_REGISTRY, model::RegistryLogin, wire};
 use std::collections::BTreeMap;
-use worker_images::{BasicAuth, PullOptions, Reference};
+use worker_images::{BasicAuth, ClusterHandle, PullOptions, Reference};
 
 /// The settings, and the cluster's logins if this node is a manager.
 pub struct Registries {
     options: PullOptions,
     logins: BTreeMap<String, RegistryLogin>,
+    cluster: ClusterHandle,
 }
 
 /// How a node reaches registries, as nobody in particular.
@@ -23,20 +24,23 @@ pub fn settings(config: &DaemonConfig) -> PullOptions {
 
 impl Registries {
     /// The node's registry settings, plus the cluster's current credentials if the node is a manager.
-    pub fn new(config: &DaemonConfig, manager: Option<&Manager>) -> Self {
+    pub fn new(config: &DaemonConfig, manager: Option<&Manager>, cluster_images: ClusterHandle) -> Self {
         let options = settings(config);
         let state = manager.map(|manager| manager.store().snapshot());
         let cluster = state.as_ref().and_then(|state| state.cluster());
         let shared = cluster.into_iter().flat_map(|cluster| &cluster.registry_logins);
         let logins = shared.map(|(registry, shared)| (registry.clone(), shared.login.clone())).collect();
-        Self { options, logins }
+        Self { options, logins, cluster: cluster_images }
     }
 
-    /// Says how to ask for an image: with the login of whoever wants it, else with the cluster's.
+    /// Returns the options for an image: with the user's credentials, else the cluster's. Only a name in the cluster's own
+    /// registry is fetched from other nodes.
     pub fn options(&self, image: &Reference, login: Option<wire::RegistryLogin>) -> PullOptions {
         let own = login.map(RegistryLogin::from).filter(|login| login.registry == image.registry());
         let login = own.or_else(|| self.logins.get(image.registry()).cloned());
-        self.options_as(login.map(|login| BasicAuth { username: login.username, password: login.password }))
+        let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
+        let cluster = (image.registry() == CLUSTER_REGISTRY).then(|| self.cluster.clone());
+        PullOptions { cluster, ..self.options_as(auth) }
     }
 
     /// Says how to ask as somebody.

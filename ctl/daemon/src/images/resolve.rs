@@ -1,7 +1,10 @@
 //! Registry queries: resolves an image reference to its current digest, so that all nodes run the same image,
 //! and verifies credentials.
 
-use crate::images::{lookup::platforms_of, of_store, registries::Registries};
+use crate::{
+    images::{catalog_lookup, lookup::platforms_of, registries::Registries},
+    node::Node,
+};
 use proto::{
     error_chain::full_chain,
     wire::{CheckLoginRequest, CheckLoginResponse, ResolveImageRequest, ResolveImageResponse},
@@ -16,26 +19,23 @@ const RESOLVE_TIMEOUT: Duration = Duration::from_secs(15);
 /// Timeout for verifying credentials.
 const LOGIN_PATIENCE: Duration = Duration::from_secs(30);
 
-/// Asks the image's registry, unless the image was never in one.
+/// Resolves an image in the cluster's catalog or, unless it is local or published, at its registry.
 pub async fn resolve(
+    node: &Node,
     store: &ImageStore,
-    registries: &Registries,
     request: ResolveImageRequest,
 ) -> Result<ResolveImageResponse, Status> {
     let asked = request.reference;
-    // An id stands for itself; whatever else is wrong with a name, the managers say.
+    // An image ID needs no digest, and the leader rejects an invalid name.
     let Ok(reference) = asked.parse::<Reference>() else {
         return Ok(ResolveImageResponse { reference: asked, ..Default::default() });
     };
-    if store.is_local_tag(&reference).await.map_err(|error| of_store(&error))? {
-        let warning = format!(
-            "image {asked} was loaded from an archive or tagged locally, not pulled: each node that runs it must have it under that name"
-        );
-        return Ok(ResolveImageResponse { reference: asked, warning, ..Default::default() });
+    if let Some(resolved) = catalog_lookup::resolve(node, store, &asked, &reference).await? {
+        return Ok(resolved);
     }
-    let options = registries.options(&reference, request.registry_login);
+    let options = node.registries().options(&reference, request.registry_login);
     let reason = match timeout(RESOLVE_TIMEOUT, look_up(&reference, &options)).await {
-        Ok(Ok(found)) => return Ok(answer(&found)),
+        Ok(Ok(found)) => return Ok(pinned_response(&found)),
         Ok(Err(error)) => full_chain(&error),
         Err(_) => {
             format!("registry {} timed out after {} s", reference.registry(), RESOLVE_TIMEOUT.as_secs())
@@ -69,7 +69,8 @@ pub async fn check_login(
     }
 }
 
-fn answer(found: &RemoteImage) -> ResolveImageResponse {
+/// Returns the response for an image whose digest is known.
+pub(super) fn pinned_response(found: &RemoteImage) -> ResolveImageResponse {
     ResolveImageResponse {
         reference: found.pinned.familiar(),
         platforms: platforms_of(found).iter().map(ToString::to_string).collect(),

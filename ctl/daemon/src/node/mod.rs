@@ -26,6 +26,7 @@ pub(crate) mod role_reconciler;
 mod roles;
 
 use crate::{
+    api::manager_images::ManagerImagesService,
     config::DaemonConfig,
     distribution::Distribution,
     identity::{IdentityStore, Membership},
@@ -263,7 +264,7 @@ impl Node {
     /// The settings and credentials with which this node accesses registries.
     pub fn registries(&self) -> Registries {
         let manager = self.snapshot().and_then(|snapshot| snapshot.manager);
-        Registries::new(&self.config, manager.as_deref())
+        Registries::new(&self.config, manager.as_deref(), self.distribution.handle())
     }
 
     /// Its manager, if that runs and nothing is wrong: then a call to the cluster needs to know no more of the node.
@@ -346,8 +347,8 @@ impl Node {
             advertise_addr: membership.advertise_addr.clone(),
             further_addrs: self.config.manager_addrs.clone(),
             credentials: credentials.clone(),
-            registries: Arc::new(ImageLookup::new(&self.config)),
-            node_services: self.distribution.routes(),
+            registries: Arc::new(ImageLookup::new(self.clone())),
+            node_services: self.distribution.routes().add_service(ManagerImagesService::server(self.clone())),
             blobs: Arc::new(self.distribution.clone()),
         }
     }

@@ -1,6 +1,6 @@
 //! `image load`.
 
-use super::{Session, source};
+use super::{Session, cluster_error, source};
 use crate::{
     args::image::LoadArgs,
     error::CliError,
@@ -19,7 +19,7 @@ const DRAW_EVERY_BYTES: u64 = 4 << 20;
 /// Loads an archive.
 pub async fn run(session: &Session, args: LoadArgs) -> Result<(), CliError> {
     let mut pieces = source::open(args.input.as_deref())?;
-    let mut node = session.client().await?.node();
+    let client = session.client().await?;
     let mut meter =
         Meter { session, draws: !args.quiet && session.printer.drawing_size().is_some(), sent: 0, drawn: 0 };
     let (sender, requests) = mpsc::channel(UNDER_WAY);
@@ -37,7 +37,13 @@ pub async fn run(session: &Session, args: LoadArgs) -> Result<(), CliError> {
         sender = None;
         Ok(())
     };
-    let call = async { node.load_image(ReceiverStream::new(requests)).await.map_err(CliError::node) };
+    let call = async {
+        let requests = ReceiverStream::new(requests);
+        match client.manager_images() {
+            Some(mut manager) => manager.load_image(requests).await.map_err(cluster_error),
+            None => client.node().load_image(requests).await.map_err(CliError::node),
+        }
+    };
     let ((), answer) = tokio::try_join!(feed, call)?;
     let loaded = answer.into_inner();
     for reference in &loaded.references {

@@ -4,16 +4,17 @@ use super::Session;
 use crate::{args::service::ImageArgs, client::Client, docker_config, error::CliError};
 use proto::{
     convert::registry_of,
-    wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, ServiceSpec},
+    image_reference::CLUSTER_REGISTRY,
+    wire::{RegistryLogin, ResolveImageRequest, ResolveImageResponse, Service, ServiceSpec},
 };
 use tonic::Code;
 
 /// The login for an image's registry, if it is to go with the service.
 pub fn login(session: &Session, args: &ImageArgs, image: &str) -> Result<Option<RegistryLogin>, CliError> {
-    if !args.with_registry_auth {
+    let registry = registry_of(image);
+    if !args.with_registry_auth || registry == CLUSTER_REGISTRY {
         return Ok(None);
     }
-    let registry = registry_of(image);
     let login = docker_config::login(registry)?;
     if login.is_none() {
         let text = "no Docker credentials found, so nodes pull anonymously";
@@ -25,10 +26,19 @@ pub fn login(session: &Session, args: &ImageArgs, image: &str) -> Result<Option<
 /// Asks for one image. Whatever goes wrong is only a warning: nodes find images by themselves too.
 pub async fn resolve(client: &Client, image: &str, login: Option<&RegistryLogin>) -> ResolveImageResponse {
     let request = ResolveImageRequest { reference: image.to_owned(), registry_login: login.cloned() };
-    let warning = match client.node().resolve_image(request).await {
+    let resolved = match client.manager_images() {
+        // The manager queries no registry, so it gets no credentials.
+        Some(mut manager) => {
+            manager.resolve_image(ResolveImageRequest { registry_login: None, ..request }).await
+        }
+        None => client.node().resolve_image(request).await,
+    };
+    let warning = match resolved {
         Ok(resolved) => return resolved.into_inner(),
         // The daemon is older.
-        Err(status) if status.code() == Code::Unimplemented => String::new(),
+        Err(status) if status.code() == Code::Unimplemented && client.manager_images().is_none() => {
+            String::new()
+        }
         Err(status) => format!(
             "cannot resolve image {image} to a digest, so each node uses its local image or pulls that name ({})",
             status.message()
@@ -66,6 +76,16 @@ pub fn warn(session: &Session, resolved: &ResolveImageResponse) {
     if !resolved.warning.is_empty() {
         session.printer.note(&format!("shoal: warning: {}", resolved.warning));
     }
+}
+
+/// Returns the warning for a service whose tag has a new published image, unless its update replaces the tasks anyway.
+pub fn stale_tasks_warning(before: &ServiceSpec, after: &Service) -> Option<String> {
+    let spec = after.spec.as_ref().filter(|spec| spec.task == before.task && after.job.is_none())?;
+    let (image, name) = (image_of(spec), &spec.name);
+    Some(format!(
+        "shoal: warning: image {image} has changed, but the running tasks of service {name} keep the old one: replace them \
+         with `shoal service update --force {name}`"
+    ))
 }
 
 /// Writes what was found out into a service's spec.

@@ -1,17 +1,23 @@
 //! `image rm`.
 
-use super::Session;
+use super::{Session, cluster_error};
 use crate::{args::image::RmArgs, commands::several::Refusals, error::CliError};
 use docker_core::image::familiar;
-use proto::wire::{RemoveImageRequest, RemoveImageResponse};
+use proto::wire::{RemoveClusterImageRequest, RemoveImageRequest, RemoveImageResponse};
 
 /// Removes images.
 pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
-    let mut node = session.client().await?.node();
+    let client = session.client().await?;
     let mut refusals = Refusals::default();
     for image in args.images {
-        let answer = node.remove_image(RemoveImageRequest { image, force: args.force }).await;
-        if let Some(answer) = refusals.take(answer.map_err(CliError::node))? {
+        let answer = if args.cluster {
+            let request = RemoveClusterImageRequest { reference: image };
+            client.cluster_images().remove_cluster_image(request).await.map_err(cluster_error)
+        } else {
+            let request = RemoveImageRequest { image, force: args.force };
+            client.node().remove_image(request).await.map_err(CliError::node)
+        };
+        if let Some(answer) = refusals.take(answer)? {
             tell(session, &answer.into_inner())?;
         }
     }

@@ -37,18 +37,23 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     };
     resolved.iter().for_each(|resolved| resolve::warn(session, resolved));
     let differs = Cell::new(login.is_some());
+    let previous = Cell::new(ServiceSpec::default());
     let change = |spec: &mut ServiceSpec| {
         let before = spec.clone();
         spec::edit(&args, &networks, spec, &own_variable)?;
         resolved.iter().for_each(|resolved| resolve::apply(resolved, spec));
         differs.set(differs.get() || *spec != before);
+        previous.set(before);
         Ok(())
     };
     let service = edit_with(&client, &args.service, login, change).await?;
     session.printer.line(&args.service)?;
-    // A job runs anew all the same.
-    if !differs.get() && service.job.is_none() {
-        // Whoever wanted to remove something may have misspelt it.
+    let has_new_image = resolved.is_some_and(|resolved| resolved.replaces_published);
+    if let Some(warning) = resolve::stale_tasks_warning(&previous.take(), &service).filter(|_| has_new_image)
+    {
+        session.printer.note(&warning);
+    } else if !differs.get() && service.job.is_none() {
+        // A misspelled removal changes nothing. A job runs again even without a change.
         session.printer.note(&format!(
             "shoal: warning: nothing was changed: service {} already has these settings",
             args.service

@@ -3,6 +3,7 @@
 use super::{Session, converge, diff, images, left_over, project};
 use crate::{
     args::stack::DeployArgs,
+    commands::image::resolve,
     error::CliError,
     output::{ports, stack_changes},
 };
@@ -17,7 +18,8 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     if args.with_registry_auth {
         request.registry_logins = images::logins(spec)?;
     }
-    let services = images::pin(session, &client, spec, when, &request.registry_logins).await?;
+    let images::Pinned { services, republished } =
+        images::pin(session, &client, spec, when, &request.registry_logins).await?;
     read.reconcile(session, &client, spec, &services).await?;
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);
@@ -28,6 +30,14 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     for notice in applied.services.iter().filter_map(ports::start_first_notice) {
         session.printer.note(&notice);
+    }
+    for before in services.iter().filter(|spec| republished.contains(resolve::image_of(spec))) {
+        let mut deployed = applied.services.iter();
+        let after =
+            deployed.find(|service| service.spec.as_ref().is_some_and(|spec| spec.name == before.name));
+        if let Some(warning) = after.and_then(|after| resolve::stale_tasks_warning(before, after)) {
+            session.printer.note(&warning);
+        }
     }
     if !args.prune {
         left_over::tell(session, &client, &applied).await?;

@@ -28,7 +28,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
     let spec = request.spec.get_or_insert_default();
-    let services = images::pin(session, &client, spec, when, &Default::default()).await?;
+    let services = images::pin(session, &client, spec, when, &Default::default()).await?.services;
     read.reconcile(session, &client, spec, &services).await?;
     show(session, &client, request).await
 }

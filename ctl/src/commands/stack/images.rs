@@ -15,7 +15,7 @@ use proto::{
     model::{Problems, TagRange},
     wire::{ListServicesRequest, RegistryLogin, ResolveImageResponse, Service, ServiceSpec, StackSpec},
 };
-use std::collections::{BTreeMap, HashMap, hash_map::Entry};
+use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry};
 
 /// Reads `--resolve-image`.
 pub fn when(text: &str) -> Result<ResolveImage, Problems> {
@@ -24,7 +24,15 @@ pub fn when(text: &str) -> Result<ResolveImage, Problems> {
     problems.finish(when.unwrap_or(ResolveImage::Always))
 }
 
-/// Pins images to digests, and returns the specs of the cluster's services. A service with an unchanged image keeps its digest
+/// The result of [`pin`].
+pub struct Pinned {
+    /// The specs of the cluster's services before the deployment.
+    pub services: Vec<ServiceSpec>,
+    /// The tags whose published image the deployment replaces.
+    pub republished: BTreeSet<String>,
+}
+
+/// Pins images to digests. A service with an unchanged image keeps its digest
 /// if the registry is unreachable, so that no tasks are replaced. Each image is resolved, and warned about, once.
 pub async fn pin(
     session: &Session,
@@ -32,7 +40,7 @@ pub async fn pin(
     spec: &mut StackSpec,
     when: ResolveImage,
     logins: &HashMap<String, RegistryLogin>,
-) -> Result<Vec<ServiceSpec>, CliError> {
+) -> Result<Pinned, CliError> {
     let listed = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
     let by_name = |service: Service| Some((service.spec.as_ref()?.name.clone(), service));
     let present = listed.into_inner().services.into_iter().filter_map(by_name).collect();
@@ -47,7 +55,11 @@ pub async fn pin(
     });
     let answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
     choice.apply(spec, &answers).iter().for_each(|resolved| warn(session, resolved));
-    Ok(choice.present.into_values().filter_map(|service| service.spec).collect())
+    let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
+    Ok(Pinned {
+        services: choice.present.into_values().filter_map(|service| service.spec).collect(),
+        republished: republished.map(|(image, _)| image).collect(),
+    })
 }
 
 /// What decides which image a service gets.
@@ -106,7 +118,8 @@ impl Choice {
             // An answer is for those only that it was asked for.
             let found = answers.get(&image).filter(|_| self.asks(spec));
             let kept = self.newer(spec).or_else(|| found.and_then(|found| self.kept(spec, found)));
-            let pinned = kept.or_else(|| found.filter(|found| found.reference != image).cloned());
+            let pinned = kept
+                .or_else(|| found.filter(|found| found.reference != image || found.is_published).cloned());
             let Some(resolved) = pinned.or_else(|| self.before(spec)).or_else(|| found.cloned()) else {
                 continue;
             };
@@ -226,6 +239,18 @@ mod tests {
     fn a_service_without_a_digest_is_warned_of_though_another_one_kept_its_own() {
         let deployed = deployed(ResolveImage::Always, "app:1", "no answer from the registry");
         assert_eq!(deployed, (vec!["app:1@sha256:a".to_owned(), "app:1".to_owned()], 1));
+    }
+
+    #[test]
+    fn a_published_image_replaces_the_digest_that_its_tag_had_in_a_registry() {
+        let web = Service { spec: Some(service("web", "app:1@sha256:a")), ..Default::default() };
+        let choice = Choice { present: [("web".to_owned(), web)].into(), when: ResolveImage::Always };
+        let services = vec![StackService { spec: Some(service("web", "app:1")), ..Default::default() }];
+        let mut stack = StackSpec { services, ..Default::default() };
+        let answer =
+            ResolveImageResponse { reference: "app:1".into(), is_published: true, ..Default::default() };
+        choice.apply(&mut stack, &[("app:1".to_owned(), answer)].into());
+        assert_eq!(image_of(stack.services[0].spec.as_ref().unwrap()), "app:1");
     }
 
     #[test]

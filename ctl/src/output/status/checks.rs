@@ -1,11 +1,11 @@
 //! The rules for what `shoal status` reports as a problem.
 
 use super::{Check, Problem};
-use crate::output::{tasks, times};
+use crate::output::{cluster_images, tasks, times};
 use docker_core::node::{hostname, pressure};
 use proto::wire::{
-    Availability, CertificateValidity, DesiredState, Node, NodeState, RolloutState, Service, Task, TaskState,
-    service_spec::Mode,
+    Availability, CertificateValidity, ClusterImage, DesiredState, ListClusterImagesResponse, Node,
+    NodeState, RolloutState, Service, Task, TaskState, service_spec::Mode,
 };
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -159,6 +159,28 @@ pub(super) fn rollouts(services: &[Service]) -> Check {
     };
     let problems: Vec<_> = services.iter().filter(|service| !service.removing).filter_map(paused).collect();
     Check::new(format!("{} paused", problems.len()), problems)
+}
+
+/// Checks the copies of the cluster's images. Returns `None` if it has none.
+pub(super) fn images(listed: &ListClusterImagesResponse) -> Option<Check> {
+    let (images, desired) = (&listed.images, listed.desired_copies);
+    let check = |image: &ClusterImage| {
+        let reason = match image.copies {
+            0 => "no copy on a running node; start its nodes, or load or push it again".to_owned(),
+            copies if copies >= desired || image.replicating => return None,
+            copies => format!(
+                "{copies} of {desired} copies; check that nodes are up, reachable and have free disk space"
+            ),
+        };
+        Some(problem(&cluster_images::reference(image), reason))
+    };
+    let replicated = images.iter().filter(|image| image.copies >= desired).count();
+    let mut summary = format!("{replicated} of {} replicated", images.len());
+    match images.iter().filter(|image| image.replicating).count() {
+        0 => {}
+        count => summary += &format!(", {count} in progress"),
+    }
+    (!images.is_empty()).then(|| Check::new(summary, images.iter().filter_map(check).collect()))
 }
 
 pub(super) fn certificates(root_ca: Option<CertificateValidity>, nodes: &[Node], now_ms: i64) -> Check {

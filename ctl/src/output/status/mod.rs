@@ -7,7 +7,7 @@ mod tests;
 pub use checks::needs_tasks;
 
 use super::quote;
-use proto::wire::{CertificateValidity, Node, Service, Task};
+use proto::wire::{CertificateValidity, ListClusterImagesResponse, Node, Service, Task};
 use serde::Serialize;
 use std::fmt;
 
@@ -25,6 +25,8 @@ pub struct Observed {
     pub services: Vec<Service>,
     /// The tasks of the services that [`needs_tasks`] selects.
     pub tasks: Vec<Task>,
+    /// The images that the cluster stores.
+    pub images: ListClusterImagesResponse,
 }
 
 /// The health of a cluster. Without quorum, the other checks cannot run and are `None`.
@@ -38,6 +40,8 @@ pub struct Status {
     services: Option<Check>,
     rollouts: Option<Check>,
     certificates: Option<Check>,
+    /// Also `None` if the cluster stores no images.
+    images: Option<Check>,
 }
 
 /// The result of checking one kind of object.
@@ -72,13 +76,19 @@ impl Status {
         let services = checks::services(&observed.services, &observed.tasks);
         let rollouts = checks::rollouts(&observed.services);
         let certificates = checks::certificates(observed.root_ca, &observed.nodes, now_ms);
+        let images = checks::images(&observed.images);
+        let healthy = [&quorum, &nodes, &services, &rollouts, &certificates]
+            .into_iter()
+            .chain(&images)
+            .all(|check| check.healthy);
         Self {
-            healthy: [&quorum, &nodes, &services, &rollouts, &certificates].iter().all(|check| check.healthy),
+            healthy,
             quorum,
             nodes: Some(nodes),
             services: Some(services),
             rollouts: Some(rollouts),
             certificates: Some(certificates),
+            images,
         }
     }
 
@@ -86,19 +96,29 @@ impl Status {
     pub fn without_quorum(reason: &str) -> Self {
         let summary = "lost: tasks keep running, but the cluster cannot be read or changed".to_owned();
         let quorum = Check::new(summary, vec![Problem { name: "managers".into(), reason: reason.into() }]);
-        Self { healthy: false, quorum, nodes: None, services: None, rollouts: None, certificates: None }
+        Self {
+            healthy: false,
+            quorum,
+            nodes: None,
+            services: None,
+            rollouts: None,
+            certificates: None,
+            images: None,
+        }
     }
 }
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        for (title, check) in [
+        let images = self.images.as_ref().map(|images| ("Images", Some(images)));
+        let always = [
             ("Quorum", Some(&self.quorum)),
             ("Nodes", self.nodes.as_ref()),
             ("Services", self.services.as_ref()),
             ("Rollouts", self.rollouts.as_ref()),
             ("Certificates", self.certificates.as_ref()),
-        ] {
+        ];
+        for (title, check) in always.into_iter().chain(images) {
             let Some(check) = check else {
                 writeln!(f, "{title:<14}unknown")?;
                 continue;

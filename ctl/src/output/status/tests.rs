@@ -1,8 +1,8 @@
 use super::*;
 use crate::output::fixtures::{NOW_MS, node, task, web};
 use proto::wire::{
-    Availability, DesiredState, JobStatus, ManagerStatus, NodeState, RolloutState, RolloutStatus, TaskState,
-    service_spec::Mode,
+    Availability, ClusterImage, DesiredState, JobStatus, ManagerStatus, NodeState, RolloutState,
+    RolloutStatus, TaskState, service_spec::Mode,
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -22,7 +22,7 @@ fn healthy() -> Observed {
         nodes[number - 1].manager = Some(ManagerStatus { addr, reachable: true, ..Default::default() });
     }
     nodes[3].certificate = validity(80, 10);
-    Observed { root_ca: validity(1, 3 * 365), nodes, services: vec![web()], tasks: Vec::new() }
+    Observed { root_ca: validity(1, 3 * 365), nodes, services: vec![web()], ..Default::default() }
 }
 
 /// Returns the problem lines after an edit of the healthy cluster.
@@ -194,4 +194,30 @@ fn without_quorum_nothing_else_is_claimed() {
     assert_eq!((&json["Healthy"], &json["Quorum"]["Healthy"]), (&false.into(), &false.into()));
     assert_eq!(json["Quorum"]["Problems"], serde_json::json!([{"Name": "managers", "Reason": "no leader"}]));
     assert!(json["Services"].is_null());
+}
+
+#[test]
+fn an_image_with_too_few_copies_is_a_problem_unless_it_is_new() {
+    let image = |tag: &str, copies, replicating| ClusterImage {
+        repository: "shoal.internal/app".into(),
+        tag: tag.into(),
+        copies,
+        replicating,
+        ..Default::default()
+    };
+    let listed = |images| ListClusterImagesResponse { images, desired_copies: 3 };
+    let observed = Observed { images: listed(vec![image("1", 3, false), image("2", 1, true)]), ..healthy() };
+    let status = Status::of(&observed, NOW_MS);
+    assert!(status.healthy);
+    assert!(
+        status.to_string().ends_with("Images        ok       1 of 2 replicated, 1 in progress\n"),
+        "{status}"
+    );
+    assert_eq!(
+        problems(|observed| observed.images = listed(vec![image("1", 2, false), image("2", 0, false)])),
+        [
+            "shoal.internal/app:1: 2 of 3 copies; check that nodes are up, reachable and have free disk space",
+            "shoal.internal/app:2: no copy on a running node; start its nodes, or load or push it again",
+        ]
+    );
 }

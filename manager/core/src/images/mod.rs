@@ -8,6 +8,7 @@
 //! | `change` | whether a change to the catalog is valid, and its result |
 //! | [`access`] | which repositories a user or a node may use |
 //! | [`collection`] | what is no longer referenced |
+//! | [`listing`] | which images a user sees, and how many copies they have |
 //! | [`replication`] | which nodes store the blobs |
 //! | [`tracker`] | from which node a blob is downloaded |
 
@@ -15,6 +16,7 @@ pub mod access;
 mod catalog;
 mod change;
 pub mod collection;
+pub mod listing;
 pub mod replication;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

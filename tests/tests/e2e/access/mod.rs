@@ -3,7 +3,7 @@
 pub(crate) mod callers;
 mod hostile_worker;
 mod limits;
-mod people;
+pub mod people;
 mod root_rotation;
 mod table;
 

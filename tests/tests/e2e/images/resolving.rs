@@ -67,14 +67,15 @@ fn nothing_waits_for_a_registry_that_is_gone() -> Result<()> {
     cluster.shoal(&["image", "pull", "-q", &app])?;
     drop(registry);
 
-    for (name, says) in [(app.as_str(), "cannot resolve image"), ("loaded:1", "was loaded from an archive")] {
+    for (name, warns) in [(app.as_str(), true), ("loaded:1", false)] {
         if name == "loaded:1" {
             cluster.load(&busybox(&cluster, "loaded.tar", name)?)?;
         }
         let begin = Instant::now();
         let created = cluster.run("m1", &["service", "create", "-d", name])?;
         let said = String::from_utf8(created.stderr)?;
-        ensure!(created.status.success() && said.contains(says), "{name}: {said}");
+        ensure!(created.status.success() && said.contains("cannot resolve image") == warns, "{name}: {said}");
+        ensure!(said.contains("warning") == warns, "{name}: {said}");
         ensure!(begin.elapsed() < Duration::from_secs(20), "{:?}", begin.elapsed());
     }
     // A registry that can't be asked replaces no task.

@@ -71,6 +71,9 @@ pub enum LoadError {
     /// A layer cannot be unpacked.
     #[error(transparent)]
     Layer(#[from] LayerError),
+    /// The caller's check failed.
+    #[error(transparent)]
+    Rejected(Box<dyn std::error::Error + Send + Sync>),
     /// The store failed.
     #[error(transparent)]
     Store(#[from] StoreError),

@@ -33,6 +33,10 @@ pub struct Loaded {
     pub references: Vec<Reference>,
 }
 
+/// Decides whether the images of an archive may be added to the store. It runs on a blocking thread.
+pub type LoadCheck =
+    Box<dyn FnOnce(&[Loaded]) -> Result<(), Box<dyn std::error::Error + Send + Sync>> + Send>;
+
 /// Is an image found in an archive, with its documents checked.
 struct ArchivedImage {
     recipe: Recipe,
@@ -46,9 +50,18 @@ struct ArchivedImage {
 impl Core {
     /// Loads the images of a tar archive.
     pub(crate) fn load(&self, archive: impl Read) -> Result<Vec<Loaded>, LoadError> {
+        self.load_checked(archive, None)
+    }
+
+    /// Loads the images of a tar archive, if `check` accepts them.
+    pub(crate) fn load_checked(
+        &self,
+        archive: impl Read,
+        check: Option<LoadCheck>,
+    ) -> Result<Vec<Loaded>, LoadError> {
         let scratch = self.begin()?;
         let loaded = Source::spool(&scratch, archive, self.limits)
-            .and_then(|source| self.load_from(&scratch, &source));
+            .and_then(|source| self.load_from(&scratch, &source, check));
         self.finish_load(scratch, loaded)
     }
 
@@ -56,7 +69,7 @@ impl Core {
     pub(crate) fn load_layout(&self, folder: &Path) -> Result<Vec<Loaded>, LoadError> {
         std::fs::read_dir(folder).map_err(FsError::at("list", folder))?;
         let scratch = self.begin()?;
-        let loaded = self.load_from(&scratch, &Source::Folder(folder.to_owned()));
+        let loaded = self.load_from(&scratch, &Source::Folder(folder.to_owned()), None);
         self.finish_load(scratch, loaded)
     }
 
@@ -71,7 +84,12 @@ impl Core {
         loaded
     }
 
-    fn load_from(&self, scratch: &Scratch, source: &Source) -> Result<Vec<Loaded>, LoadError> {
+    fn load_from(
+        &self,
+        scratch: &Scratch,
+        source: &Source,
+        check: Option<LoadCheck>,
+    ) -> Result<Vec<Loaded>, LoadError> {
         let all = self.find_images(scratch, source)?;
         if all.is_empty() {
             return Err(LoadError::NoImage);
@@ -79,9 +97,12 @@ impl Core {
         let mut loaded = Vec::new();
         let mut images = Vec::new();
         for found in all {
-            let layers = self.bring_in(scratch, source, &found)?;
+            let layers = self.bring_in(scratch, source, &found, check.is_some())?;
             loaded.push(Loaded { id: found.recipe.id, references: found.names.clone() });
             images.push((found.recipe, layers, found.names));
+        }
+        if let Some(check) = check {
+            check(&loaded).map_err(LoadError::Rejected)?;
         }
         self.commit(scratch, images, TagOrigin::Local)?;
         for image in &loaded {
@@ -181,23 +202,28 @@ impl Core {
         Ok(ArchivedImage { recipe, manifest: bytes, config, names, paths })
     }
 
-    /// Brings an image's content into the store, unless it is there, and unpacks its layers.
+    /// Adds an image's content to the store, and unpacks its layers. Unless `must_be_complete` is set, the archive may omit
+    /// layers that the store has.
     fn bring_in(
         &self,
         scratch: &Scratch,
         source: &Source,
         found: &ArchivedImage,
+        must_be_complete: bool,
     ) -> Result<Vec<Layer>, LoadError> {
         self.need(scratch, &found.recipe.needs())?;
         self.blobs.put(scratch, &found.manifest)?;
         self.blobs.put(scratch, &found.config)?;
         let (mut layers, surplus) = (Vec::new(), Surplus::default());
         for (part, path) in found.recipe.parts.iter().zip(&found.paths) {
-            if !self.blobs.has(part.blob.digest) {
+            let is_stored = self.blobs.has(part.blob.digest);
+            if must_be_complete || !is_stored {
                 let fetched = source.fetch(scratch, path)?;
                 let fetched = fetched.ok_or_else(|| LoadError::Missing { path: path.clone() })?;
                 part.blob.digest.check(fetched.digest, format_args!("`{path}` in the image archive"))?;
-                self.blobs.adopt(&fetched)?;
+                if !is_stored {
+                    self.blobs.adopt(&fetched)?;
+                }
             }
             layers.push(self.unpack(scratch, part, &surplus)?);
         }

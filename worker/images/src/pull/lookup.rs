@@ -82,10 +82,27 @@ async fn describe(
             BTreeSet::from([parsed.map_err(unusable)?.platform])
         }
     };
-    let is_stated = |platform: &Platform| platform.is_known() && !platform.os.is_empty();
     let platforms = platforms.into_iter().filter(is_stated).collect();
     let (media_type, size) = (document::media_type(bytes).map_err(unusable)?, bytes.len() as u64);
     Ok(RemoteImage { pinned: reference.pinned(Digest::of(bytes)), platforms, media_type, size })
+}
+
+/// Returns the platforms of an index, or of a manifest with this config. An artifact or an invalid document has none.
+pub fn declared_platforms(manifest: &[u8], config: &[u8]) -> BTreeSet<Platform> {
+    let platforms: Vec<Platform> = match document::parse(manifest) {
+        Ok(Document::Index(variants)) => {
+            variants.into_iter().filter_map(|variant| variant.platform).collect()
+        }
+        Ok(Document::Manifest(_)) => {
+            config::parse(config).map(|config| config.platform).into_iter().collect()
+        }
+        Err(_) => Vec::new(),
+    };
+    platforms.into_iter().filter(is_stated).collect()
+}
+
+fn is_stated(platform: &Platform) -> bool {
+    platform.is_known() && !platform.os.is_empty()
 }
 
 /// Asks a registry, named by its host and port, whether it takes the login of `options`.

@@ -25,13 +25,14 @@ use self::removing::{Pruned, RemoveError, Removed};
 use self::saving::SaveError;
 use crate::disk::blobs::BlobError;
 use crate::disk::fs::FsError;
-use crate::load::{LoadError, Loaded};
+use crate::load::{LoadCheck, LoadError, Loaded};
 use crate::pull::flight::Flights;
 use crate::pull::progress::PullProgress;
 use crate::pull::push::{PushStep, Pushed, push};
 use crate::pull::{PullError, PullOptions};
 use crate::rules::config::ConfigError;
 use crate::rules::digest::{DiffId, ImageId};
+use crate::rules::index::TagOrigin;
 use crate::rules::reference::Reference;
 use crate::rules::removal::ImageUse;
 use crate::unpack::limits::Limits;
@@ -134,6 +135,16 @@ impl ImageStore {
         self.run(move |core| core.load(archive)).await
     }
 
+    /// Loads an archive for a user with limited rights. No name is visible before `check` has accepted all images, and the
+    /// archive must contain every layer, so that it cannot refer to those of other users.
+    pub async fn load_checked(
+        &self,
+        archive: impl Read + Send + 'static,
+        check: LoadCheck,
+    ) -> Result<Vec<Loaded>, LoadError> {
+        self.run(move |core| core.load_checked(archive, Some(check))).await
+    }
+
     /// Loads the images of an OCI layout that lies unpacked in a folder.
     pub async fn load_layout(&self, folder: &Path) -> Result<Vec<Loaded>, LoadError> {
         let folder = folder.to_owned();
@@ -230,7 +241,7 @@ impl ImageStore {
         let image = self.run(move |core| core.sending(&query)).await?;
         push(name, options, &image, tell).await?;
         let (name, id, manifest) = (name.clone(), image.id, image.digest);
-        self.run(move |core| core.record_push(&name, id, manifest)).await?;
+        self.run(move |core| core.record_push(&name, id, manifest, TagOrigin::Registry)).await?;
         Ok(Pushed { id, manifest, size: image.manifest.len() as u64 })
     }
 

@@ -112,12 +112,13 @@ impl Core {
         Ok(())
     }
 
-    /// Records that the registry has `manifest` under `name`, unless the image was removed during the push.
+    /// Records that a registry or the cluster has `manifest` under `name`, unless the image was removed during the push.
     pub(crate) fn record_push(
         &self,
         name: &Reference,
         id: ImageId,
         manifest: Digest,
+        origin: fn(Digest) -> TagOrigin,
     ) -> Result<(), StoreError> {
         let lock = self.lock()?;
         let mut index = Index::clone(&*self.catalog.read()?);
@@ -125,7 +126,7 @@ impl Core {
         index.add(stored, record.clone(), &[name.at(manifest)]);
         // The tag may have moved to another image during the push.
         if index.named(name).is_some_and(|(_, record)| record.id == id) {
-            index.set_origin(name, TagOrigin::Registry(manifest));
+            index.set_origin(name, origin(manifest));
         }
         Ok(self.catalog.replace(&lock, &self.scratch(&lock)?, &index)?)
     }

@@ -10,7 +10,7 @@ use super::{ImageStore, StoreError};
 use crate::disk::fs::FsError;
 use crate::disk::partial;
 use crate::replicas::ReplicaStore;
-use crate::rules::digest::Digest;
+use crate::rules::digest::{Digest, ImageId};
 use crate::rules::index::TagOrigin;
 use crate::rules::reference::Reference;
 
@@ -55,6 +55,17 @@ impl ImageStore {
             Some(TagOrigin::Cluster(digest)) => Some(digest),
             _ => None,
         })
+    }
+
+    /// Records that the cluster's catalog has an exported image under `name`, which is then no longer a local tag.
+    pub async fn record_cluster_push(&self, name: &Reference, image: &Exported) -> Result<(), StoreError> {
+        let sha256 = |(digest, _): &(ContentDigest, u64)| digest.as_str().parse::<Digest>().ok();
+        let Some((config, manifest)) = image.blobs.first().and_then(sha256).zip(sha256(&image.manifest))
+        else {
+            return Ok(());
+        };
+        let name = name.clone();
+        self.run(move |core| core.record_push(&name, ImageId(config), manifest, TagOrigin::Cluster)).await
     }
 
     /// Puts an image's manifest, config and layers into a replica store.

@@ -1,6 +1,7 @@
 //! Tests of the store as a whole, against real archives, mounts and a real registry on loopback.
 
 mod archives;
+mod cluster_names;
 mod damaged;
 mod escaping;
 mod fixups;

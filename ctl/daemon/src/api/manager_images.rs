@@ -1,0 +1,88 @@
+//! The `ManagerImages` service: a manager's image store for users who connect through a context.
+//!
+//! These RPCs are not forwarded to the leader, so the handlers look up the user themselves.
+
+use crate::{
+    distribution::catalog::Actor,
+    images::{self, catalog_lookup, cluster_push},
+    node::Node,
+};
+use manager::caller::{Caller, caller_of};
+use manager_core::images::{access, is_internal};
+use proto::{
+    model::User,
+    wire::{self, manager_images_server},
+};
+use tokio::runtime::Handle;
+use tonic::{Request, Response, Status, Streaming};
+use worker_images::{LoadCheck, Loaded, Reference};
+
+/// Serves `shoal.v1.ManagerImages`.
+pub(crate) struct ManagerImagesService(Node);
+
+impl ManagerImagesService {
+    pub(crate) fn server(node: Node) -> manager_images_server::ManagerImagesServer<Self> {
+        manager_images_server::ManagerImagesServer::new(Self(node))
+    }
+
+    /// Checks the caller against the current state and the access table. Returns `None` for root and for managers.
+    async fn authorize(&self, caller: Caller, path: &str) -> Result<Option<User>, Status> {
+        let manager = self.0.snapshot().and_then(|snapshot| snapshot.manager);
+        let manager = manager
+            .ok_or_else(|| Status::unavailable("this node's manager is starting: try again shortly"))?;
+        self.0.distribution.current_state(&manager).await?;
+        manager.gate().authorize(&caller, path)
+    }
+}
+
+#[tonic::async_trait]
+impl manager_images_server::ManagerImages for ManagerImagesService {
+    async fn load_image(
+        &self,
+        request: Request<Streaming<wire::LoadImageRequest>>,
+    ) -> Result<Response<wire::LoadImageResponse>, Status> {
+        let (caller, chunks) = (caller_of(&request)?, request.into_inner());
+        let user = self.authorize(caller, "/shoal.v1.ManagerImages/LoadImage").await?;
+        let actor = Actor { user: user.map(|user| user.id), addr: caller.addr };
+        let store = self.0.distribution.images().await?;
+        let (distribution, runtime) = (self.0.distribution.clone(), Handle::current());
+        // The store calls this on a blocking thread.
+        let check: LoadCheck = Box::new(move |images: &[Loaded]| {
+            runtime.block_on(distribution.authorize_load(actor, images)).map_err(Into::into)
+        });
+        let loaded = images::load(store, chunks, Some(check)).await?;
+        for name in loaded.iter().flat_map(|image| &image.references) {
+            if is_internal(&name.name()) && name.digest().is_none() {
+                cluster_push::push(&self.0, store, actor, name).await?;
+            }
+        }
+        Ok(Response::new(images::load_response(&loaded)))
+    }
+
+    async fn resolve_image(
+        &self,
+        request: Request<wire::ResolveImageRequest>,
+    ) -> Result<Response<wire::ResolveImageResponse>, Status> {
+        let (caller, asked) = (caller_of(&request)?, request.into_inner().reference);
+        let user = self.authorize(caller, "/shoal.v1.ManagerImages/ResolveImage").await?;
+        // An image ID needs no digest, and the leader rejects an invalid name.
+        let Ok(reference) = asked.parse::<Reference>() else {
+            return Ok(Response::new(wire::ResolveImageResponse { reference: asked, ..Default::default() }));
+        };
+        let repository = reference.name();
+        let denied = user.and_then(|user| access::check_read(&user, &repository).err());
+        if let Some(denied) = denied.as_ref().filter(|_| is_internal(&repository)) {
+            return Err(Status::permission_denied(denied.to_string()));
+        }
+        let store = self.0.distribution.images().await?;
+        let mut resolved =
+            catalog_lookup::resolve(&self.0, store, &asked, &reference).await?.ok_or_else(|| {
+                Status::not_found(
+                    "registries are not queried through a context: add a digest, or use --host ssh://MANAGER",
+                )
+            })?;
+        // A user of a stack cannot replace an image that other stacks may use.
+        resolved.replaces_published &= denied.is_none();
+        Ok(Response::new(resolved))
+    }
+}

@@ -1,0 +1,102 @@
+//! Resolves the names that the cluster itself answers for, so that they never reach an external registry.
+
+use super::{of_store, resolve::pinned_response};
+use crate::{distribution::blocking, node::Node};
+use manager_core::{
+    images::{ImageName, access, is_internal},
+    state::State,
+};
+use proto::{content_digest::ContentDigest, wire::ResolveImageResponse};
+use tonic::Status;
+use worker_images::{ImageStore, Reference, RemoteImage, declared_platforms};
+
+/// The maximum size of a manifest or config that is read for its platforms, in bytes.
+const DOCUMENT_BYTES_MAX: u64 = 4 << 20;
+
+/// Returns the cluster's state if this node is a manager and the cluster has a catalog. Without a leader it may be stale.
+pub(crate) async fn catalog_state(node: &Node) -> Option<State> {
+    let manager = node.snapshot()?.manager?;
+    let state = Some(manager.store().snapshot()).filter(access::is_enabled)?;
+    if manager.leadership().leads() {
+        return Some(state);
+    }
+    Some(node.distribution.current_state(&manager).await.unwrap_or(state))
+}
+
+/// Resolves a local tag, a published name or a name in `shoal.internal`. Returns `None` for any other.
+pub(crate) async fn resolve(
+    node: &Node,
+    store: &ImageStore,
+    asked: &str,
+    reference: &Reference,
+) -> Result<Option<ResolveImageResponse>, Status> {
+    let unpinned = ResolveImageResponse { reference: asked.to_owned(), ..Default::default() };
+    let warn = |warning| Ok(Some(ResolveImageResponse { warning, ..unpinned.clone() }));
+    let local = store.local_manifest(reference).await.map_err(|error| of_store(&error))?;
+    let is_internal = is_internal(&reference.name());
+    let Some(state) = catalog_state(node).await else {
+        return match local {
+            Some(_) => warn(format!(
+                "image {asked} was loaded from an archive or tagged locally, not pulled: each node that runs it must have it under that name"
+            )),
+            None if is_internal => warn(format!(
+                "cannot resolve image {asked} to a digest: only a manager can, and only after all managers have been upgraded"
+            )),
+            None => Ok(None),
+        };
+    };
+    let published = digest_in(&state, reference);
+    if local.is_some() || (published.is_some() && !is_internal) {
+        let replaces_published =
+            local.zip(published).is_some_and(|(local, published)| ContentDigest::from(local) != published);
+        return Ok(Some(ResolveImageResponse { is_published: true, replaces_published, ..unpinned }));
+    }
+    if !is_internal {
+        return Ok(None);
+    }
+    match describe(node, &state, reference).await {
+        Ok(image) => Ok(Some(pinned_response(&image))),
+        Err(reason) => warn(format!("cannot resolve image {asked} to a digest: {reason}")),
+    }
+}
+
+/// Returns the manifest that a name has in the catalog.
+pub(crate) fn digest_in(state: &State, reference: &Reference) -> Option<ContentDigest> {
+    let name = ImageName::parse(&reference.to_string())?;
+    state.catalog().resolve(&name).map(|(digest, _)| digest.clone())
+}
+
+/// Describes an image of the catalog, or returns the reason why that fails.
+pub(crate) async fn describe(
+    node: &Node,
+    state: &State,
+    reference: &Reference,
+) -> Result<RemoteImage, String> {
+    let name = ImageName::parse(&reference.to_string());
+    let (digest, stored) = name
+        .and_then(|name| state.catalog().resolve(&name))
+        .ok_or("it is not in the cluster; push it, or list the images with `shoal image ls --cluster`")?;
+    let pinned = digest.as_str().parse().map_err(|_| "only an image with SHA-256 digests can run")?;
+    let manifest = read_document(node, state, digest).await?;
+    let config = match stored.manifest.blobs.first() {
+        Some(config) => read_document(node, state, config).await?,
+        None => Vec::new(),
+    };
+    Ok(RemoteImage {
+        pinned: reference.pinned(pinned),
+        platforms: declared_platforms(&manifest, &config),
+        media_type: stored.manifest.media_type.clone(),
+        size: manifest.len() as u64,
+    })
+}
+
+/// Reads a manifest or config, from another node if necessary.
+async fn read_document(node: &Node, state: &State, digest: &ContentDigest) -> Result<Vec<u8>, String> {
+    let size = state.catalog().blobs.get(digest).map_or(0, |blob| blob.size);
+    if size > DOCUMENT_BYTES_MAX {
+        return Err(format!("its manifest or config {digest} is larger than 4 MiB"));
+    }
+    let message = |status: Status| status.message().to_owned();
+    let path = node.distribution.replicate(digest, size).await.map_err(message)?;
+    blocking(move || std::fs::read(path)).await.map_err(message)
+}
