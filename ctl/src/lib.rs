@@ -98,7 +98,7 @@ fn run_with(
     }
     let command = match cli.command {
         // The daemon makes a runtime of its own.
-        Command::Daemon(args) => return finish(&session, commands::daemon::run(args)),
+        Command::Daemon(args) => return finish(&session, commands::daemon::run(*args)),
         command => command,
     };
     // One thread is enough for one conversation, and starts in microseconds.

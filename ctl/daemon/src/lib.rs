@@ -6,6 +6,7 @@
 //! | --- | --- |
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
+//! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |
 //! | `distribution` | blobs between nodes, replicas, and the image catalog |
@@ -22,10 +23,12 @@ mod machine;
 mod managers;
 mod metrics;
 mod node;
+mod registry;
 mod run;
 mod systemd;
 
 pub use config::docker_host::{DockerConfig, DockerHost, DockerHostError};
+pub use config::registry::{RegistryConfig, RegistryConfigError, RegistryTls};
 pub use config::{DEFAULT_PORT, DaemonConfig};
 pub use docker_api::TlsFiles;
 pub use identity::address::{AddressError, listen_addr, manager_addr};

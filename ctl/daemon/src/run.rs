@@ -9,6 +9,7 @@ use crate::{
     config::DaemonConfig,
     metrics::{self, MetricsError},
     node::{Node, NodeError},
+    registry::{self, server::ListenError},
     systemd,
 };
 use docker_api::Listener;
@@ -84,6 +85,9 @@ pub enum DaemonError {
     /// Prometheus can't be listened for.
     #[error(transparent)]
     Metrics(#[from] MetricsError),
+    /// The registry cannot listen.
+    #[error(transparent)]
+    Registry(#[from] ListenError),
     /// The socket broke.
     #[error("the daemon's socket failed")]
     Serve(#[source] tonic::transport::Error),
@@ -122,15 +126,21 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         Some(addr) => Some(metrics::bind(addr).await?),
         None => None,
     };
+    let registry_listener = match &config.registry {
+        Some(config) => Some(registry::server::bind(config).await?),
+        None => None,
+    };
     let store = ImageStore::open(&config.image_dir)
         .await
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
-    let node = Node::new(config.clone())
-        .with_api_listeners(tcp_addresses(&docker_listeners, metrics_listener.as_ref()));
+    let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
+    let node = Node::new(config.clone()).with_api_listeners(tcp_addresses(&docker_listeners, others));
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
+    let serving_registry =
+        registry_listener.map(|listener| tokio::spawn(registry::server::serve(listener, node.clone())));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = CancellationToken::new();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -156,8 +166,8 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         }
     };
     resuming.abort();
-    if let Some(telling) = telling {
-        telling.abort();
+    for server in telling.into_iter().chain(serving_registry) {
+        server.abort();
     }
     node.stop().await;
     info!("daemon stopped; containers keep running");
@@ -165,12 +175,15 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
 }
 
 /// Returns the addresses that the TCP listeners are bound to. Unlike the configured ones, they never have port 0.
-fn tcp_addresses(docker: &[Listener], metrics: Option<&TcpListener>) -> Vec<SocketAddr> {
+fn tcp_addresses<'a>(
+    docker: &'a [Listener],
+    others: impl Iterator<Item = &'a TcpListener>,
+) -> Vec<SocketAddr> {
     let docker = docker.iter().filter_map(|listener| match listener {
         Listener::Tcp(tcp) | Listener::Tls(tcp, _) => Some(tcp),
         Listener::Unix(_) => None,
     });
-    docker.chain(metrics).filter_map(|tcp| tcp.local_addr().ok()).collect()
+    docker.chain(others).filter_map(|tcp| tcp.local_addr().ok()).collect()
 }
 
 /// Takes up the membership, and takes it up anew whenever the node's address has changed or its agent has failed.

@@ -102,6 +102,16 @@ pub struct DaemonArgs {
     /// authentication [default port: 9323]
     #[arg(long, value_name = "ADDRESS")]
     pub metrics_addr: Option<String>,
+    /// Serve the cluster's image registry at ADDRESS[:PORT] while this node is a manager; an address other
+    /// than loopback requires TLS [default port: 5000]
+    #[arg(long, value_name = "ADDRESS")]
+    pub registry_addr: Option<String>,
+    /// TLS certificate for --registry-addr, followed by any intermediate certificates (PEM)
+    #[arg(long, value_name = "FILE")]
+    pub registry_tls_cert: Option<PathBuf>,
+    /// Private key for --registry-tls-cert
+    #[arg(long, value_name = "FILE")]
+    pub registry_tls_key: Option<PathBuf>,
     /// DNS server for containers that specify none; it can be on the node's loopback or link-local, such as
     /// fe80::1%eth0 [default: those of /etc/resolv.conf]
     #[arg(long, value_name = "ADDRESS")]

@@ -172,7 +172,7 @@ pub enum Command {
     /// Stop and remove the development cluster
     Down(dev::DownArgs),
     /// Run the daemon
-    Daemon(daemon::DaemonArgs),
+    Daemon(Box<daemon::DaemonArgs>),
     /// Print a shell completion script
     #[command(after_help = "\
 bash: add the line 'source <(shoal completion bash)' to ~/.bashrc

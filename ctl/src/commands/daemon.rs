@@ -9,7 +9,7 @@ use crate::{
 };
 use ::daemon::{
     DaemonConfig, DiskMarks, DnsDefaults, DockerConfig, DockerHost, DockerHostError, Mirror, Nameserver,
-    Remapping, TlsFiles,
+    RegistryConfig, Remapping, TlsFiles,
 };
 use ipnet::IpNet;
 use proto::{
@@ -62,6 +62,9 @@ pub struct File {
     image_gc_low_threshold: Option<u8>,
     disk_pressure_threshold: Option<u8>,
     metrics_addr: Option<String>,
+    registry_addr: Option<String>,
+    registry_tls_cert: Option<PathBuf>,
+    registry_tls_key: Option<PathBuf>,
     dns: Vec<String>,
     dns_search: Vec<String>,
     dns_options: Vec<String>,
@@ -153,6 +156,12 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let metrics_addr = args.metrics_addr.or(file.metrics_addr);
     let metrics_addr = metrics_addr.map(|text| ::daemon::metrics_addr(&text)).transpose();
     let metrics_addr = problems.take("--metrics-addr", metrics_addr).flatten();
+    let registry = RegistryConfig::new(
+        args.registry_addr.or(file.registry_addr),
+        args.registry_tls_cert.or(file.registry_tls_cert),
+        args.registry_tls_key.or(file.registry_tls_key),
+    );
+    let registry = problems.take("--registry-addr", registry).flatten();
     let dns =
         [(args.dns, file.dns), (args.dns_search, file.dns_search), (args.dns_options, file.dns_options)];
     let dns = dns_defaults(dns.map(|(flag, key)| if flag.is_empty() { key } else { flag }), &mut problems);
@@ -193,6 +202,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         log,
         dns,
         metrics_addr,
+        registry,
         // The program as it runs now, though a newer one may be installed in its place meanwhile.
         program: "/proc/self/exe".into(),
         version: env!("CARGO_PKG_VERSION").to_owned(),
@@ -393,6 +403,18 @@ mod tests {
         assert!(with_file(&format!("docker-without-tls = true\n{open}"), DaemonArgs::default()).is_ok());
         let closed = "docker-hosts = [\"tcp://127.0.0.1:2375\"]";
         assert!(with_file(closed, DaemonArgs::default()).is_ok());
+    }
+
+    #[test]
+    fn the_registry_needs_tls_unless_it_is_on_loopback() {
+        let open = "registry-addr = \"0.0.0.0\"\n";
+        let error = with_file(open, DaemonArgs::default()).unwrap_err().to_string();
+        assert!(error.contains("--registry-addr: tokens would reach 0.0.0.0:5000 unencrypted"), "{error}");
+        let tls = format!("{open}registry-tls-cert = \"/cert\"\nregistry-tls-key = \"/key\"");
+        let files = with_file(&tls, DaemonArgs::default()).unwrap().0.registry.unwrap().tls.unwrap();
+        assert_eq!((files.cert, files.key), ("/cert".into(), "/key".into()));
+        let args = DaemonArgs { registry_addr: Some("127.0.0.1:80".into()), ..DaemonArgs::default() };
+        assert_eq!(with_file(open, args).unwrap().0.registry.unwrap().addr.port(), 80);
     }
 
     #[test]

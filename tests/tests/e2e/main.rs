@@ -9,6 +9,7 @@ mod backup;
 mod change;
 mod clocks;
 mod cluster_image_commands;
+mod cluster_registry;
 mod compose_files;
 mod compose_values;
 mod confinement;

@@ -1,10 +1,12 @@
 //! Configuration of the daemon.
 
 pub(crate) mod docker_host;
+pub(crate) mod registry;
 mod sockets;
 
 use docker_host::DockerConfig;
 use proto::model::{GenericResources, log::LogConfig};
+use registry::RegistryConfig;
 use std::{collections::BTreeMap, net::SocketAddr, path::PathBuf};
 use worker::{DiskMarks, DnsDefaults, Remapping};
 use worker_images::Mirror;
@@ -56,6 +58,8 @@ pub struct DaemonConfig {
     pub dns: DnsDefaults,
     /// Where Prometheus finds figures, if anywhere. Whoever reaches it may read them.
     pub metrics_addr: Option<SocketAddr>,
+    /// The listener of the cluster's registry, if it is enabled.
+    pub registry: Option<RegistryConfig>,
     /// This program, to start it again as a container's shim.
     pub program: PathBuf,
     /// This program's version.

@@ -70,7 +70,7 @@ const LOOK: Duration = Duration::from_millis(20);
 #[derive(Clone)]
 pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
-    /// The TCP addresses of the Docker API and the metrics endpoint.
+    /// The TCP addresses of the Docker API, the metrics endpoint and the registry.
     api_listeners: Arc<[SocketAddr]>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,

@@ -16,7 +16,7 @@ pub(crate) fn join_token(cluster: &TestCluster, role: &str) -> Result<String> {
 }
 
 /// A new user's token.
-fn user_token(cluster: &TestCluster, name: &str, role: &str, stacks: &[&str]) -> Result<String> {
+pub(crate) fn user_token(cluster: &TestCluster, name: &str, role: &str, stacks: &[&str]) -> Result<String> {
     let mut args = vec!["user", "create", "-q", "--role", role];
     stacks.iter().for_each(|stack| args.extend(["--stack", stack]));
     args.push(name);

@@ -1,6 +1,6 @@
 //! Images end to end: loaded from archives, pulled from a registry, listed and removed, and refused.
 
-mod disk_full;
+pub(crate) mod disk_full;
 mod docker;
 mod far;
 mod following;
