@@ -5,6 +5,7 @@ use anyhow::{Result, ensure};
 use serde_json::json;
 use tests::{
     cluster::{SOON, TestCluster},
+    docker_clients::{docker, docker_clients},
     images,
 };
 
@@ -55,6 +56,14 @@ fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
 
     cluster.shoal_on("m2", &["image", "pull", APP])?;
     ensure!(df("m2")?.starts_with("Images 1 0\n"));
+    for client in docker_clients()? {
+        const COPY: &str = "shoal.internal/copy:1";
+        let on = |node, args: &[&str]| docker(&client, &cluster.node(node).docker_socket(), args);
+        on("m2", &["tag", APP, COPY])?;
+        let digest = first.split_once('@').unwrap_or_default().1;
+        ensure!(on("m2", &["push", COPY])?.contains(digest) && on("m1", &["pull", COPY])?.contains(digest));
+        cluster.shoal(&["image", "rm", "--cluster", COPY])?;
+    }
     for (node, command, reason) in [
         ("m2", ["pull", "shoal.internal/missing"], "not found in the cluster"),
         ("m2", ["push", "shoal.internal/missing"], "no such image"),
