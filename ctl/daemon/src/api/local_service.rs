@@ -46,6 +46,11 @@ pub struct LocalService {
     pub store: ImageStore,
 }
 
+/// Returns root, with the address of a remote Docker client for the audit log.
+fn actor_of<T>(request: &Request<T>) -> Actor {
+    Actor { user: None, addr: request.extensions().get::<RemoteClient>().map(|client| client.addr) }
+}
+
 #[tonic::async_trait]
 impl node_local_server::NodeLocal for LocalService {
     type PullImageStream = ReceiverStream<Result<PullProgress, Status>>;
@@ -216,8 +221,8 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<PullImageRequest>,
     ) -> Result<Response<Self::PullImageStream>, Status> {
-        let registries = self.node.registries();
-        let steps = images::pull(self.store.clone(), &registries, request.into_inner())?;
+        let steps =
+            images::pull(self.store.clone(), self.node.clone(), actor_of(&request), request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
 
@@ -277,9 +282,8 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<PushImageRequest>,
     ) -> Result<Response<Self::PushImageStream>, Status> {
-        let actor =
-            Actor { user: None, addr: request.extensions().get::<RemoteClient>().map(|client| client.addr) };
-        let steps = push::push(self.store.clone(), self.node.clone(), actor, request.into_inner())?;
+        let steps =
+            push::push(self.store.clone(), self.node.clone(), actor_of(&request), request.into_inner())?;
         Ok(Response::new(ReceiverStream::new(steps)))
     }
 

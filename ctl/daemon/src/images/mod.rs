@@ -7,7 +7,9 @@ pub(crate) mod lookup;
 pub(crate) mod push;
 pub(crate) mod registries;
 pub(crate) mod resolve;
+mod withdraw;
 
+use crate::{distribution::catalog::Actor, node::Node};
 use bytes::{Buf, Bytes};
 use futures::StreamExt;
 use proto::{
@@ -17,7 +19,6 @@ use proto::{
         LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
     },
 };
-use registries::Registries;
 use std::io::{self, Read};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
@@ -93,18 +94,24 @@ impl Read for Arriving {
     }
 }
 
-/// Pulls an image, telling each step.
+/// Pulls an image, and streams the progress of each layer.
 pub fn pull(
     store: ImageStore,
-    registries: &Registries,
+    node: Node,
+    actor: Actor,
     request: PullImageRequest,
 ) -> Result<mpsc::Receiver<Result<PullProgress, Status>>, Status> {
     let reference = reference(&request.reference)?;
-    let options = registries.options(&reference, request.registry_login);
+    let options = node.registries().options(&reference, request.registry_login);
     let (steps, receiver) = mpsc::channel(STEPS_WAITING);
     tokio::spawn(async move {
+        // Pulling a missing image, as `docker run` does, must not change the image of services.
+        let replaces = store.resolve(&reference.to_string()).await.is_ok_and(|image| image.is_some());
         let pulled = store.pull(&reference, &options, telling(steps.clone())).await;
-        let last = pulled.map(|image| pulled_as(&image, &reference)).map_err(|error| of_pull(&error));
+        let mut last = pulled.map(|image| pulled_as(&image, &reference)).map_err(|error| of_pull(&error));
+        if replaces && last.is_ok() {
+            last = withdraw::withdraw(&node, actor, &reference).await.and(last);
+        }
         let _ = steps.send(last).await;
     });
     Ok(receiver)

@@ -1,6 +1,10 @@
 //! Pushes the node's images to registries.
 
-use crate::{distribution::catalog::Actor, images::cluster_push, node::Node};
+use crate::{
+    distribution::catalog::Actor,
+    images::{cluster_push, withdraw::withdraw},
+    node::Node,
+};
 use proto::{
     error_chain::full_chain,
     image_reference::CLUSTER_REGISTRY,
@@ -54,7 +58,11 @@ pub fn push(
             total_bytes: image.size,
             ..PullProgress::default()
         });
-        let _ = steps.send(last.map_err(|error| of_push(&error))).await;
+        let last = match last {
+            Ok(last) => withdraw(&node, actor, &reference).await.map(|()| last),
+            Err(error) => Err(of_push(&error)),
+        };
+        let _ = steps.send(last).await;
     });
     Ok(receiver)
 }

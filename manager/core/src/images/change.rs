@@ -29,6 +29,8 @@ pub enum CatalogChange {
     PutManifest { repository: String, digest: ContentDigest, manifest: Manifest, tag: Option<String> },
     /// Removes a tag that no service uses.
     DeleteTag { repository: String, tag: String },
+    /// Removes a published tag, even if services use it, so that the name means the external registry's image again.
+    WithdrawTag { repository: String, tag: String },
     /// Removes a manifest that no service uses, with its tags.
     DeleteManifest { repository: String, digest: ContentDigest },
     /// Removes an upload that no manifest refers to.
@@ -73,6 +75,7 @@ impl CatalogChange {
             | Self::MountBlob { repository, .. }
             | Self::PutManifest { repository, .. }
             | Self::DeleteTag { repository, .. }
+            | Self::WithdrawTag { repository, .. }
             | Self::DeleteManifest { repository, .. }
             | Self::DeleteBlob { repository, .. } => Some(repository),
             _ => None,
@@ -88,7 +91,9 @@ impl CatalogChange {
             Self::PutManifest { repository, digest, tag: None, .. } => {
                 Some(format!("image {repository}@{digest}"))
             }
-            Self::DeleteTag { repository, tag } => Some(format!("image {repository}:{tag} (removed)")),
+            Self::DeleteTag { repository, tag } | Self::WithdrawTag { repository, tag } => {
+                Some(format!("image {repository}:{tag} (removed)"))
+            }
             Self::DeleteManifest { repository, digest } => {
                 Some(format!("image {repository}@{digest} (removed)"))
             }
@@ -130,6 +135,9 @@ impl Catalog {
                     .tags
                     .remove(tag)
                     .ok_or(CatalogError::UnknownManifest { reference })?;
+            }
+            CatalogChange::WithdrawTag { repository, tag } => {
+                self.existing(repository)?.tags.remove(tag);
             }
             CatalogChange::DeleteManifest { repository, digest } => {
                 self.delete_manifest(repository, digest, state)?

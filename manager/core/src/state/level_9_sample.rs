@@ -24,6 +24,7 @@ pub(super) fn add(harness: &mut TestHarness) {
             CatalogChange::MountBlob { repository: other.clone(), digest: digest("layer"), from: APP.into() },
             CatalogChange::DeleteBlob { repository: other, digest: digest("layer") },
             CatalogChange::DeleteTag { repository: APP.into(), tag: "old".into() },
+            CatalogChange::WithdrawTag { repository: APP.into(), tag: "old".into() },
             CatalogChange::DeleteManifest { repository: APP.into(), digest: digest("v0") },
             CatalogChange::AddReplica { node: second, digest: digest("layer") },
             CatalogChange::ReleaseReplicas { node: second, digests: vec![digest("layer")] },
