@@ -77,6 +77,6 @@ pub(super) fn pinned_response(found: &RemoteImage) -> ResolveImageResponse {
         warning: String::new(),
         media_type: found.media_type.clone(),
         size_bytes: found.size,
-        replaces_published: false,
+        ..Default::default()
     }
 }
