@@ -219,7 +219,13 @@ impl Manager {
             leadership: leadership.clone(),
         };
         let membership = Membership::new(succession.clone(), hub.clone(), clock);
-        let images = Images::new(store.clone(), clock, config.credentials.clone(), &config.advertise_addr);
+        let images = Images::new(
+            store.clone(),
+            clock,
+            config.credentials.clone(),
+            config.node_services.clone(),
+            &config.advertise_addr,
+        );
         let means = ControlDeps {
             images: images.clone(),
             leadership: leadership.clone(),

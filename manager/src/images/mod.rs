@@ -18,7 +18,7 @@ use std::{
     sync::{Arc, Mutex, MutexGuard, PoisonError},
 };
 use tokio::sync::Notify;
-use tonic::{Status, transport::Channel};
+use tonic::{Status, service::Routes, transport::Channel};
 
 /// The port of a node that has not reported one, if this manager's own address has none.
 const DEFAULT_PORT: u16 = 2377;
@@ -31,6 +31,8 @@ struct Shared {
     store: Store,
     clock: Clock,
     credentials: Credentials,
+    /// The services of this manager's daemon, which include `Blobs`.
+    node_services: Routes,
     /// This manager's cluster port, which is assumed for workers that have not reported theirs.
     port: u16,
     /// Wakes the replication loop after a user's change to the catalog.
@@ -51,7 +53,13 @@ struct Hints {
 }
 
 impl Images {
-    pub(crate) fn new(store: Store, clock: Clock, credentials: Credentials, advertise_addr: &str) -> Self {
+    pub(crate) fn new(
+        store: Store,
+        clock: Clock,
+        credentials: Credentials,
+        node_services: Routes,
+        advertise_addr: &str,
+    ) -> Self {
         let port =
             advertise_addr.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).unwrap_or(DEFAULT_PORT);
         let hints = Hints {
@@ -65,6 +73,7 @@ impl Images {
             store,
             clock,
             credentials,
+            node_services,
             port,
             changed: Notify::new(),
             hints: Mutex::new(hints),

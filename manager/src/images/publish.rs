@@ -9,14 +9,21 @@ use manager_core::{
     images::{CatalogChange, ImageName, Manifest, Target, access, collection::PUBLISH_GRACE, is_internal},
     state::Transaction,
 };
+use pki::{Identity, Known, PeerInfo};
 use proto::{
     content_digest::ContentDigest,
     model::NodeId,
-    wire::{BlobDescriptor, ExportImageRequest, ExportImageResponse},
+    wire::{BlobDescriptor, ExportImageRequest, ExportImageResponse, blobs_client::BlobsClient},
 };
-use std::collections::BTreeSet;
-use tonic::{Code, Status};
-use tracing::{info, warn};
+use std::{collections::BTreeSet, net::Ipv4Addr, time::Duration};
+use tokio::time::{Instant, sleep};
+use tonic::{Code, Request, Response, Status};
+use tracing::info;
+
+/// How long a failed export is retried. This covers a stale connection, and a manager that is catching up.
+const EXPORT_RETRY_PERIOD: Duration = Duration::from_secs(5);
+/// The delay between those attempts.
+const EXPORT_RETRY_DELAY: Duration = Duration::from_millis(100);
 
 impl Images {
     /// Publishes those of `images` that are local tags on the manager that received the request.
@@ -44,22 +51,29 @@ impl Images {
                 reference: image.clone(),
                 known_digest: known_digest.unwrap_or_default(),
             };
-            let exported = match async { self.blobs_of(&state, author.via)?.export_image(request).await }
-                .await
-            {
-                Ok(exported) => exported.into_inner(),
-                // The node has the image and cannot share it.
-                Err(status) if status.code() == Code::FailedPrecondition => return Err(status),
-                Err(status) => {
-                    warn!(%image, node = %author.via, error = status.message(), "cannot check for a local image to publish");
-                    continue;
-                }
-            };
+            let exported = export_with_retries(&image, || self.export(author.via, request.clone())).await?;
             let Some(changes) = changes_for(exported, &name.repository, tag, author.via) else { continue };
             self.change(author, changes).await.map_err(of_propose)?;
             info!(%image, node = %author.via, "image published");
         }
         Ok(())
+    }
+
+    /// Asks a manager to export an image. This manager is called in process: behind NAT it may not reach its own address.
+    async fn export(&self, via: NodeId, request: ExportImageRequest) -> Result<ExportImageResponse, Status> {
+        let (identity, mut request) = (self.0.credentials.identity(), Request::new(request));
+        let response = if via == identity.node {
+            request.extensions_mut().insert(PeerInfo {
+                addr: (Ipv4Addr::LOCALHOST, 0).into(),
+                identity: Some(Identity::Node(identity)),
+                known: Known::default(),
+            });
+            BlobsClient::new(self.0.node_services.clone()).export_image(request).await
+        } else {
+            let mut client = self.blobs_of(&self.0.store.latest(), via)?;
+            client.export_image(request).await
+        };
+        response.map(Response::into_inner)
     }
 
     /// Commits a user's changes to the catalog together with their audit record.
@@ -76,6 +90,29 @@ impl Images {
         let version = self.0.store.propose(transaction).await;
         self.0.changed.notify_one();
         version
+    }
+}
+
+/// Repeats an export that got no response. If none comes, the request must fail: with the image unpublished, nodes would
+/// pull an unrelated one of that name from an external registry.
+async fn export_with_retries<F>(image: &str, export: impl Fn() -> F) -> Result<ExportImageResponse, Status>
+where
+    F: Future<Output = Result<ExportImageResponse, Status>>,
+{
+    let deadline = Instant::now() + EXPORT_RETRY_PERIOD;
+    loop {
+        match export().await {
+            Ok(exported) => return Ok(exported),
+            // The node has the image and cannot share it.
+            Err(status) if status.code() == Code::FailedPrecondition => return Err(status),
+            Err(_) if Instant::now() < deadline => sleep(EXPORT_RETRY_DELAY).await,
+            Err(status) => {
+                return Err(Status::unavailable(format!(
+                    "this node did not report to the leader whether {image} is a local image: {}; try again, or use another manager",
+                    status.message()
+                )));
+            }
+        }
     }
 }
 
@@ -103,4 +140,27 @@ fn changes_for(
     let add =
         |(digest, size)| CatalogChange::AddBlob { repository: repository.to_owned(), digest, size, node };
     Some(blobs.into_iter().chain([own]).map(add).chain([put]).collect())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::cell::Cell;
+
+    #[tokio::test(start_paused = true)]
+    async fn a_failed_export_is_retried_and_then_fails_the_request() {
+        let failures = Cell::new(2);
+        let export = || async {
+            match failures.replace(failures.get() - 1) {
+                0 => Ok(ExportImageResponse::default()),
+                _ => Err(Status::unknown("connection reset")),
+            }
+        };
+        export_with_retries("app:1", export).await.unwrap();
+
+        failures.set(i32::MAX);
+        let error = export_with_retries("app:1", export).await.unwrap_err();
+        assert_eq!(error.code(), Code::Unavailable);
+        assert!(error.message().contains("app:1 is a local image: connection reset"), "{error}");
+    }
 }

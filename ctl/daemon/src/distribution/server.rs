@@ -77,7 +77,7 @@ impl Distribution {
     }
 
     /// Checks that the caller is the leader, and waits for this node's session after a restart or an election. Fails with
-    /// `FAILED_PRECONDITION`, the only error for which the leader rejects the service instead of leaving its image unpublished.
+    /// `FAILED_PRECONDITION`, which the leader does not retry.
     async fn authorize_export(&self, peer: NodeId, tag: &Reference) -> Result<(), Status> {
         let deadline = Instant::now() + LEADER_TIMEOUT;
         loop {
