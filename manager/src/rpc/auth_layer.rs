@@ -125,6 +125,10 @@ impl AuthLayer {
         if !may(rule.who, caller.kind) {
             return Err(refusal(&caller));
         }
+        // Its handler asks the leader only if there is something to export.
+        if rule.path == "/shoal.v1.Blobs/ExportImage" {
+            self.check_membership(&caller, rule.who)?;
+        }
         let mut begun = None;
         if rule.place == ServedBy::Leader {
             request = match self

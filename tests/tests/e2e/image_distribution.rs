@@ -8,7 +8,9 @@ use anyhow::{Context, Result, ensure};
 use manager_core::images::ImageName;
 use proto::{
     model::NodeId,
-    wire::{BlobDescriptor, ReadBlobRequest, RetainBlobsRequest, blobs_client::BlobsClient},
+    wire::{
+        BlobDescriptor, ExportImageRequest, ReadBlobRequest, RetainBlobsRequest, blobs_client::BlobsClient,
+    },
 };
 use serde_json::json;
 use std::{
@@ -212,7 +214,9 @@ fn check_certificate_is_not_enough(cluster: &TestCluster, holders: [&str; 3], im
             let mut client = BlobsClient::new(pki::channel(&addr, pki::Peer::Node(id), &credentials)?);
             let read = client.read_blob(ReadBlobRequest { blob: Some(layer.clone()), offset: 0 }).await.err();
             let retained = client.retain_blobs(RetainBlobsRequest::default()).await.err();
-            for error in [read, retained] {
+            let absent = ExportImageRequest { reference: "absent:1".to_owned(), ..Default::default() };
+            let exported = client.export_image(absent).await.err();
+            for error in [read, retained, exported] {
                 let code = error.as_ref().map(tonic::Status::code);
                 ensure!(code == Some(Code::PermissionDenied), "{addr}: {error:?}");
             }

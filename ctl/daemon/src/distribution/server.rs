@@ -6,7 +6,7 @@ use futures::{StreamExt, stream, stream::BoxStream};
 use pki::{Credentials, Identity, PeerInfo};
 use proto::{
     content_digest::ContentDigest,
-    model::NodeId,
+    model::{NodeId, Role},
     wire::{self, blobs_server},
 };
 use std::{
@@ -167,6 +167,10 @@ impl blobs_server::Blobs for Distribution {
         request: Request<wire::ExportImageRequest>,
     ) -> Result<Response<wire::ExportImageResponse>, Status> {
         let (peer, request) = (peer_of(&request)?, request.into_inner());
+        // An empty response reveals that a tag is absent. A manager's listener admits only other managers to this RPC.
+        if self.link()?.credentials.identity().role != Role::Manager {
+            return Err(Status::permission_denied("a worker does not publish images"));
+        }
         let Ok(tag) = request.reference.parse::<Reference>() else {
             return Ok(Response::new(Default::default()));
         };

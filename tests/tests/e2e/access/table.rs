@@ -81,7 +81,9 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
         for (former, open) in all[1..3].iter().zip([&open[..1], &open]) {
             check_blobs_are_denied(former).await?;
             // Membership is checked by the leader, which these handlers ask after they have parsed the request.
-            for path in paths().filter(|path| !path.starts_with("/shoal.v1.Blobs/")) {
+            let asks_leader =
+                |path: &str| path.starts_with("/shoal.v1.Blobs/") && !path.ends_with("/ExportImage");
+            for path in paths().filter(|path| !asks_leader(path)) {
                 ensure!(
                     former.may(&path).await? == open.contains(&path.as_str()),
                     "{path}, by a node that was removed"
