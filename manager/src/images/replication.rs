@@ -8,7 +8,7 @@ use manager_core::{
         CatalogChange, collection,
         replication::{self, NodePlan},
     },
-    state::Transaction,
+    state::{State, Transaction},
 };
 use proto::{
     aligned_timer::nap,
@@ -49,13 +49,16 @@ struct Progress {
     unavailable_until: Option<Instant>,
     /// Set when a blob had no source.
     next_fetch: Option<Instant>,
+    /// Whether the last audit left files that were too new to delete.
+    has_garbage: bool,
     has_warned: bool,
 }
 
 /// The result of one round with a node.
 #[derive(Default)]
 struct Synced {
-    next_audit: Option<Instant>,
+    /// `None` without an audit.
+    has_garbage: Option<bool>,
     lacks_sources: bool,
 }
 
@@ -79,7 +82,7 @@ pub(crate) async fn run(images: &Images) {
         let is_past = |deadline: Option<Instant>| deadline.is_none_or(|deadline| deadline <= now);
         let unavailable =
             nodes.iter().filter(|(_, node)| !is_past(node.unavailable_until)).map(|(id, _)| *id).collect();
-        let plans = replication::plan(&store.latest(), &unavailable);
+        let plans = plans(&store.latest(), &nodes, &unavailable);
         nodes.retain(|id, node| node.is_busy || plans.contains_key(id) || unavailable.contains(id));
         for (id, plan) in plans {
             let node = nodes.entry(id).or_default();
@@ -94,7 +97,7 @@ pub(crate) async fn run(images: &Images) {
         }
         images.hints().replicating =
             nodes.iter().filter(|(_, node)| node.is_busy).map(|(id, _)| *id).collect::<BTreeSet<_>>();
-        let is_empty = store.latest().catalog().is_empty();
+        let is_empty = store.latest().catalog().is_empty() && !nodes.values().any(|node| node.has_garbage);
         tokio::select! {
             Some((id, result)) = rounds.next() => match id {
                 Some(id) => record(images, id, nodes.entry(id).or_default(), result),
@@ -108,12 +111,33 @@ pub(crate) async fn run(images: &Images) {
     }
 }
 
+/// Plans the replica stores. Managers that store no replicas get an empty plan, so that audits delete the blobs that they have
+/// fetched for registry clients and backups.
+fn plans(
+    state: &State,
+    nodes: &BTreeMap<NodeId, Progress>,
+    unavailable: &BTreeSet<NodeId>,
+) -> BTreeMap<NodeId, NodePlan> {
+    let mut plans = replication::plan(state, unavailable);
+    for id in state.managers().map(|manager| manager.id) {
+        let may_have_files =
+            !state.catalog().is_empty() || nodes.get(&id).is_some_and(|node| node.has_garbage);
+        if may_have_files && replication::is_up(state, id) && !unavailable.contains(&id) {
+            plans.entry(id).or_default();
+        }
+    }
+    plans
+}
+
 fn record(images: &Images, id: NodeId, node: &mut Progress, result: Result<Synced, Status>) {
     let retry_at = Instant::now() + RETRY_DELAY;
     node.is_busy = false;
     match result {
         Ok(synced) => {
-            node.next_audit = synced.next_audit.or(node.next_audit);
+            if let Some(has_garbage) = synced.has_garbage {
+                let period = if has_garbage { AUDIT_PERIOD_WITH_GARBAGE } else { AUDIT_PERIOD };
+                (node.next_audit, node.has_garbage) = (Some(Instant::now() + period), has_garbage);
+            }
             node.next_fetch = synced.lacks_sources.then_some(retry_at);
             node.has_warned = false;
         }
@@ -145,8 +169,7 @@ async fn sync(images: &Images, node: NodeId, plan: NodePlan, audits: bool) -> Re
         let timed_out = |_| Status::unavailable("the node did not respond");
         let has_garbage =
             timeout(AUDIT_TIMEOUT, audit(images, node, &plan.fetch)).await.map_err(timed_out)??;
-        synced.next_audit =
-            Some(Instant::now() + if has_garbage { AUDIT_PERIOD_WITH_GARBAGE } else { AUDIT_PERIOD });
+        synced.has_garbage = Some(has_garbage);
         images.hints().responsive.insert(node);
     }
     if plan.fetch.is_empty() {
@@ -207,4 +230,28 @@ async fn audit(images: &Images, node: NodeId, wanted: &[(ContentDigest, u64)]) -
 async fn propose(images: &Images, change: CatalogChange) -> Result<(), Status> {
     let transaction = Transaction::of_catalog(vec![change], images.0.clock.now());
     images.0.store.propose(transaction).await.map(drop).map_err(of_propose)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use manager_core::{
+        images::testing::{image, push},
+        testing::{TestHarness, node},
+    };
+
+    #[test]
+    fn a_manager_without_replicas_is_audited_while_it_may_have_files() {
+        let mut harness = TestHarness::new();
+        let managers = [1, 2, 3, 4].map(|number| harness.add(node(number).manager()));
+        let (fourth, unavailable) = (managers[3], BTreeSet::new());
+        assert!(plans(&harness.state, &BTreeMap::new(), &unavailable).is_empty());
+
+        let with_garbage = [(fourth, Progress { has_garbage: true, ..Progress::default() })].into();
+        assert!(plans(&harness.state, &with_garbage, &unavailable).contains_key(&fourth));
+
+        let changes = push(managers[0], "shoal.internal/app", Some("1"), "v1", image(&["layer"]));
+        harness.apply(&Transaction::of_catalog(changes, harness.now));
+        assert_eq!(plans(&harness.state, &BTreeMap::new(), &unavailable)[&fourth], NodePlan::default());
+    }
 }
