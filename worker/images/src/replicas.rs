@@ -11,6 +11,7 @@
 use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{Read, Write};
+use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -18,9 +19,7 @@ use std::time::{Duration, SystemTime};
 
 use proto::content_digest::{Algorithm, ContentDigest, Hasher};
 
-use crate::disk::fs::{
-    FsError, create_private_folder, link_or_copy, names_in, remove_if_there, size_on_disk, sync_parent,
-};
+use crate::disk::fs::{FsError, create_private_folder, link_or_copy, names_in, remove_if_there, sync_parent};
 use crate::disk::room::Room;
 
 /// How long a new blob is protected from deletion. This covers the time until the catalog lists it, and the age of the
@@ -83,11 +82,6 @@ impl ReplicaStore {
         self.0.root.join("blobs").join(digest.as_str())
     }
 
-    /// Returns the bytes that the store takes on disk, including files that it shares with the image store.
-    pub fn disk_usage(&self) -> Result<u64, FsError> {
-        if self.0.root.exists() { size_on_disk(&self.0.root) } else { Ok(0) }
-    }
-
     /// Returns the size of each blob in bytes, including those that share their file with the image store.
     pub fn blob_sizes(&self) -> Result<Vec<u64>, FsError> {
         // A blob may be deleted meanwhile.
@@ -118,9 +112,10 @@ impl ReplicaStore {
         Ok(is_intact)
     }
 
-    /// Adds a verified blob of the image store.
+    /// Adds a verified blob of the image store. It replaces a corrupt copy.
     pub fn import(&self, digest: &ContentDigest, from: &Path) -> Result<(), FsError> {
-        if self.renew(digest) {
+        let inode = |path: &Path| fs::metadata(path).ok().map(|file| (file.dev(), file.ino()));
+        if self.renew(digest) && (inode(&self.path(digest)) == inode(from) || self.verify(digest)?) {
             return Ok(());
         }
         let path = self.upload_path()?;
@@ -272,6 +267,18 @@ mod tests {
         assert!(store.verify(&digest).unwrap());
         fs::write(store.path(&digest), b"wrong").unwrap();
         assert!(!store.verify(&digest).unwrap() && !store.path(&digest).exists());
+    }
+
+    #[test]
+    fn an_import_replaces_a_corrupt_blob() {
+        let root = tempfile::tempdir().unwrap();
+        let store = ReplicaStore::open(root.path()).unwrap();
+        let (digest, source) = (ContentDigest::of(Algorithm::Sha256, b"right"), root.path().join("source"));
+        put(&store, b"right", &digest).unwrap();
+        fs::write(store.path(&digest), b"wrong").unwrap();
+        fs::write(&source, b"right").unwrap();
+        store.import(&digest, &source).unwrap();
+        assert_eq!(fs::read(store.path(&digest)).unwrap(), b"right");
     }
 
     #[test]
