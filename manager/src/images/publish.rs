@@ -51,7 +51,9 @@ impl Images {
                 reference: image.clone(),
                 known_digest: known_digest.unwrap_or_default(),
             };
-            let exported = export_with_retries(&image, || self.export(author.via, request.clone())).await?;
+            let exported =
+                export_with_retries(&image, EXPORT_RETRY_PERIOD, || self.export(author.via, request.clone()))
+                    .await?;
             let Some(changes) = changes_for(exported, &name.repository, tag, author.via) else { continue };
             self.change(author, changes).await.map_err(of_propose)?;
             info!(%image, node = %author.via, "image published");
@@ -95,11 +97,15 @@ impl Images {
 
 /// Repeats an export that got no response. If none comes, the request must fail: with the image unpublished, nodes would
 /// pull an unrelated one of that name from an external registry.
-async fn export_with_retries<F>(image: &str, export: impl Fn() -> F) -> Result<ExportImageResponse, Status>
+async fn export_with_retries<F>(
+    image: &str,
+    period: Duration,
+    export: impl Fn() -> F,
+) -> Result<ExportImageResponse, Status>
 where
     F: Future<Output = Result<ExportImageResponse, Status>>,
 {
-    let deadline = Instant::now() + EXPORT_RETRY_PERIOD;
+    let deadline = Instant::now() + period;
     loop {
         match export().await {
             Ok(exported) => return Ok(exported),
@@ -147,7 +153,7 @@ mod tests {
     use super::*;
     use std::cell::Cell;
 
-    #[tokio::test(start_paused = true)]
+    #[tokio::test]
     async fn a_failed_export_is_retried_and_then_fails_the_request() {
         let failures = Cell::new(2);
         let export = || async {
@@ -156,10 +162,10 @@ mod tests {
                 _ => Err(Status::unknown("connection reset")),
             }
         };
-        export_with_retries("app:1", export).await.unwrap();
+        export_with_retries("app:1", Duration::from_secs(600), export).await.unwrap();
 
         failures.set(i32::MAX);
-        let error = export_with_retries("app:1", export).await.unwrap_err();
+        let error = export_with_retries("app:1", Duration::ZERO, export).await.unwrap_err();
         assert_eq!(error.code(), Code::Unavailable);
         assert!(error.message().contains("app:1 is a local image: connection reset"), "{error}");
     }
