@@ -349,13 +349,27 @@ fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_i
     await_versions(&cluster, survivor, "damaged", &everywhere(&cluster, "damaged"))?;
     ensure!(has_logged(&cluster, corrupt, "deleted a corrupt replica")?, "{corrupt} trusted its own replica");
 
+    // The power fails as soon as a push is acknowledged.
+    let pushed = "shoal.internal/pushed:1";
+    load(&cluster, publisher, pushed, "pushed")?;
+    shoal(
+        &cluster,
+        survivor,
+        &format!(
+            "service create -d --no-resolve-image --mode global --constraint {NOWHERE} --name pushed {pushed}"
+        ),
+    )?;
+    shoal(&cluster, publisher, &format!("image push {pushed}"))?;
     cluster.on(cluster.node(publisher).power_off())?;
     cluster.wait_until("the service is updated", SOON, || {
         update(&format!("--constraint-rm {NOWHERE} orphan")).map(|_| true)
     })?;
-    let mut expected = everywhere(&cluster, "orphan");
-    expected.remove(publisher);
-    await_versions(&cluster, survivor, "orphan", &expected)?;
+    update(&format!("--constraint-rm {NOWHERE} pushed"))?;
+    for service in ["orphan", "pushed"] {
+        let mut expected = everywhere(&cluster, service);
+        expected.remove(publisher);
+        await_versions(&cluster, survivor, service, &expected)?;
+    }
     names.retain(|_, name| name != publisher);
     await_three_copies(&cluster, survivor, "orphan:1", &names)?;
     cluster.finish()
