@@ -67,7 +67,7 @@ pub struct Target {
 pub enum Command {
     /// Create, join and manage the cluster
     #[command(subcommand)]
-    Swarm(swarm::SwarmCommand),
+    Swarm(Box<swarm::SwarmCommand>),
     /// Manage nodes
     #[command(subcommand)]
     Node(node::NodeCommand),

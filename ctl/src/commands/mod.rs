@@ -64,7 +64,7 @@ impl Session {
 /// Carries a command out.
 pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(), CliError>> {
     match command {
-        Command::Swarm(command) => swarm::run(session, command).boxed_local(),
+        Command::Swarm(command) => swarm::run(session, *command).boxed_local(),
         Command::Node(command) => node::run(session, command).boxed_local(),
         Command::Service(command) => service::run(session, command).boxed_local(),
         Command::Job(command) => job::run(session, command).boxed_local(),
