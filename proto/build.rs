@@ -19,6 +19,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "node",
         "access",
         "backup",
+        "build",
         "images",
         "lock",
         "plugin",

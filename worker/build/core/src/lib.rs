@@ -1,0 +1,11 @@
+//! The rules of image builds: the Dockerfile language, `.dockerignore`, the selection of files, and cache keys.
+//!
+//! The builder and its clients share this crate. It does no I/O.
+
+pub mod cache;
+pub mod diagnostic;
+pub mod ignore;
+pub mod plan;
+pub mod planner;
+pub mod select;
+pub mod tree;
