@@ -6,6 +6,7 @@
 #![deny(clippy::print_stdout, clippy::print_stderr)]
 
 pub mod args;
+pub mod builds;
 pub mod certify;
 pub mod client;
 pub mod commands;

@@ -1,0 +1,74 @@
+//! Runs image builds for `shoal build` and for stacks.
+
+use crate::{commands::Session, error::CliError};
+use proto::wire::{BuildOptions, BuildResult};
+use std::{collections::BTreeMap, path::PathBuf};
+
+/// The inputs of one build. Relative paths start at the working directory.
+#[derive(Default)]
+pub struct BuildInput {
+    /// The options, without the Dockerfile and the contexts. The caller sets `on_cluster`.
+    pub options: BuildOptions,
+    /// A directory, a URL, or `-` for standard input.
+    pub context: String,
+    /// The Dockerfile.
+    pub dockerfile: DockerfileSource,
+    /// The named contexts: a directory, a URL or `docker-image://REFERENCE` by name.
+    pub contexts: BTreeMap<String, String>,
+    /// The secrets by ID.
+    pub secrets: BTreeMap<String, SecretSource>,
+    /// An agent's socket, or private keys, by ID. Empty for `$SSH_AUTH_SOCK`.
+    pub ssh: BTreeMap<String, Vec<PathBuf>>,
+}
+
+/// The location of a Dockerfile.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub enum DockerfileSource {
+    /// `Dockerfile` in the context.
+    #[default]
+    Default,
+    /// A path from the working directory, or inside a context that is a URL or an archive.
+    Path(PathBuf),
+    /// The content.
+    Inline(String),
+    /// Standard input.
+    Stdin,
+}
+
+/// The location of a secret's value.
+#[derive(Clone, PartialEq, Eq)]
+pub enum SecretSource {
+    /// A file.
+    File(PathBuf),
+    /// An environment variable.
+    Env(String),
+    /// The value itself.
+    Value(Vec<u8>),
+}
+
+/// The style of progress output, which goes to standard error.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, clap::ValueEnum)]
+pub enum ProgressMode {
+    /// tty on a terminal, otherwise plain
+    #[default]
+    Auto,
+    /// One line for each step, updated in place
+    Tty,
+    /// Numbered lines, with all output of the steps
+    Plain,
+    /// Only warnings and errors
+    Quiet,
+}
+
+/// Checks all inputs, then connects and runs the builds concurrently. Returns the results in the order of the inputs.
+///
+/// Each input has a name for progress and errors, such as its service, which may be empty for a single build. The first failure
+/// cancels the other builds, and so does dropping the future.
+pub async fn run(
+    session: &Session,
+    inputs: Vec<(String, BuildInput)>,
+    progress: ProgressMode,
+) -> Result<Vec<BuildResult>, CliError> {
+    let _ = (session, inputs, progress);
+    Err(CliError::node(tonic::Status::unimplemented("this client cannot build images")))
+}
