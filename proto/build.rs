@@ -2,7 +2,7 @@
 //! for `.proto` files in Rust.
 
 use prost_types::{
-    FileDescriptorSet,
+    FieldDescriptorProto, FileDescriptorSet,
     field_descriptor_proto::{Label, Type},
 };
 use std::{fmt::Write, path::PathBuf};
@@ -20,6 +20,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "access",
         "backup",
         "build",
+        "build_relay",
         "images",
         "lock",
         "plugin",
@@ -35,6 +36,9 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Secrets must not get into a log by way of the message they came in.
     config.skip_debug([
         ".shoal.v1.BackupKeyResponse",
+        ".shoal.v1.BuildOptions",
+        ".shoal.v1.BuildQuery",
+        ".shoal.v1.BuildReply",
         ".shoal.v1.Content",
         ".shoal.v1.CreateJoinTokenResponse",
         ".shoal.v1.CreateUserResponse",
@@ -42,6 +46,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ".shoal.v1.JoinRequest",
         ".shoal.v1.JoinTokensResponse",
         ".shoal.v1.MetricQuery",
+        ".shoal.v1.NamedBuildContext",
         ".shoal.v1.RegistryLogin",
         ".shoal.v1.RestoreOptions",
         ".shoal.v1.RotateRootRequest",
@@ -63,9 +68,10 @@ fn write_secrets(descriptors: &FileDescriptorSet) -> Result<(), Box<dyn std::err
     for message in descriptors.file.iter().flat_map(|file| &file.message_type) {
         let names_secret = |name: &str| name.split('_').any(|word| SECRET_WORDS.contains(&word));
         let is_secret = |name: &str| names_secret(name) && !name.ends_with("_ids");
-        for field in
-            message.field.iter().filter(|field| field.r#type() == Type::String && is_secret(field.name()))
-        {
+        // A member of a oneof has no field of its own in the struct.
+        let is_plain = |field: &&FieldDescriptorProto| field.oneof_index.is_none() || field.proto3_optional();
+        let fields = message.field.iter().filter(is_plain);
+        for field in fields.filter(|field| field.r#type() == Type::String && is_secret(field.name())) {
             let (message, name) = (message.name(), field.name());
             let value = match (field.label(), field.proto3_optional()) {
                 (Label::Repeated, _) => "vec![HIDDEN.to_owned()]",

@@ -51,6 +51,10 @@ debug_without_tokens! {
     CreateJoinTokenResponse { grant, manager_addrs }
     CreateUserResponse { user, manager_addrs }
     BackupKeyResponse {}
+    BuildOptions { dockerfile_name, target, platform, tags, push, stack, repository, on_cluster }
+    BuildQuery { id }
+    BuildReply { id }
+    NamedBuildContext { name }
     InitResponse { node_id, advertise_addr }
     JoinRequest { hostname, addresses }
     JoinTokensResponse { manager_addrs }
@@ -61,6 +65,19 @@ debug_without_tokens! {
     UnlockKeyResponse {}
     UnlockRequest {}
 }
+
+/// Shows only which member of a oneof is set.
+macro_rules! debug_without_values {
+    ($($oneof:ty),*) => {$(
+        impl std::fmt::Debug for $oneof {
+            fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+                write!(f, "{:?}", std::mem::discriminant(self))
+            }
+        }
+    )*};
+}
+
+debug_without_values!(build_query::Kind, build_reply::Kind, named_build_context::Remote);
 
 #[cfg(test)]
 mod tests {
@@ -84,6 +101,19 @@ mod tests {
             told.is_empty(),
             "add these messages to `skip_debug` in build.rs, and say here what of them is shown: {told:?}"
         );
+    }
+
+    #[test]
+    fn build_messages_hide_arguments_urls_and_data() {
+        let options = BuildOptions {
+            build_args: [("TOKEN".to_owned(), HIDDEN.to_owned())].into(),
+            context_url: HIDDEN.to_owned(),
+            ..Default::default()
+        };
+        let start = BuildRequest { kind: Some(build_request::Kind::Start(options)) };
+        assert!(!format!("{start:?}").contains(HIDDEN));
+        let reply = BuildReply { id: 1, kind: Some(build_reply::Kind::Data(vec![42])) };
+        assert_eq!(format!("{reply:?}"), "BuildReply { id: 1, .. }");
     }
 
     #[test]

@@ -19,6 +19,7 @@
 //! | [`cron`] | when a scheduled job runs |
 //! | [`image_watch`] | when an image's tag is resolved, and what a new digest leads to |
 //! | [`images`] | the cluster's own images, their replicas, and the sources of downloads |
+//! | [`builds`] | who may build, and on which node |
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
 //! | [`payloads`] | which versions of secrets and configs are in use |
 //! | [`networks`] | each node's view of its networks, and published ports |
@@ -32,6 +33,7 @@ pub mod allocator;
 mod amounts;
 pub mod authz;
 pub mod autoscaler;
+pub mod builds;
 pub mod cluster;
 pub mod cron;
 mod decision;

@@ -194,7 +194,11 @@ impl distribution_server::Distribution for DistributionService {
     ) -> Result<Response<wire::AuthorizePeerResponse>, Status> {
         let (source, request) = (caller_node(&request)?, request.into_inner());
         let peer: NodeId = parse(&request.node_id)?;
-        if request.digest.is_empty() {
+        if request.digest.is_empty() && request.any_manager {
+            if !access::is_manager(&self.state(), peer) {
+                return Err(Status::permission_denied(format!("node {peer} is not a manager")));
+            }
+        } else if request.digest.is_empty() {
             if peer != self.0.0.credentials.identity().node {
                 return Err(Status::permission_denied(format!("node {peer} is not the leader")));
             }
@@ -247,6 +251,41 @@ impl distribution_server::Distribution for DistributionService {
             }
             Err(error) => Err(of_propose(error)),
         }
+    }
+
+    async fn record_build(
+        &self,
+        request: Request<wire::RecordBuildRequest>,
+    ) -> Result<Response<wire::RecordBuildResponse>, Status> {
+        let (via, request) = (caller_node(&request)?, request.into_inner());
+        let call = if request.is_prune { "PruneBuildCache" } else { "Build" };
+        let mut author = self.0.author(via, call, &request.user_id, &request.client_addr)?;
+        if !request.client_certificate.is_empty() {
+            author.who = format!("root by {}", request.client_certificate);
+        }
+        author.note(&self.0.0.store, request.objects).await.map_err(of_propose)?;
+        Ok(Response::new(wire::RecordBuildResponse {}))
+    }
+
+    async fn locate_node(
+        &self,
+        request: Request<wire::LocateNodeRequest>,
+    ) -> Result<Response<wire::LocateNodeResponse>, Status> {
+        let node: NodeId = parse(&request.get_ref().node_id)?;
+        let addr = self.0.addr_of(&self.state(), node);
+        let addr = addr.ok_or_else(|| Status::unavailable(format!("node {node} has no address")))?;
+        Ok(Response::new(wire::LocateNodeResponse { addr }))
+    }
+
+    async fn read_permissions(
+        &self,
+        _: Request<wire::ReadPermissionsRequest>,
+    ) -> Result<Response<wire::ReadPermissionsResponse>, Status> {
+        let state = self.state();
+        let allowed = state.cluster().into_iter().flat_map(|cluster| &cluster.spec.allowed);
+        Ok(Response::new(wire::ReadPermissionsResponse {
+            allowed: allowed.map(ToString::to_string).collect(),
+        }))
     }
 
     async fn await_replicas(

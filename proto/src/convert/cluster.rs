@@ -2,7 +2,7 @@
 
 use super::{address_pools, bounds, external_ca, placement_rules, rebalance, time::millis};
 use crate::{
-    model::{Cluster, ClusterSpec, Problems, permission::parse_permissions},
+    model::{Cluster, ClusterSpec, Constraint, Problems, permission::parse_permissions},
     wire,
 };
 use std::time::Duration;
@@ -19,6 +19,8 @@ pub const BACKUPS_KEPT_MAX: u32 = 1000;
 pub const CERT_EXPIRY_MIN: Duration = Duration::from_secs(3600);
 /// The most that can be kept of who did what, in bytes: every manager has it in memory.
 pub const AUDIT_BYTES_MAX: u64 = 64 << 20;
+/// The maximum number of build constraints.
+pub const BUILD_CONSTRAINTS_MAX: usize = 32;
 
 impl From<&ClusterSpec> for wire::ClusterSpec {
     fn from(spec: &ClusterSpec) -> Self {
@@ -39,6 +41,9 @@ impl From<&ClusterSpec> for wire::ClusterSpec {
             strategy: Some(spec.strategy.to_string()),
             rebalance: Some((&spec.rebalance).into()),
             node_access: Some(spec.node_access),
+            build_constraints: Some(wire::BuildConstraints {
+                list: spec.build_constraints.iter().map(ToString::to_string).collect(),
+            }),
         }
     }
 }
@@ -52,6 +57,7 @@ impl wire::ClusterSpec {
         self.strategy = self.strategy.or(present.strategy);
         self.rebalance = self.rebalance.or(present.rebalance);
         self.node_access = self.node_access.or(present.node_access);
+        self.build_constraints = self.build_constraints.or(present.build_constraints);
         self.try_into()
     }
 }
@@ -124,6 +130,10 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
             },
             rebalance: rebalance::read(wire.rebalance, &mut problems),
             node_access: wire.node_access.unwrap_or(defaults.node_access),
+            build_constraints: build_constraints(
+                &wire.build_constraints.unwrap_or_default().list,
+                &mut problems,
+            ),
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
@@ -138,6 +148,14 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
         }
         problems.finish(spec)
     }
+}
+
+fn build_constraints(list: &[String], problems: &mut Problems) -> Vec<Constraint> {
+    if list.len() > BUILD_CONSTRAINTS_MAX {
+        problems.add("--build-constraint", format!("at most {BUILD_CONSTRAINTS_MAX} are allowed"));
+        return Vec::new();
+    }
+    problems.take_all("--build-constraint", list.iter().map(|text| text.parse::<Constraint>()))
 }
 
 fn span(option: &str, millis: u64, shortest: Duration, problems: &mut Problems) -> Duration {
@@ -181,6 +199,7 @@ mod tests {
         let present = ClusterSpec {
             replace_managers_after: Duration::from_secs(60),
             external_cas: vec![ca],
+            build_constraints: vec!["node.role==worker".parse().unwrap()],
             ..ClusterSpec::default()
         };
         let sent = wire::ClusterSpec { task_history_limit: Some(9), ..Default::default() };

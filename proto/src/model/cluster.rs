@@ -1,8 +1,8 @@
 //! The cluster itself: its settings, its certificate authority and its join tokens.
 
 use super::{
-    AddressPools, Backups, ClusterId, ExternalCa, Generation, LimitedJoinToken, Lock, NodeId, Permission,
-    PersonId, PlacementStrategy, Rebalance, RootRotation, SharedLogin, Timestamp, User,
+    AddressPools, Backups, ClusterId, Constraint, ExternalCa, Generation, LimitedJoinToken, Lock, NodeId,
+    Permission, PersonId, PlacementStrategy, Rebalance, RootRotation, SharedLogin, Timestamp, User,
     backups::{BACKUP_INTERVAL, BACKUPS_KEPT},
 };
 use serde::{Deserialize, Serialize};
@@ -26,7 +26,8 @@ use std::{
 /// | 7 | updates of services without what the state has already, changes that are put into bytes once for all logs and messages, with a short form for those of most tasks, certificates that others sign, managers that are replaced, where managers were before a founding, where slots have the data of their volumes, how nodes' disks are, limits of tasks on swap and disks, volumes of plugins, single containers in networks, logins of registries for all services, log drivers that send output elsewhere, affinities of services, taints of nodes, strategies of placement, jobs on a schedule, services whose number of tasks follows their load, down to none while nobody connects, services that read standard input, services that follow their image's tag, priorities of services and tasks that made room, tasks that are moved to nodes with fewer, devices by name, decisions that rest on what services can spare, which certificates of a node still count after their end |
 /// | 8 | the node access setting, tmpfs mount options, more permissive names |
 /// | 9 | the image catalog |
-pub const FEATURE_LEVEL: u32 = 9;
+/// | 10 | build constraints |
+pub const FEATURE_LEVEL: u32 = 10;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -39,6 +40,9 @@ pub const NODE_ACCESS_LEVEL: u32 = 8;
 
 /// First level at which the cluster stores images.
 pub const IMAGE_CATALOG_LEVEL: u32 = 9;
+
+/// First level at which [`ClusterSpec::build_constraints`] can be set, and at which a node can build.
+pub const BUILDS_LEVEL: u32 = 10;
 
 pub use unreleased_levels::*;
 
@@ -194,6 +198,9 @@ pub struct ClusterSpec {
     /// Whether containers can connect to their own node's addresses. On in a new cluster, off in data stored without it.
     #[serde(default)]
     pub node_access: bool,
+    /// Selects the nodes that run cluster builds. If empty, the manager that receives a request builds.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub build_constraints: Vec<Constraint>,
 }
 
 fn audit_bytes() -> u64 {
@@ -227,6 +234,7 @@ impl Default for ClusterSpec {
             strategy: PlacementStrategy::default(),
             rebalance: Rebalance::default(),
             node_access: true,
+            build_constraints: Vec::new(),
         }
     }
 }
@@ -240,6 +248,20 @@ pub struct NodeAccessUnsupported(pub u32);
 pub fn check_node_access(enabled: bool, feature_level: u32) -> Result<(), NodeAccessUnsupported> {
     if enabled && feature_level < NODE_ACCESS_LEVEL {
         Err(NodeAccessUnsupported(feature_level))
+    } else {
+        Ok(())
+    }
+}
+
+/// Error for setting build constraints in a cluster whose feature level is too low to store them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("needs feature level {BUILDS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
+pub struct BuildConstraintsUnsupported(pub u32);
+
+/// Checks that a cluster at `feature_level` can store `count` [`ClusterSpec::build_constraints`].
+pub fn check_build_constraints(count: usize, feature_level: u32) -> Result<(), BuildConstraintsUnsupported> {
+    if count > 0 && feature_level < BUILDS_LEVEL {
+        Err(BuildConstraintsUnsupported(feature_level))
     } else {
         Ok(())
     }
@@ -280,6 +302,13 @@ impl fmt::Debug for JoinTokens {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn build_constraints_cannot_be_set_below_their_feature_level() {
+        assert_eq!(check_build_constraints(1, 10), Ok(()));
+        assert_eq!(check_build_constraints(0, 9), Ok(()));
+        assert_eq!(check_build_constraints(1, 9), Err(BuildConstraintsUnsupported(9)));
+    }
 
     #[test]
     fn node_access_cannot_be_enabled_below_its_feature_level() {

@@ -2,9 +2,9 @@
 
 use super::{confinement::permissions, id, placement_rules, text, timestamp};
 use crate::model::{
-    AddressPools, Availability, ClusterSpec, DiskCondition, ExternalCa, GenericResource, GenericResources,
-    ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, PlacementStrategy, Rebalance,
-    RebalanceMode, Reclaimed, Replacement, Role,
+    AddressPools, Availability, ClusterSpec, Constraint, DiskCondition, ExternalCa, GenericResource,
+    GenericResources, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus,
+    PlacementStrategy, Rebalance, RebalanceMode, Reclaimed, Replacement, Role,
 };
 use proptest::{collection, option, prelude::*, sample::select};
 use std::{net::IpAddr, time::Duration};
@@ -157,7 +157,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
             backups,
             managers,
             external_cas,
-            (strategy, rebalance(), any::<bool>()),
+            (strategy, rebalance(), any::<bool>(), any::<bool>()),
         ),
     )
         .prop_map(
@@ -173,7 +173,7 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                     (backup_interval, backups_kept),
                     (autolock, replace_managers_after),
                     external_cas,
-                    (strategy, rebalance, node_access),
+                    (strategy, rebalance, node_access, builds_on_workers),
                 ),
             )| ClusterSpec {
                 task_history_limit,
@@ -191,6 +191,11 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                 strategy,
                 rebalance,
                 node_access,
+                build_constraints: if builds_on_workers {
+                    "node.role==worker".parse::<Constraint>().into_iter().collect()
+                } else {
+                    Vec::new()
+                },
             },
         )
 }

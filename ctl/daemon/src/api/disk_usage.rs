@@ -36,6 +36,7 @@ pub async fn measure(LocalService { node, store }: &LocalService) -> Result<GetD
         volumes: Some(sum(volumes::sizes(node).await?)),
         // Only the leader deletes replicas.
         replicas: Some(sum(replicas.into_iter().map(|size| (size, true)))),
+        build_cache: None,
     })
 }
 

@@ -71,9 +71,13 @@ impl Distribution {
     async fn authorize(&self, peer: NodeId, digest: Option<&ContentDigest>) -> Result<(), Status> {
         let digest = digest.map(ToString::to_string).unwrap_or_default();
         let mut leader = self.leader()?;
-        ask(leader.authorize_peer(wire::AuthorizePeerRequest { node_id: peer.to_string(), digest }))
-            .await
-            .map(drop)
+        ask(leader.authorize_peer(wire::AuthorizePeerRequest {
+            node_id: peer.to_string(),
+            digest,
+            any_manager: false,
+        }))
+        .await
+        .map(drop)
     }
 
     /// Checks that the caller is the leader, and waits for this node's session after a restart or an election. Fails with

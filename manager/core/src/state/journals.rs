@@ -13,7 +13,7 @@ use crate::{
 };
 use proto::model::{
     NetworkSpec, NodeState, NodeStatus, Roll,
-    cluster::{FEATURE_LEVEL, NODE_ACCESS_LEVEL},
+    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, NODE_ACCESS_LEVEL},
 };
 use serde::{
     Deserialize, Serialize,
@@ -29,7 +29,7 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39), (9, 40)];
+const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
@@ -108,6 +108,8 @@ fn eventful() -> Journal {
     level_7_sample::add_spec_diffs(&mut harness, web);
     level_8_sample::add(&mut harness);
     level_9_sample::add(&mut harness);
+    harness
+        .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }
 }
 
@@ -143,6 +145,10 @@ fn what_earlier_programs_have_written_makes_the_state_that_they_had() {
         }
         assert_eq!(replayed.cluster().unwrap().feature_level, level);
         assert_eq!(replayed.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
+        assert_eq!(
+            replayed.cluster().unwrap().spec.build_constraints.len(),
+            usize::from(level >= BUILDS_LEVEL)
+        );
         let replayed = State::from_image(replayed.to_image()).unwrap();
         assert_eq!(replayed, State::from_image(after).unwrap(), "level {level}");
     }

@@ -8,7 +8,7 @@ use super::{
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
-    cluster::{FEATURE_LEVEL, NODE_ACCESS_LEVEL},
+    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, NODE_ACCESS_LEVEL},
 };
 use proto::testing::StoredValue;
 use serde::{Deserialize, Serialize};
@@ -60,6 +60,8 @@ fn sample() -> State {
     level_7_sample::add(&mut harness, store, front);
     level_8_sample::add(&mut harness);
     level_9_sample::add(&mut harness);
+    harness
+        .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
 }
 
@@ -170,6 +172,7 @@ fn states_of_earlier_programs_are_read_whole() {
         let state = read(&bytes);
         assert_eq!(state.cluster().unwrap().feature_level, level);
         assert_eq!(state.cluster().unwrap().spec.node_access, level >= NODE_ACCESS_LEVEL, "level {level}");
+        assert_eq!(state.cluster().unwrap().spec.build_constraints.len(), usize::from(level >= BUILDS_LEVEL));
         let names: Vec<String> = state.services().map(|service| service.spec.name.to_string()).collect();
         for name in ["web", "agent", "report", "db"] {
             assert!(names.iter().any(|known| known == name), "level {level}: {name} is missing in {names:?}");

@@ -253,6 +253,7 @@ difference! {
             strategy: PlacementStrategy,
             rebalance: Rebalance,
             node_access: bool,
+            build_constraints: Vec<Constraint>,
         }
         parts {}
         rest {}

@@ -13,7 +13,10 @@ use manager_core::{
 };
 use pki::{JoinToken, imported_root::settle_roots};
 use proto::{
-    model::{Cluster, cluster::check_node_access},
+    model::{
+        Cluster,
+        cluster::{check_build_constraints, check_node_access},
+    },
     wire::{
         self, GetClusterRequest, GetJoinTokensRequest, JoinTokensResponse, RotateJoinTokenRequest,
         UpdateClusterRequest,
@@ -38,6 +41,8 @@ impl ControlService {
         let mut spec = spec.read_over(&cluster.spec).map_err(of_problems)?;
         check_node_access(spec.node_access, cluster.feature_level)
             .map_err(|error| Status::failed_precondition(format!("--node-access: {error}")))?;
+        check_build_constraints(spec.build_constraints.len(), cluster.feature_level)
+            .map_err(|error| Status::failed_precondition(format!("--build-constraint: {error}")))?;
         settle_roots(&mut spec.external_cas, Some(cluster.signing_root())).map_err(of_problems)?;
         if spec.external_cas != cluster.spec.external_cas {
             signers::check(&cluster, &spec).map_err(of_signers)?;

@@ -98,6 +98,16 @@ fn node_access_entries() -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }
 
+/// An entry that sets a build constraint at level 10.
+fn build_constraint_entries() -> AppendEntriesRequest<TypeConfig> {
+    let mut cluster = cluster();
+    cluster.feature_level = 10;
+    cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()];
+    let batch = vec![Written::from(Transaction::of(vec![Change::PutCluster(Box::new(cluster))]))];
+    let payload = EntryPayload::Normal(Entry { batches: vec![batch].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -152,6 +162,9 @@ impl Samples {
         }
         if level >= 8 {
             samples.message(&node_access_entries());
+        }
+        if level >= 10 {
+            samples.message(&build_constraint_entries());
         }
         samples.written
     }

@@ -2,6 +2,7 @@
 //! identity.
 
 mod backup;
+mod builds;
 mod ca;
 mod containers;
 mod control;
@@ -30,6 +31,7 @@ const RULES: &[&[Rule]] = &[
     people::RULES,
     backup::RULES,
     images::RULES,
+    builds::RULES,
     lock::RULES,
     trust::RULES,
 ];

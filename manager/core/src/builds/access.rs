@@ -1,0 +1,123 @@
+//! Authorization of builds. A `user` of `None` is root.
+
+use proto::model::{Name, Permission, User, UserRole};
+use std::collections::BTreeSet;
+
+/// The entitlement to use the node's network namespace.
+pub const NETWORK_HOST: &str = "network.host";
+/// The entitlement to run privileged steps.
+pub const SECURITY_INSECURE: &str = "security.insecure";
+
+/// The reason why a build is rejected.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[expect(missing_docs, reason = "the messages describe the variants")]
+pub enum BuildDenied {
+    #[error("{user} is limited to the stacks {stacks}: select one with --stack")]
+    NoStack { user: Name, stacks: String },
+    #[error("stack {stack} is out of scope: {user} is limited to {stacks}")]
+    OtherStack { user: Name, stack: Name, stacks: String },
+    #[error("unknown entitlement {0:?}: use {NETWORK_HOST} or {SECURITY_INSECURE}")]
+    UnknownEntitlement(String),
+    #[error("entitlement {entitlement} requires an admin, and {user} is {}", role.with_article())]
+    NotAdmin { entitlement: String, user: Name, role: UserRole },
+    #[error(
+        "entitlement {entitlement} is not allowed in this cluster: an admin can add {permission} with `shoal swarm update --allow`"
+    )]
+    NotAllowed { entitlement: String, permission: Permission },
+}
+
+/// Returns the stack whose cache a request uses. A user who is limited to one stack gets it by default.
+pub fn stack_for(user: Option<&User>, requested: Option<Name>) -> Result<Option<Name>, BuildDenied> {
+    let Some(user) = user.filter(|user| !user.stacks.is_empty()) else { return Ok(requested) };
+    let stacks = || user.stacks.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    match requested {
+        Some(stack) if user.stacks.contains(&stack) => Ok(Some(stack)),
+        Some(stack) => Err(BuildDenied::OtherStack { user: user.name.clone(), stack, stacks: stacks() }),
+        None if user.stacks.len() == 1 => Ok(user.stacks.first().cloned()),
+        None => Err(BuildDenied::NoStack { user: user.name.clone(), stacks: stacks() }),
+    }
+}
+
+/// Returns the permission that the cluster must allow for an entitlement.
+pub fn permission_for(entitlement: &str) -> Result<Permission, BuildDenied> {
+    match entitlement {
+        NETWORK_HOST => Ok(Permission::HostNamespaces),
+        SECURITY_INSECURE => Ok(Permission::Privileged),
+        other => Err(BuildDenied::UnknownEntitlement(other.chars().take(60).collect())),
+    }
+}
+
+/// Checks that the user is an admin and that the cluster allows the entitlement.
+pub fn check_entitlement(
+    user: Option<&User>,
+    allowed: &BTreeSet<Permission>,
+    entitlement: &str,
+) -> Result<(), BuildDenied> {
+    let (permission, entitlement) = (permission_for(entitlement)?, entitlement.to_owned());
+    if let Some(user) = user.filter(|user| user.level < UserRole::Admin) {
+        return Err(BuildDenied::NotAdmin { entitlement, user: user.name.clone(), role: user.level });
+    }
+    if allowed.contains(&permission) {
+        Ok(())
+    } else {
+        Err(BuildDenied::NotAllowed { entitlement, permission })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::model::{PersonId, Timestamp, TokenDigest};
+
+    fn user(level: UserRole, stacks: &[&str]) -> User {
+        User {
+            id: PersonId::from_bits(1),
+            name: "eve".parse().unwrap(),
+            level,
+            stacks: stacks.iter().map(|stack| stack.parse().unwrap()).collect(),
+            token: TokenDigest([0; 32]),
+            created_at: Timestamp(0),
+        }
+    }
+
+    #[test]
+    fn a_user_who_is_limited_to_stacks_builds_for_one_of_them() {
+        let stack = |stacks: &[&str], requested: &str| match stack_for(
+            Some(&user(UserRole::Operator, stacks)),
+            requested.parse().ok(),
+        ) {
+            Ok(stack) => stack.map(|stack| stack.to_string()).unwrap_or_default(),
+            Err(error) => error.to_string(),
+        };
+        assert_eq!(stack(&[], ""), "");
+        assert_eq!(stack(&[], "blog"), "blog");
+        assert_eq!(stack(&["shop"], ""), "shop");
+        assert_eq!(stack(&["blog", "shop"], "shop"), "shop");
+        assert_eq!(
+            stack(&["blog", "shop"], ""),
+            "eve is limited to the stacks blog, shop: select one with --stack"
+        );
+        assert_eq!(stack(&["shop"], "blog"), "stack blog is out of scope: eve is limited to shop");
+    }
+
+    #[test]
+    fn an_entitlement_needs_an_admin_and_the_permission_of_the_cluster() {
+        let (admin, operator) = (user(UserRole::Admin, &[]), user(UserRole::Operator, &[]));
+        let allowed = BTreeSet::from([Permission::HostNamespaces]);
+        for caller in [None, Some(&admin)] {
+            assert_eq!(check_entitlement(caller, &allowed, NETWORK_HOST), Ok(()));
+            assert!(matches!(
+                check_entitlement(caller, &allowed, SECURITY_INSECURE),
+                Err(BuildDenied::NotAllowed { permission: Permission::Privileged, .. })
+            ));
+        }
+        assert_eq!(
+            check_entitlement(Some(&operator), &allowed, NETWORK_HOST).unwrap_err().to_string(),
+            "entitlement network.host requires an admin, and eve is an operator"
+        );
+        assert!(matches!(
+            check_entitlement(None, &allowed, "device"),
+            Err(BuildDenied::UnknownEntitlement(_))
+        ));
+    }
+}
