@@ -68,7 +68,7 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     if let Some(services) =
         tree.as_map_mut().and_then(|root| root.get_mut("services")).and_then(Node::as_map_mut)
     {
-        services.retain(|name, _| project.services.contains_key(name));
+        services.retain(|name, _| project.any_service(name).is_some());
     }
     Some(Loaded { project, tree, values })
 }

@@ -50,6 +50,7 @@ fn rule(path: &[String]) -> Rule {
         ["services", _, "command" | "entrypoint"]
         | ["services", _, "healthcheck", "test"]
         | ["services", _, "ulimits", _]
+        | ["services", _, "build", "ulimits", _]
         | ["services", _, "environment" | "labels" | "annotations", _]
         | ["services", _, "build", "args" | "labels", _] => Rule::Replace,
         ["services", _, "logging"] => Rule::Logging,
@@ -146,7 +147,9 @@ pub fn identity(path: &[String], node: &Node) -> String {
         (["services", _, "volumes"], Some(_)) => {
             vec![of("target").map(|path| path.trim_end_matches('/').to_owned())]
         }
-        (["services", _, "secrets" | "configs"], Some(_)) => vec![of("target").or_else(|| of("source"))],
+        (["services", _, "secrets" | "configs"] | ["services", _, "build", "secrets"], Some(_)) => {
+            vec![of("target").or_else(|| of("source"))]
+        }
         (["services", _, "env_file" | "label_file"], Some(_)) => vec![of("path")],
         (["networks", _, "ipam", "config"], Some(_)) => vec![of("subnet")],
         _ => return yaml::to_text(node),

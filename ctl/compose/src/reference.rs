@@ -27,6 +27,7 @@ services:
   NAME:
     blkio_config:
       {device_read_bps: [{}], device_read_iops: [{}], device_write_bps: [{}], device_write_iops: [{}]}
+    build: {secrets: [{}], ulimits: {NAME: {}}}
     configs: [{}]
     depends_on: {NAME: {}}
     deploy:

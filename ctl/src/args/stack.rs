@@ -4,6 +4,7 @@ use super::{
     list::{ListArgs, TaskListArgs, filter_keys},
     service::WaitArgs,
 };
+use crate::builds::ProgressMode;
 use clap::{Args, Subcommand};
 
 /// Subcommands.
@@ -34,7 +35,10 @@ cluster rejects are reported together, each with its file, line and column. The 
 until all tasks are running, with services starting in depends_on order. If one fails, it prints the
 reasons and exits with code 1. Ctrl-C stops waiting but does not cancel the deployment.
 
+Services with 'build:' are built on the cluster first. If a build fails or is canceled, nothing changes.
+
 Examples:
+  shoal stack deploy shop
   shoal stack deploy -c compose.yaml -c production.yaml --prune shop
   docker compose config | shoal stack deploy -c - shop";
 
@@ -56,6 +60,17 @@ pub struct ProjectArgs {
     pub project_directory: Option<String>,
 }
 
+/// Options that select the services to build.
+#[derive(Debug, Args)]
+pub struct BuildChoiceArgs {
+    /// Build every service that has 'build:', even if its 'image:' exists
+    #[arg(long, conflicts_with = "no_build")]
+    pub build: bool,
+    /// Build nothing: a service keeps the image that was built for it, or else uses its 'image:'
+    #[arg(long)]
+    pub no_build: bool,
+}
+
 /// Options of `stack deploy`.
 #[derive(Debug, Args)]
 #[command(after_help = DEPLOYING)]
@@ -75,6 +90,18 @@ pub struct DeployArgs {
     /// Send the registry credentials stored by 'docker login' to the nodes
     #[arg(long)]
     pub with_registry_auth: bool,
+    /// Build selection options.
+    #[command(flatten)]
+    pub builds: BuildChoiceArgs,
+    /// Set a build argument for all builds; NAME alone takes the value from the environment
+    #[arg(long = "build-arg", value_name = "NAME[=VALUE]", conflicts_with = "no_build")]
+    pub build_args: Vec<String>,
+    /// Build without the cache
+    #[arg(long, conflicts_with = "no_build")]
+    pub no_cache: bool,
+    /// Style of the build progress
+    #[arg(long, value_name = "MODE", value_enum, default_value = "auto")]
+    pub progress: ProgressMode,
     /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
@@ -94,6 +121,9 @@ pub struct DiffArgs {
     /// When to resolve image tags to digests in the registry: always, changed or never
     #[arg(long, value_name = "WHEN", default_value = "always")]
     pub resolve_image: String,
+    /// Build selection options.
+    #[command(flatten)]
+    pub builds: BuildChoiceArgs,
     /// Exit with code 1 if there are changes, or 2 if they cannot be determined
     #[arg(long)]
     pub exit_code: bool,

@@ -1,7 +1,9 @@
 //! Stacks: from Compose files to what the managers are asked for.
 
+pub mod builds;
 pub mod deployed;
 mod devices;
+pub mod image_source;
 mod networks;
 mod options;
 mod payloads;
@@ -11,7 +13,7 @@ mod service;
 mod spec;
 
 pub use payloads::contents;
-pub use spec::{NAMESPACE, stack_spec};
+pub use spec::{NAMESPACE, scoped, stack_spec};
 
 #[cfg(test)]
 mod compatibility_tests;

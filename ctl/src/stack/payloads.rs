@@ -13,17 +13,31 @@ use proto::{
     model::{PayloadId, PayloadKind, PayloadSpec},
     wire::{self, Content},
 };
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 /// Reads the file that a secret or config is made of, or says why that can't be done.
 pub type ReadFile<'a> = &'a dyn Fn(PayloadKind, &str) -> Result<Vec<u8>, String>;
 
-/// The secrets and configs that a stack makes, in the order of its spec. As with docker these are all that the file has,
-/// whether a service uses them or not.
+/// Returns the secrets and configs that a stack creates, in the order of its spec. As in Docker, unused ones are included.
 fn own(project: &Project) -> impl Iterator<Item = (PayloadKind, &FileObject)> {
-    let secrets = project.secrets.values().map(|secret| (PayloadKind::Secret, secret));
+    let build_only = build_only_secrets(project);
+    let secrets = project.secrets.values().filter(move |secret| !build_only.contains(secret.key.as_str()));
+    let secrets = secrets.map(|secret| (PayloadKind::Secret, secret));
     let all = secrets.chain(project.configs.values().map(|config| (PayloadKind::Config, config)));
     all.filter(|(_, object)| !object.external)
+}
+
+/// Returns the secrets that no service mounts, and that a service without an `image` uses in its build.
+fn build_only_secrets(project: &Project) -> BTreeSet<&str> {
+    let services = project.services.values().chain(project.build_only.values());
+    let builds =
+        services.filter(|service| service.image.is_none()).filter_map(|service| service.build.as_ref());
+    let mut keys: BTreeSet<&str> =
+        builds.flat_map(|build| &build.secrets).map(|(_, key)| key.as_str()).collect();
+    for secret in project.services.values().flat_map(|service| &service.secrets) {
+        keys.remove(secret.source.as_str());
+    }
+    keys
 }
 
 /// What is said of the secrets and configs that a stack makes, but for what they hold.

@@ -1,7 +1,7 @@
 //! A service of a Compose file as options of `service create`.
 
 use super::{
-    devices,
+    builds, devices,
     networks::{Connected, Networks},
     options::Options,
     payloads,
@@ -25,7 +25,7 @@ use proto::{
 };
 
 /// The label that has the image as the file names it.
-const IMAGE: &str = "com.docker.stack.image";
+pub(super) const IMAGE: &str = "com.docker.stack.image";
 
 /// Makes the spec of one service, or notes what is wrong with it.
 pub fn service_spec(
@@ -36,10 +36,20 @@ pub fn service_spec(
     ports: &ChosenPorts,
     report: &Report,
 ) -> Option<wire::ServiceSpec> {
-    let Some(image) = &service.image else {
-        let message = "an image is required: add image: NAME (building images is not supported)";
-        report.error(&service.key.place, &service.key.path, message);
-        return None;
+    let image = &match (&service.image, &service.build) {
+        (Some(image), _) => image.clone(),
+        // The repository is a placeholder until the image is built.
+        (None, Some(build)) => {
+            service.key.with(builds::input(service, build, project, stack, None, report).options.repository)
+        }
+        (None, None) => {
+            report.error(
+                &service.key.place,
+                &service.key.path,
+                "an image is required: add image: NAME or build: DIRECTORY",
+            );
+            return None;
+        }
     };
     let mut options = Options::of(&service.key);
     options.set_own("--name", scoped(stack, &service.key));

@@ -63,8 +63,8 @@ fn dependencies(service: &Service, project: &Project, stack: &str) -> Vec<wire::
     there.map(dependency).collect()
 }
 
-/// The name of something of a stack.
-pub(super) fn scoped(stack: &str, key: &str) -> String {
+/// Returns the name that an object of a stack has in the cluster.
+pub fn scoped(stack: &str, key: &str) -> String {
     format!("{stack}_{key}")
 }
 

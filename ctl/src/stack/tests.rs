@@ -339,7 +339,7 @@ networks:
             "f.yml:11:52: services.web.deploy.placement.constraints[1]: constraint `node.role=manager` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >",
             "f.yml:12:36: services.web.deploy.resources.limits.memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g",
             "f.yml:13:39: services.web.deploy.update_config.failure_action: invalid value `panic`: expected one of pause, continue, rollback",
-            "f.yml:14:3: services.noimage: an image is required: add image: NAME (building images is not supported)",
+            "f.yml:14:3: services.noimage: an image is required: add image: NAME or build: DIRECTORY",
             "f.yml:17:38: networks.default.ipam.config[0].subnet: invalid subnet `10.0.0.0`: expected ADDRESS/PREFIX, such as 10.0.9.0/24",
         ]
     );

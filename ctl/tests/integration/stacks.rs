@@ -166,7 +166,7 @@ async fn everything_that_is_wrong_is_told_and_nothing_is_sent() {
     let said = stderr.replace(&folder.path().display().to_string(), "");
     let expected = "\
 shoal: error: the Compose files have 5 errors:
-  /a.yml:2:3: services.web: an image is required: add image: NAME (building images is not supported)
+  /a.yml:2:3: services.web: an image is required: add image: NAME or build: DIRECTORY
   /a.yml:2:9: services.web.imge: unknown key: did you mean image?
   /a.yml:3:15: services.db.image: image name `DB` is not valid: use lower-case letters, digits and single `.`, `_`, `-` between them, with `/` between parts
   /a.yml:3:28: services.db.restart: invalid value `maybe`: expected no, always, on-failure, on-failure:ATTEMPTS or unless-stopped

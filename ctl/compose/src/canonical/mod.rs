@@ -8,6 +8,7 @@ mod volumes;
 
 use crate::{
     files::join,
+    model::Build,
     node::{Key, Map, Node, Value},
     place::{KeyPath, SourceLocation},
     report::Report,
@@ -111,14 +112,32 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
         text_to_map(service, key, name);
     }
     if let Some(build) = service.get_mut("build").and_then(Node::as_map_mut) {
-        ["args", "labels"].into_iter().for_each(|key| pairs(build, key));
-        if build.get("context").and_then(Node::as_text).is_some_and(|context| !context.contains("://")) {
-            path_of(build, "context", home);
-        }
+        build_section(build, home);
     }
     ports::expand(service, &path.key("ports"), report);
     volumes::expand(service, &path.key("volumes"), home, report);
     duplicates::remove(service, path, report);
+}
+
+fn build_section(build: &mut Map, home: &Home) {
+    list(build, "ssh");
+    for key in ["args", "labels", "ssh", "additional_contexts", "extra_hosts"] {
+        pairs(build, key);
+    }
+    texts_to_maps(build, "secrets", "source");
+    let resolve = |node: &mut Node| {
+        if let Some(path) = node.as_text().filter(|path| !path.is_empty() && !Build::is_remote(path)) {
+            node.value = Value::Text(home.path(path));
+        }
+    };
+    if let Some(context) = build.get_mut("context") {
+        resolve(context);
+    }
+    for key in ["ssh", "additional_contexts"] {
+        if let Some(map) = build.get_mut(key).and_then(Node::as_map_mut) {
+            map.iter_mut().for_each(|(_, node)| resolve(node));
+        }
+    }
 }
 
 fn network(node: &mut Node, _: &KeyPath, _: &Home, _: &Report) {

@@ -10,7 +10,7 @@ use crate::{
 
 impl Loader<'_> {
     /// Merges env files and label files into each service, whose own entries take precedence. A variable without a value
-    /// takes it from the project's variables, or is omitted.
+    /// takes it from the project's variables, or is omitted, and so does a build argument.
     pub(super) fn fill_environments(&self, tree: &mut Node, scope: &Scope) {
         self.note_values(tree, scope);
         let Some(services) =
@@ -25,17 +25,37 @@ impl Loader<'_> {
                 self.add_files(service, files, of, &path, scope);
             }
             if let Some(environment) = service.get_mut("environment").and_then(Node::as_map_mut) {
-                for (key, node) in environment.iter_mut() {
-                    if node.is_null()
-                        && let Some(value) = scope.variables.get(&key.text)
-                        && self.report.has_room(value.len() / 64, &node.place)
-                    {
-                        node.value = Value::Text(value);
-                    }
+                self.inherit(environment, scope);
+            }
+            if let Some(Node { value: Value::Map(build), place, .. }) = service.get_mut("build") {
+                // The default is set after merging, so that it cannot override the context of an earlier file.
+                if build
+                    .get("context")
+                    .is_none_or(|context| context.is_null() || context.as_text() == Some(""))
+                {
+                    build.set(
+                        Key { text: "context".into(), place: place.clone() },
+                        Node::text(scope.directory, place),
+                    );
                 }
-                environment.retain(|_, node| !node.is_null());
+                if let Some(args) = build.get_mut("args").and_then(Node::as_map_mut) {
+                    self.inherit(args, scope);
+                }
             }
         }
+    }
+
+    /// Fills in the entries without a value from the project's variables, and removes those that are unset.
+    fn inherit(&self, entries: &mut Map, scope: &Scope) {
+        for (key, node) in entries.iter_mut() {
+            if node.is_null()
+                && let Some(value) = scope.variables.get(&key.text)
+                && self.report.has_room(value.len() / 64, &node.place)
+            {
+                node.value = Value::Text(value);
+            }
+        }
+        entries.retain(|_, node| !node.is_null());
     }
 
     fn add_files(&self, service: &mut Map, files: &str, of: &str, path: &KeyPath, scope: &Scope) {

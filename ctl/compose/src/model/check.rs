@@ -1,6 +1,6 @@
 //! What the parts of a project say of each other: profiles, and names that must be there.
 
-use super::{MountKind, Project, Service};
+use super::{Build, MountKind, Project, Service};
 use crate::{place::At, report::Report};
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -22,7 +22,11 @@ impl Project {
             .filter(|(_, service)| !is_chosen(service))
             .map(|(name, _)| name.clone())
             .collect();
-        self.services.retain(|name, _| !left_out.contains(name));
+        let active = self.services.keys().map(String::as_str).filter(|name| !left_out.contains(*name));
+        let needed: BTreeSet<String> = self.build_closure(active).into_iter().map(str::to_owned).collect();
+        for name in &left_out {
+            self.build_only.extend(self.services.remove_entry(name).filter(|_| needed.contains(name)));
+        }
         for service in self.services.values_mut() {
             service.depends_on.retain(|dependency| {
                 let name = &dependency.service;
@@ -40,6 +44,25 @@ impl Project {
             );
             report.error(&crate::SourceLocation::outside("--profile"), &crate::KeyPath::root(), message);
         }
+    }
+
+    /// Returns a service, also if it is only built.
+    pub fn any_service(&self, key: &str) -> Option<&Service> {
+        self.services.get(key).or_else(|| self.build_only.get(key))
+    }
+
+    /// Returns these services and all that their builds use as contexts, directly or indirectly.
+    pub fn build_closure<'a>(&'a self, keys: impl IntoIterator<Item = &'a str>) -> BTreeSet<&'a str> {
+        let (mut seen, mut next) = (BTreeSet::new(), Vec::from_iter(keys));
+        while let Some(key) = next.pop() {
+            if seen.insert(key) {
+                let build = self.any_service(key).and_then(|service| service.build.as_ref());
+                next.extend(
+                    build.into_iter().flat_map(Build::service_contexts).map(|(_, service)| service.value),
+                );
+            }
+        }
+        seen
     }
 
     /// Notes names of things that the project does not have.

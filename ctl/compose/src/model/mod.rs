@@ -2,6 +2,7 @@
 //! stay texts with their places: whoever uses them reads them.
 
 mod autoscale;
+mod build;
 mod check;
 mod confinement;
 mod deploy;
@@ -16,6 +17,7 @@ mod schedule;
 mod service;
 
 pub use autoscale::Autoscale;
+pub use build::{Build, PullPolicy};
 pub use confinement::Confinement;
 pub use deploy::{Deploy, Placement, Resources, RestartPolicy, Rollout, UpdateConfig};
 pub use device_requests::DeviceRequest;

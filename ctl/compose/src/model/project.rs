@@ -19,6 +19,8 @@ pub struct Project {
     pub name: Option<At<String>>,
     /// What is to run.
     pub services: BTreeMap<String, Service>,
+    /// The services in inactive profiles whose images the builds of other services use.
+    pub build_only: BTreeMap<String, Service>,
     /// The networks that services name.
     pub networks: BTreeMap<String, Network>,
     /// The volumes that services name.
@@ -76,6 +78,7 @@ impl Project {
         let project = Project {
             name: root.text("name"),
             services: objects(&root, "services", |key, node| Service::read(key, node, report)),
+            build_only: BTreeMap::new(),
             networks: objects(&root, "networks", |key, node| Network::read(key, node, report)),
             volumes: objects(&root, "volumes", |key, node| volume(key, node, report)),
             secrets: objects(&root, "secrets", |key, node| file_object(key, node, report)),

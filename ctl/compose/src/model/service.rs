@@ -1,8 +1,8 @@
 //! A service.
 
 use super::{
-    Attachment, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Mount, Port, confinement,
-    device_requests, disks, mounts, network, references,
+    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Mount, Port,
+    PullPolicy, confinement, device_requests, disks, mounts, network, references,
 };
 use crate::{
     fields::Fields,
@@ -18,6 +18,10 @@ pub struct Service {
     pub key: At<String>,
     /// The image.
     pub image: Option<At<String>>,
+    /// The instructions for building the image.
+    pub build: Option<Build>,
+    /// The choice between `image` and `build`.
+    pub pull_policy: PullPolicy,
     /// What the image runs on.
     pub platform: Option<At<String>>,
     /// Replaces the image's entrypoint.
@@ -137,7 +141,6 @@ pub struct Logging {
 const NOT_HONOURED: &[(&str, &str)] = &[
     ("annotations", "annotations are not supported; use labels"),
     ("attach", "a deployment does not stream container output; use `shoal service logs`"),
-    ("build", "Shoal does not build images; build the image separately and set image"),
     ("container_name", "containers are named SERVICE.SLOT.ID; use the service name to reach them"),
     ("cpu_count", "set deploy.resources.limits.cpus instead"),
     ("cpu_percent", "set deploy.resources.limits.cpus instead"),
@@ -158,7 +161,6 @@ const NOT_HONOURED: &[(&str, &str)] = &[
     ("post_start", "lifecycle hooks are not supported"),
     ("pre_stop", "lifecycle hooks are not supported"),
     ("provider", "provider services are not supported; a service must run a container"),
-    ("pull_policy", "a node pulls an image when it is missing"),
     ("storage_opt", "storage driver options, such as a size limit, are not supported"),
     ("use_api_socket", "the API socket is not mounted into containers"),
     ("volumes_from", "mount the same named volume in both services instead"),
@@ -178,8 +180,13 @@ impl Service {
             entrypoint.clear();
         }
         let clears_entrypoint = fields.get("entrypoint").is_some() && entrypoint.is_empty();
+        // With a build, an empty image, typically from `${NAME:-}`, counts as unset.
+        let has_build = fields.get("build").is_some();
+        let image = fields.text("image").filter(|image| !(has_build && image.is_empty()));
         let service = Service {
-            image: fields.text("image"),
+            build: Build::read(&fields, image.is_some()),
+            pull_policy: PullPolicy::read(&fields, has_build),
+            image,
             platform: fields.text("platform"),
             entrypoint,
             clears_entrypoint,
@@ -260,7 +267,7 @@ fn command(fields: &Fields, key: &'static str) -> Vec<At<String>> {
     }
 }
 
-fn extra_hosts(fields: &Fields) -> Vec<(String, At<String>)> {
+pub(super) fn extra_hosts(fields: &Fields) -> Vec<(String, At<String>)> {
     let mut hosts = Vec::new();
     for (name, node) in fields.entries("extra_hosts") {
         let one = std::slice::from_ref(node);
@@ -281,7 +288,7 @@ fn extra_hosts(fields: &Fields) -> Vec<(String, At<String>)> {
     hosts
 }
 
-fn ulimits(fields: &Fields) -> Vec<Ulimit> {
+pub(super) fn ulimits(fields: &Fields) -> Vec<Ulimit> {
     let entries = fields.entries("ulimits").into_iter();
     entries
         .filter_map(|(name, node)| match &node.value {

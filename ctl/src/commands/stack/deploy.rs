@@ -1,26 +1,45 @@
 //! `stack deploy`.
 
-use super::{Session, converge, diff, images, left_over, project};
+use super::{
+    Session,
+    build::{Overrides, Plan},
+    converge, diff, images, left_over, project,
+};
 use crate::{
     args::stack::DeployArgs,
+    builds::ProgressMode,
     commands::image::resolve,
     error::CliError,
     output::{ports, stack_changes},
 };
+use proto::wire::ApplyStackRequest;
 
-/// Makes a stack what its files say, and waits for it.
+/// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let when = images::when(&args.resolve_image)?;
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
-    let spec = request.spec.get_or_insert_default();
     if args.with_registry_auth {
-        request.registry_logins = images::logins(spec)?;
+        request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
     }
+    let mut plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
+    if args.dry_run {
+        plan.note_skipped(session);
+    } else if plan.has_builds() {
+        // A spec that the managers reject fails before the builds, which can take minutes.
+        let mut trial = ApplyStackRequest { dry_run: true, ..request.clone() };
+        let spec = trial.spec.get_or_insert_default();
+        plan.apply(session, &client, spec).await;
+        read.reconcile(&client, spec, &plan.deployed()).await?;
+        client.control().apply_stack(trial).await.map_err(CliError::cluster)?;
+        plan.build(session, &overrides(&args)).await?;
+    }
+    let spec = request.spec.get_or_insert_default();
+    plan.apply(session, &client, spec).await;
     let images::Pinned { services, republished } =
-        images::pin(session, &client, spec, when, &request.registry_logins).await?;
-    read.reconcile(session, &client, spec, &services).await?;
+        images::pin(session, &client, spec, when, &request.registry_logins, plan.services()).await?;
+    project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);
     }
@@ -47,4 +66,17 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     let name = applied.stack.and_then(|stack| stack.spec).unwrap_or_default().name;
     converge::wait(session, client, &name, &applied.services, args.wait.quiet).await
+}
+
+fn overrides(args: &DeployArgs) -> Overrides {
+    let build_arg = |text: &String| match text.split_once('=') {
+        Some((name, value)) => Some((name.to_owned(), value.to_owned())),
+        None => Some((text.clone(), std::env::var(text).ok()?)),
+    };
+    let is_quiet = args.wait.quiet && args.progress == ProgressMode::Auto;
+    Overrides {
+        no_cache: args.no_cache,
+        build_args: args.build_args.iter().filter_map(build_arg).collect(),
+        progress: if is_quiet { ProgressMode::Quiet } else { args.progress },
+    }
 }

@@ -1,6 +1,6 @@
 //! `stack diff`, which is `stack deploy --dry-run` under another name.
 
-use super::{Session, images, left_over, project};
+use super::{Session, build::Plan, images, left_over, project};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
@@ -27,9 +27,13 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
+    let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
+    plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
-    let services = images::pin(session, &client, spec, when, &Default::default()).await?.services;
-    read.reconcile(session, &client, spec, &services).await?;
+    plan.apply(session, &client, spec).await;
+    let services =
+        images::pin(session, &client, spec, when, &Default::default(), plan.services()).await?.services;
+    project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
     show(session, &client, request).await
 }
 

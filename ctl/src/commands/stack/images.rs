@@ -34,17 +34,19 @@ pub struct Pinned {
 
 /// Pins images to digests. A service with an unchanged image keeps its digest
 /// if the registry is unreachable, so that no tasks are replaced. Each image is resolved, and warned about, once.
+/// The services in `built` are skipped.
 pub async fn pin(
     session: &Session,
     client: &Client,
     spec: &mut StackSpec,
     when: ResolveImage,
     logins: &HashMap<String, RegistryLogin>,
+    built: BTreeSet<String>,
 ) -> Result<Pinned, CliError> {
     let listed = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
     let by_name = |service: Service| Some((service.spec.as_ref()?.name.clone(), service));
     let present = listed.into_inner().services.into_iter().filter_map(by_name).collect();
-    let choice = Choice { present, when };
+    let choice = Choice { present, when, built };
     let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
     // A login is a registry's, so services of one image have the same.
     let wanted: BTreeMap<&str, Option<&RegistryLogin>> =
@@ -67,12 +69,15 @@ struct Choice {
     /// The cluster's services as they are, by name.
     present: BTreeMap<String, Service>,
     when: ResolveImage,
+    /// The services whose images come from builds.
+    built: BTreeSet<String>,
 }
 
 impl Choice {
     /// Whether the registry is asked what the service's image stands for.
     fn asks(&self, spec: &ServiceSpec) -> bool {
         match self.when {
+            _ if self.built.contains(&spec.name) => false,
             ResolveImage::Always => true,
             ResolveImage::Changed => self.before(spec).is_none(),
             ResolveImage::Never => false,
@@ -114,6 +119,9 @@ impl Choice {
     ) -> Vec<ResolveImageResponse> {
         let mut warnings = BTreeMap::new();
         for spec in spec.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
+            if self.built.contains(&spec.name) {
+                continue;
+            }
             let image = image_of(spec).to_owned();
             // An answer is for those only that it was asked for.
             let found = answers.get(&image).filter(|_| self.asks(spec));
@@ -158,7 +166,8 @@ fn pinned_before(spec: &ServiceSpec, image: &str) -> Option<ResolveImageResponse
     is_same.then(|| as_it_is(spec))
 }
 
-fn as_it_is(spec: &ServiceSpec) -> ResolveImageResponse {
+/// Returns the image and the platforms of a deployed service.
+pub fn as_it_is(spec: &ServiceSpec) -> ResolveImageResponse {
     let platforms = spec.task.as_ref().map(|task| task.platforms.clone()).unwrap_or_default();
     ResolveImageResponse { reference: image_of(spec).to_owned(), platforms, ..Default::default() }
 }
@@ -194,7 +203,8 @@ mod tests {
             warning: warning.to_owned(),
             ..Default::default()
         };
-        let warnings = Choice { present, when }.apply(&mut stack, &[("app:1".to_owned(), answer)].into());
+        let warnings = Choice { present, when, built: BTreeSet::new() }
+            .apply(&mut stack, &[("app:1".to_owned(), answer)].into());
         let images = stack.services.iter().filter_map(|service| service.spec.as_ref());
         (images.map(|spec| image_of(spec).to_owned()).collect(), warnings.len())
     }
@@ -225,7 +235,11 @@ mod tests {
             ServiceSpec { image_updates, ..service("web", image) }
         };
         let web = Service { spec: Some(following("app:1.3.0@sha256:c")), ..Default::default() };
-        let choice = Choice { present: [("web".to_owned(), web)].into(), when: ResolveImage::Always };
+        let choice = Choice {
+            present: [("web".to_owned(), web)].into(),
+            when: ResolveImage::Always,
+            built: BTreeSet::new(),
+        };
         let kept = |file: &str| choice.newer(&following(file)).map(|kept| kept.reference);
         for file in ["app:1.2.0", "docker.io/library/app:1.2.0"] {
             assert_eq!(kept(file).as_deref(), Some("app:1.3.0@sha256:c"), "{file}");
@@ -244,7 +258,11 @@ mod tests {
     #[test]
     fn a_published_image_replaces_the_digest_that_its_tag_had_in_a_registry() {
         let web = Service { spec: Some(service("web", "app:1@sha256:a")), ..Default::default() };
-        let choice = Choice { present: [("web".to_owned(), web)].into(), when: ResolveImage::Always };
+        let choice = Choice {
+            present: [("web".to_owned(), web)].into(),
+            when: ResolveImage::Always,
+            built: BTreeSet::new(),
+        };
         let services = vec![StackService { spec: Some(service("web", "app:1")), ..Default::default() }];
         let mut stack = StackSpec { services, ..Default::default() };
         let answer =

@@ -1,5 +1,6 @@
 //! `shoal stack`.
 
+mod build;
 mod config;
 mod converge;
 mod deploy;

@@ -24,7 +24,8 @@ pub struct Read {
     pub loaded: Loaded,
     /// The stack's name.
     pub stack: String,
-    report: Report,
+    /// The diagnostics so far.
+    pub report: Report,
 }
 
 /// Reads the project. What is not honoured is told on the way.
@@ -91,14 +92,14 @@ fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
 }
 
 impl Read {
-    /// Adjusts the spec to the networks and services that are already deployed.
+    /// Adjusts the spec to the networks and services that are already deployed. Returns the warnings.
     pub async fn reconcile(
         &self,
-        session: &Session,
         client: &Client,
         spec: &mut StackSpec,
         services: &[ServiceSpec],
-    ) -> Result<(), CliError> {
+    ) -> Result<Report, CliError> {
+        let report = Report::default();
         deployed::keep_binds(spec, &self.loaded.project, services);
         crate::stack::ports::choose_free(spec, &self.loaded.project, services);
         if spec.networks.iter().any(|network| network.driver == deployed::BRIDGE) {
@@ -106,11 +107,9 @@ impl Read {
                 client.control().list_networks(ListNetworksRequest {}).await.map_err(CliError::cluster)?;
             let networks: Vec<_> =
                 listed.into_inner().networks.into_iter().filter_map(|it| it.spec).collect();
-            let report = Report::default();
             deployed::convert_bridges(spec, &self.loaded.project, &networks, &report);
-            print_warnings(session, &report);
         }
-        Ok(())
+        Ok(report)
     }
 
     /// What the managers are asked for, if nothing is wrong with the files and those that secrets and configs are made of.
@@ -157,7 +156,8 @@ impl Read {
     }
 }
 
-fn print_warnings(session: &Session, report: &Report) {
+/// Prints the warnings of a report.
+pub fn print_warnings(session: &Session, report: &Report) {
     for warning in report.warnings() {
         session.printer.note(&format!("shoal: warning: {warning}"));
     }
