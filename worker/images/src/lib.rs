@@ -50,7 +50,7 @@ pub use pull::progress::{LayerProgress, LayerState, PullProgress};
 pub use pull::push::{PushState, PushStep, Pushed};
 pub use pull::request_error::{ConnectionFailure, RequestError};
 pub use pull::tags::list_tags;
-pub use pull::{BasicAuth, PullError, PullOptions};
+pub use pull::{BasicAuth, PullError, PullNames, PullOptions};
 pub use replicas::{ReplicaError, ReplicaStore, Retained, Upload, WRITE_GRACE};
 pub use rules::config::{ConfigError, ImageConfig};
 pub use rules::digest::{DiffId, Digest, DigestError, DigestMismatch, ImageId};

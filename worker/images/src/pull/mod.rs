@@ -34,7 +34,7 @@ use crate::rules::config::ConfigError;
 use crate::rules::digest::{Digest, DigestMismatch, ImageId};
 use crate::rules::document::{ContentKind, DocumentError};
 use crate::rules::mirror::Mirror;
-use crate::rules::platform::PlatformError;
+use crate::rules::platform::{Platform, PlatformError};
 use crate::rules::reference::{Reference, ReferenceError};
 use crate::rules::retry::RetryPolicy;
 use crate::store::StoreError;
@@ -60,6 +60,22 @@ pub struct PullOptions {
     pub cluster: Option<ClusterHandle>,
     /// The image's entry in the cluster's catalog, if the caller has found one. No registry is contacted then.
     pub catalog_entry: Option<CatalogEntry>,
+    /// The variant to select from an index. Defaults to this node's.
+    pub platform: Option<Platform>,
+    /// The names that the pulled image gets.
+    pub names: PullNames,
+}
+
+/// The names that a pull sets in the store.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum PullNames {
+    /// The requested name, and the digest that it resolved to.
+    #[default]
+    Requested,
+    /// Only the digest of the selected manifest, so that neither a tag nor the digest of an index changes its meaning.
+    Manifest,
+    /// No name.
+    None,
 }
 
 impl Default for PullOptions {
@@ -74,6 +90,8 @@ impl Default for PullOptions {
             retry: RetryPolicy::default(),
             cluster: None,
             catalog_entry: None,
+            platform: None,
+            names: PullNames::default(),
         }
     }
 }

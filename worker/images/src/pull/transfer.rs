@@ -10,7 +10,7 @@ use super::download::download;
 use super::flight::Flights;
 use super::progress::{LayerState, Reporter};
 use super::registry::Registry;
-use super::{PullError, PullOptions, peer_download};
+use super::{PullError, PullNames, PullOptions, peer_download};
 use crate::cluster::{BlobOrigin, CatalogEntry, ClusterHandle};
 use crate::disk::scratch::Scratch;
 use crate::rules::config::{self, ParsedConfig};
@@ -18,6 +18,7 @@ use crate::rules::digest::Digest;
 use crate::rules::document::{self, ContentKind, Descriptor, Document, DocumentError, MAX_NESTING, Manifest};
 use crate::rules::index::{Layer, Needs, TagOrigin};
 use crate::rules::layout;
+use crate::rules::platform::Platform;
 use crate::rules::recipe::{Part, Recipe};
 use crate::rules::reference::Reference;
 use crate::store::core::Core;
@@ -39,6 +40,8 @@ struct Pull {
     progress: Reporter,
     reference: Reference,
     kind: ContentKind,
+    platform: Platform,
+    names: PullNames,
     surplus: Surplus,
 }
 
@@ -81,7 +84,8 @@ pub(crate) async fn pull(
     let scratch = blocking(move || begin.begin().map_err(PullError::from)).await?;
     let scratch = Workplace(Some(Arc::new(scratch)));
     let (kind, surplus) = (options.kind, Surplus::default());
-    Pull { core, flights, registry, peers, catalog_entry, scratch, progress, reference, kind, surplus }
+    let (platform, names) = (options.platform.unwrap_or_else(|| core.platform.clone()), options.names);
+    Pull { core, flights, registry, peers, catalog_entry, scratch, progress, reference, kind, platform, names, surplus }
         .run()
         .await
 }
@@ -140,7 +144,7 @@ impl Pull {
                 Document::Manifest(manifest) => return Ok((bytes, asked_digest, *manifest)),
                 Document::Index(variants) => {
                     let image = self.reference.to_string();
-                    let chosen = layout::pick(&self.core.platform, &image, variants)?;
+                    let chosen = layout::pick(&self.platform, &image, variants)?;
                     bytes = match self.catalog_entry {
                         Some(_) => self.catalog_manifest(chosen.digest, chosen.size).await?,
                         None => self.registry.manifest(Some(chosen.digest)).await?,
@@ -214,10 +218,11 @@ impl Pull {
         layers: Vec<Layer>,
     ) -> Result<Image, PullError> {
         let id = recipe.id;
-        let names = match self.kind {
-            ContentKind::Image => vec![self.reference.at(asked_digest), self.reference.clone()],
-            // Services would run it as an image. A hold keeps it.
-            ContentKind::Plugin => Vec::new(),
+        let names = match (self.kind, self.names) {
+            // Services would run a named plugin as an image. A hold keeps it.
+            (ContentKind::Plugin, _) | (_, PullNames::None) => Vec::new(),
+            (_, PullNames::Manifest) => vec![self.reference.at(recipe.manifest)],
+            (_, PullNames::Requested) => vec![self.reference.at(asked_digest), self.reference.clone()],
         };
         let (core, scratch) = (self.core.clone(), self.scratch.share());
         let origin = match self.catalog_entry {

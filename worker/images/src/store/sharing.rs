@@ -68,9 +68,9 @@ impl ImageStore {
         self.run(move |core| core.record_push(&name, ImageId(config), manifest, TagOrigin::Cluster)).await
     }
 
-    /// Puts an image's manifest, config and layers into a replica store.
-    pub async fn export(&self, name: &Reference, replicas: &ReplicaStore) -> Result<Exported, StoreError> {
-        let (query, replicas) = (name.to_string(), replicas.clone());
+    /// Puts an image's manifest, config and layers into a replica store. `image` is a name or an ID.
+    pub async fn export(&self, image: impl ToString, replicas: &ReplicaStore) -> Result<Exported, StoreError> {
+        let (query, replicas) = (image.to_string(), replicas.clone());
         self.run(move |core| {
             let image = core.sending(&query)?;
             let import = |digest: Digest| -> Result<_, FsError> {
