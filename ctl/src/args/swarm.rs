@@ -118,6 +118,13 @@ pub struct ClusterArgs {
     /// fits) [default: spread]
     #[arg(long)]
     pub strategy: Option<String>,
+    /// Placement constraint for the nodes that run cluster builds, such as node.labels.build==true, or none
+    /// [default: none, so the manager that receives the request builds]
+    ///
+    /// Repeat the option to list several constraints, which must all hold and replace the current list. A
+    /// builder sees the source and the secrets of its builds, and decides what is in their images.
+    #[arg(long = "build-constraint", value_name = "CONSTRAINT")]
+    pub build_constraints: Vec<String>,
     /// Automatic rebalancing settings.
     #[command(flatten)]
     pub rebalance: rebalance::RebalanceSettings,

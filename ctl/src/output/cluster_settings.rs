@@ -43,6 +43,8 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
         format!("Allowed: {allowed}"),
     ];
     lines.extend(told.into_iter().filter_map(|(name, value)| Some(format!("{name}: {}", value?))));
+    let constraints = settings.build_constraints.iter().flat_map(|constraints| &constraints.list);
+    lines.extend(constraints.map(|constraint| format!("Build Constraint: {constraint}")));
     let authorities = settings.external_cas.iter().flat_map(|authorities| &authorities.list);
     lines.extend(authorities.map(|authority| format!("External CA: {}", authority.url)));
     lines
@@ -51,7 +53,7 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::wire::{ExternalCa, ExternalCas, Rebalance};
+    use proto::wire::{BuildConstraints, ExternalCa, ExternalCas, Rebalance};
 
     #[test]
     fn each_setting_is_a_line() {
@@ -72,6 +74,7 @@ mod tests {
             strategy: Some("spread".into()),
             rebalance: Some(Rebalance::default()),
             node_access: Some(false),
+            build_constraints: Some(BuildConstraints { list: vec!["node.role==worker".into()] }),
             ..Default::default()
         };
         let expected = "\
@@ -89,6 +92,7 @@ Managers Replaced: never
 Strategy: spread
 Rebalance: off
 Node Access: false
+Build Constraint: node.role==worker
 External CA: https://ca.example/sign";
         assert_eq!(lines(&settings).join("\n"), expected);
     }

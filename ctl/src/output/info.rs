@@ -51,6 +51,7 @@ struct Cluster {
     subnet_size: u32,
     allowed: Vec<String>,
     node_access: bool,
+    build_constraints: Vec<String>,
     spec: Settings,
 }
 
@@ -92,6 +93,7 @@ impl Info {
                     subnet_size: settings.default_addr_pool_mask_length.unwrap_or_default(),
                     allowed: settings.allowed,
                     node_access: settings.node_access.unwrap_or_default(),
+                    build_constraints: settings.build_constraints.unwrap_or_default().list,
                 },
             },
             warnings: info.warnings,

@@ -62,6 +62,10 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
     if let Some(strategy) = given(problems, "--strategy", &args.strategy, str::parse::<PlacementStrategy>) {
         spec.strategy = Some(strategy.to_string());
     }
+    if !args.build_constraints.is_empty() {
+        let list = if args.build_constraints == ["none"] { Vec::new() } else { args.build_constraints.clone() };
+        spec.build_constraints = Some(wire::BuildConstraints { list });
+    }
     rebalance::apply(&args.rebalance, spec, problems);
     add_refused(problems, || ClusterSpec::try_from(spec.clone()));
 }
@@ -91,6 +95,22 @@ mod tests {
         };
         assert_eq!(spec, expected);
         assert_eq!(problems.0[0].field, "--snapshot-interval");
+    }
+
+    #[test]
+    fn build_constraints_are_replaced_removed_and_validated() {
+        let set = |given: &[&str]| {
+            let present = wire::BuildConstraints { list: vec!["node.role==worker".into()] };
+            let mut spec = wire::ClusterSpec { build_constraints: Some(present), ..Default::default() };
+            let build_constraints = given.iter().map(ToString::to_string).collect();
+            let mut problems = Problems::default();
+            set_cluster(&ClusterArgs { build_constraints, ..Default::default() }, &mut spec, &mut problems);
+            problems.finish(spec.build_constraints.unwrap().list)
+        };
+        assert_eq!(set(&[]).unwrap(), ["node.role==worker"]);
+        assert_eq!(set(&["node.labels.build==true"]).unwrap(), ["node.labels.build==true"]);
+        assert_eq!(set(&["none"]).unwrap(), [""; 0]);
+        assert_eq!(set(&["color==red"]).unwrap_err().0[0].field, "--build-constraint");
     }
 
     #[test]

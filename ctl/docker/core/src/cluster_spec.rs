@@ -302,6 +302,7 @@ mod tests {
             task_history_limit: Some(5),
             heartbeat_period_ms: Some(1000),
             allowed: vec!["privileged".into()],
+            build_constraints: Some(wire::BuildConstraints { list: vec!["node.role==worker".into()] }),
             ..Default::default()
         };
         let sent = r#"{"Orchestration":{"TaskHistoryRetentionLimit":0},"Raft":{"ElectionTick":0,"HeartbeatTick":0},

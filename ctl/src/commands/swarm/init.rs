@@ -49,7 +49,7 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
         );
     }
     // An older daemon creates the cluster without the setting.
-    if spec.node_access == Some(true) {
+    if spec.node_access == Some(true) || spec.build_constraints.is_some() {
         let cluster = client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?;
         check_feature_level(&spec, cluster.into_inner().feature_level)?;
     }

@@ -9,7 +9,7 @@ use crate::{
     spec,
 };
 use proto::{
-    model::{Problems, cluster::check_node_access},
+    model::{Problems, cluster::{check_build_constraints, check_node_access}},
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
 
@@ -59,5 +59,7 @@ pub async fn change(client: &Client, changed: impl Fn(&Cluster) -> ClusterSpec) 
 pub fn check_feature_level(spec: &ClusterSpec, feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     problems.take("--node-access", check_node_access(spec.node_access.unwrap_or_default(), feature_level));
+    let constraints = spec.build_constraints.as_ref().map_or(0, |constraints| constraints.list.len());
+    problems.take("--build-constraint", check_build_constraints(constraints, feature_level));
     problems.finish(())
 }
