@@ -58,12 +58,17 @@ impl DaemonSockets {
     }
 }
 
+/// Frees about this many bytes of a cache in the data directory, and returns how many it freed.
+pub type CacheReclaimer = Arc<dyn Fn(u64) -> futures::future::BoxFuture<'static, u64> + Send + Sync>;
+
 /// What a worker shares with the rest of the daemon.
 pub struct Facilities {
     /// The images of the host.
     pub images: ImageStore,
     /// The cluster's image catalog and the other nodes' blobs. Without it, images come from registries only.
     pub cluster_images: Option<worker_images::ClusterHandle>,
+    /// The build cache, which is reclaimed before images when the disk fills up.
+    pub build_cache: Option<CacheReclaimer>,
     /// The way to the managers.
     pub connector: Arc<dyn Connector>,
     /// Random numbers for the back-off.

@@ -48,7 +48,7 @@ mod worker;
 pub use ::storage::sealed::DataKey;
 pub use board::Board;
 pub use clearing::clear_machine;
-pub use config::{DaemonSockets, Facilities, WorkerConfig};
+pub use config::{CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
 pub use containers::Containers;
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};

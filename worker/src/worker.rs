@@ -307,8 +307,10 @@ impl Worker {
         following.spawn(async move { node.network.keep(stopped.cancelled()).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.follow_node_access(stopped.cancelled()).await });
+        let build_cache = self.facilities.build_cache;
         let (disks, stopped) = (self.node.disks.clone(), stop_following.clone());
-        following.spawn(async move { stopped.run_until_cancelled(disks.watch()).await.unwrap_or(()) });
+        following
+            .spawn(async move { stopped.run_until_cancelled(disks.watch(build_cache)).await.unwrap_or(()) });
         let (devices, stopped) = (self.node.devices.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(devices.watch()).await.unwrap_or(()) });
         let (plugins, stopped) = (self.node.volumes.plugins().clone(), stop_following.clone());

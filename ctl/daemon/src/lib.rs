@@ -7,6 +7,7 @@
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
+//! | `builds` | image builds, on this node and relayed to another |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |
 //! | `distribution` | blobs between nodes, replicas, and the image catalog |
@@ -15,6 +16,7 @@
 //! | `config` | the daemon's settings |
 
 mod api;
+mod builds;
 mod config;
 mod distribution;
 mod identity;
@@ -29,7 +31,7 @@ mod systemd;
 
 pub use config::docker_host::{DockerConfig, DockerHost, DockerHostError};
 pub use config::registry::{RegistryConfig, RegistryConfigError, RegistryTls};
-pub use config::{DEFAULT_PORT, DaemonConfig};
+pub use config::{DEFAULT_BUILD_CACHE_BYTES, DEFAULT_PORT, DaemonConfig};
 pub use docker_api::TlsFiles;
 pub use identity::address::{AddressError, listen_addr, manager_addr};
 pub use machine::hostname;

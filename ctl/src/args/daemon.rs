@@ -98,6 +98,9 @@ pub struct DaemonArgs {
     /// [default: 95]
     #[arg(long, value_name = "PERCENT")]
     pub disk_pressure_threshold: Option<u8>,
+    /// Size limit of the build cache, above which the least recently used records are removed [default: 10g]
+    #[arg(long, value_name = "SIZE")]
+    pub build_cache_size: Option<String>,
     /// Serve node, container and cluster metrics for Prometheus at ADDRESS[:PORT]/metrics, without
     /// authentication [default port: 9323]
     #[arg(long, value_name = "ADDRESS")]

@@ -5,7 +5,7 @@ mod repeats;
 use crate::{
     args::daemon::DaemonArgs,
     error::CliError,
-    parse::{log_driver, log_options},
+    parse::{bytes, log_driver, log_options},
 };
 use ::daemon::{
     DaemonConfig, DiskMarks, DnsDefaults, DockerConfig, DockerHost, DockerHostError, Mirror, Nameserver,
@@ -61,6 +61,7 @@ pub struct File {
     image_gc_high_threshold: Option<u8>,
     image_gc_low_threshold: Option<u8>,
     disk_pressure_threshold: Option<u8>,
+    build_cache_size: Option<String>,
     metrics_addr: Option<String>,
     registry_addr: Option<String>,
     registry_tls_cert: Option<PathBuf>,
@@ -150,6 +151,8 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         args.disk_pressure_threshold.or(file.disk_pressure_threshold),
     ];
     let disk_marks = disk_marks(marks, &mut problems);
+    let build_cache_bytes = args.build_cache_size.or(file.build_cache_size).map(|text| bytes::parse(&text));
+    let build_cache_bytes = problems.take("--build-cache-size", build_cache_bytes.transpose()).flatten();
     let manager_addrs = if args.manager_addrs.is_empty() { file.manager_addrs } else { args.manager_addrs };
     let manager_addrs = manager_addrs.iter().map(|addr| ::daemon::manager_addr(addr));
     let manager_addrs = problems.take_all("--manager-addr", manager_addrs);
@@ -199,6 +202,7 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         runtimes: runtimes.into_iter().collect(),
         userns_remap,
         disk_marks,
+        build_cache_bytes: build_cache_bytes.unwrap_or(::daemon::DEFAULT_BUILD_CACHE_BYTES),
         log,
         dns,
         metrics_addr,

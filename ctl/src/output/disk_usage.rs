@@ -27,6 +27,7 @@ pub fn rows(usage: &GetDiskUsageResponse) -> Vec<Row> {
         ("Containers", usage.containers),
         ("Local Volumes", usage.volumes),
         ("Cluster Replicas", usage.replicas),
+        ("Build Cache", usage.build_cache),
     ];
     types.into_iter().map(|(name, usage)| row(name, usage.unwrap_or_default())).collect()
 }
@@ -65,6 +66,7 @@ Images             3         1         3MB       2MB (66%)
 Containers         0         0         0B        0B
 Local Volumes      0         0         0B        0B
 Cluster Replicas   0         0         0B        0B
+Build Cache        0         0         0B        0B
 ";
         assert_eq!(render(&LISTING, &Format::choose(&LISTING, None, false), rows).unwrap(), expected);
     }

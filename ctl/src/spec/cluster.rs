@@ -63,7 +63,8 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
         spec.strategy = Some(strategy.to_string());
     }
     if !args.build_constraints.is_empty() {
-        let list = if args.build_constraints == ["none"] { Vec::new() } else { args.build_constraints.clone() };
+        let list =
+            if args.build_constraints == ["none"] { Vec::new() } else { args.build_constraints.clone() };
         spec.build_constraints = Some(wire::BuildConstraints { list });
     }
     rebalance::apply(&args.rebalance, spec, problems);

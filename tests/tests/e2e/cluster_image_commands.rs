@@ -49,7 +49,7 @@ fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
     let df =
         |node| cluster.shoal_on(node, &["system", "df", "--format", "{{.Type}} {{.TotalCount}} {{.Active}}"]);
     ensure!(
-        df("w1")? == "Images 0 0\nContainers 0 0\nLocal Volumes 0 0\nCluster Replicas 3 3\n",
+        df("w1")? == "Images 0 0\nContainers 0 0\nLocal Volumes 0 0\nCluster Replicas 3 3\nBuild Cache 0 0\n",
         "{}",
         df("w1")?
     );

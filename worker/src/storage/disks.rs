@@ -3,7 +3,10 @@
 //!
 //! What is decided is in [`worker_core::disk`] and [`worker_core::memory`]. What runs is left alone.
 
-use crate::{blocking::blocking, config::WorkerConfig};
+use crate::{
+    blocking::blocking,
+    config::{CacheReclaimer, WorkerConfig},
+};
 use nix::sys::statvfs::statvfs;
 use proto::{
     aligned_timer::nap,
@@ -56,10 +59,13 @@ impl Disks {
         Some(self.condition.borrow().pressure.clone()).filter(|pressure| !pressure.is_empty())
     }
 
-    /// Makes room whenever it is due, for ever.
-    pub(crate) async fn watch(self: Arc<Self>) {
+    /// Frees disk space whenever it is low: first the build cache, then unused images. Never returns.
+    pub(crate) async fn watch(self: Arc<Self>, build_cache: Option<CacheReclaimer>) {
         let mut rests_until = Instant::now();
         loop {
+            if let Some(reclaim) = &build_cache {
+                self.reclaim_build_cache(reclaim).await;
+            }
             if Instant::now() >= rests_until && !self.make_room().await {
                 rests_until = Instant::now() + PAUSE;
             }
@@ -94,6 +100,17 @@ impl Disks {
             memory::pressure(before, &meminfo).map(str::to_owned)
         };
         self.folders.iter().find_map(of_disk).or_else(of_memory).unwrap_or_default()
+    }
+
+    /// Shrinks the build cache if the disk of the data directory is too full.
+    async fn reclaim_build_cache(&self, reclaim: &CacheReclaimer) {
+        let [data_dir, _] = self.folders.clone();
+        let disk = blocking(move || look_at(&data_dir)).await;
+        let wanted = disk.map_or(0, |disk| disk::to_collect(disk, self.marks));
+        let freed = if wanted > 0 { reclaim(wanted).await } else { 0 };
+        if freed > 0 {
+            info!(freed, wanted, "disk space low; pruned the build cache");
+        }
     }
 
     /// Removes images if their disk is too full; says whether nothing failed.

@@ -90,6 +90,7 @@ impl Node {
             let facilities = Facilities {
                 images: self.images.clone(),
                 cluster_images: None,
+                build_cache: None,
                 connector: Arc::new(self.manager.clone()),
                 jitter: Box::new(|| 0),
             };

@@ -8,7 +8,7 @@ use proto::{
 };
 use tonic::Status;
 
-/// Measures images, containers, volumes and replicas.
+/// Measures images, containers, volumes, replicas and the build cache.
 pub async fn measure(LocalService { node, store }: &LocalService) -> Result<GetDiskUsageResponse, Status> {
     let totals = store.totals().await.map_err(|error| of_store(&error))?;
     let images = DiskUsage {
@@ -30,13 +30,14 @@ pub async fn measure(LocalService { node, store }: &LocalService) -> Result<GetD
     let containers = sum(containers);
     let replicas = node.distribution.replicas().await?;
     let replicas = distribution::blocking(move || replicas.blob_sizes()).await?;
+    let build_cache = node.build_cache.records("").await?;
     Ok(GetDiskUsageResponse {
         images: Some(images),
         containers: Some(containers),
         volumes: Some(sum(volumes::sizes(node).await?)),
         // Only the leader deletes replicas.
         replicas: Some(sum(replicas.into_iter().map(|size| (size, true)))),
-        build_cache: None,
+        build_cache: Some(sum(build_cache.iter().map(|record| (record.size_bytes, record.in_use)))),
     })
 }
 

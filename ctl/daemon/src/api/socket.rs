@@ -2,6 +2,7 @@
 
 use crate::{
     api::{backups::LocalBackups, local_service::LocalService},
+    builds::service::BuildsService,
     node::{Node, Standing},
 };
 use docker_api::RemoteClient;
@@ -34,7 +35,8 @@ use tower::Service;
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// The services that the node itself answers.
-const OF_NODE: [&str; 3] = ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodePlugins/"];
+const OF_NODE: [&str; 4] =
+    ["/shoal.v1.Builds/", "/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodePlugins/"];
 
 /// Says why the socket can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -117,7 +119,11 @@ impl Switch {
         let plugins = NodePluginsServer::new(local.clone());
         let service = NodeLocalServer::new(local).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let backups = NodeBackupsServer::new(LocalBackups { node: node.clone() });
-        Switch { local: Routes::new(service).add_service(backups).add_service(plugins), node }
+        let builds = BuildsService::for_socket(node.clone());
+        Switch {
+            local: Routes::new(service).add_service(backups).add_service(plugins).add_service(builds),
+            node,
+        }
     }
 }
 

@@ -13,6 +13,8 @@ use worker_images::Mirror;
 
 /// Where nodes reach a manager unless something else is said.
 pub const DEFAULT_PORT: u16 = 2377;
+/// The default size limit of the build cache, in bytes.
+pub const DEFAULT_BUILD_CACHE_BYTES: u64 = 10 << 30;
 
 /// What a daemon needs to know before it starts. Whether it is in a cluster, and as what, is in its
 /// data folder.
@@ -52,6 +54,8 @@ pub struct DaemonConfig {
     pub userns_remap: Option<Remapping>,
     /// When images make room on the disk, and when the node takes no new tasks.
     pub disk_marks: DiskMarks,
+    /// The size limit of the build cache, in bytes.
+    pub build_cache_bytes: u64,
     /// What becomes of the output of containers whose people say nothing of it.
     pub log: LogConfig,
     /// The DNS settings of containers that have none of their own.
@@ -85,6 +89,11 @@ impl DaemonConfig {
     /// The directory of this node's copies of the cluster's images.
     pub fn replica_dir(&self) -> PathBuf {
         self.data_dir.join("replicas")
+    }
+
+    /// The directory of the build cache.
+    pub fn builder_dir(&self) -> PathBuf {
+        self.data_dir.join("builder")
     }
 
     /// The address to be reached by, where a person has given this one.

@@ -3,6 +3,7 @@
 //! The leader assigns every source and authorizes every request, so a node's certificate alone fetches nothing.
 
 pub(crate) mod backups;
+mod builds;
 pub(crate) mod catalog;
 mod replicate;
 pub(crate) mod server;

@@ -45,8 +45,8 @@ impl Distribution {
         Routes::new(blobs_server::BlobsServer::with_interceptor(self.clone(), only_nodes))
     }
 
-    /// Serves blobs on a worker's cluster port. Dropping the future frees the port, but open connections stay.
-    pub(crate) async fn serve(&self, addr: &str, credentials: &Credentials) {
+    /// Serves `routes` on a worker's cluster port. Dropping the future frees the port, but open connections stay.
+    pub(crate) async fn serve(addr: &str, credentials: &Credentials, routes: Routes) {
         loop {
             match TcpListener::bind(addr).await {
                 Ok(listener) => {
@@ -55,8 +55,9 @@ impl Distribution {
                         .http2_keepalive_timeout(Some(KEEPALIVE))
                         .max_concurrent_streams(STREAMS_MAX);
                     let incoming = pki::incoming(listener, credentials.clone());
-                    if let Err(error) = server.add_routes(self.routes()).serve_with_incoming(incoming).await {
-                        warn!(%error, "the blob listener failed");
+                    if let Err(error) = server.add_routes(routes.clone()).serve_with_incoming(incoming).await
+                    {
+                        warn!(%error, "the worker's listener failed");
                     }
                 }
                 Err(error) => {

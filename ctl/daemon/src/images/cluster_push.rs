@@ -17,16 +17,29 @@ pub(crate) async fn push(
     actor: Actor,
     reference: &Reference,
 ) -> Result<Vec<PullProgress>, Status> {
-    let cannot = |reason| Status::failed_precondition(format!("cannot push {reference}: {reason}"));
-    let Some(tag) = reference.tag().filter(|_| reference.digest().is_none()) else {
-        return Err(cannot("only a tag can be pushed; remove the digest"));
-    };
+    if reference.digest().is_some() {
+        return Err(cannot_push(reference, "only a tag can be pushed; remove the digest"));
+    }
+    push_image(node, store, actor, &reference.to_string(), reference).await
+}
+
+/// As [`push`], for the image with the name or ID `source`. If `reference` has no tag, only services keep the image.
+pub(crate) async fn push_image(
+    node: &Node,
+    store: &ImageStore,
+    actor: Actor,
+    source: &str,
+    reference: &Reference,
+) -> Result<Vec<PullProgress>, Status> {
     let Some((manager, id)) = node.snapshot().and_then(|now| Some((now.manager?, now.membership.node)))
     else {
-        return Err(cannot("this node is not a manager; load and push the image on a manager"));
+        return Err(cannot_push(
+            reference,
+            "this node is not a manager; load and push the image on a manager",
+        ));
     };
     let replicas = node.distribution.replicas().await?;
-    let image = store.export(reference, &replicas).await.map_err(|error| match error {
+    let image = store.export(source, &replicas).await.map_err(|error| match error {
         StoreError::NotFound { .. } => Status::not_found(format!("no such image: {reference}")),
         error => of_store(&error),
     })?;
@@ -61,7 +74,7 @@ pub(crate) async fn push(
             blobs: image.blobs.iter().map(|(digest, _)| digest.clone()).collect(),
             ..Manifest::default()
         },
-        tag: Some(tag.to_owned()),
+        tag: reference.tag().map(str::to_owned),
     });
     node.distribution.change_catalog(actor, &changes).await.map_err(|error| match error {
         ChangeError::Rejected(error) => Status::failed_precondition(error.to_string()),
@@ -77,4 +90,8 @@ pub(crate) async fn push(
         ..PullProgress::default()
     });
     Ok(steps)
+}
+
+fn cannot_push(reference: &Reference, reason: &str) -> Status {
+    Status::failed_precondition(format!("cannot push {reference}: {reason}"))
 }

@@ -7,7 +7,7 @@ pub(crate) mod lookup;
 pub(crate) mod push;
 pub(crate) mod registries;
 pub(crate) mod resolve;
-mod withdraw;
+pub(crate) mod withdraw;
 
 use crate::{distribution::catalog::Actor, node::Node};
 use bytes::{Buf, Bytes};

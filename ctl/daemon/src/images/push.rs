@@ -82,7 +82,8 @@ fn step(blob: &PushStep) -> PullProgress {
     }
 }
 
-fn of_push(error: &PullError) -> Status {
+/// Returns the status for a failed push.
+pub(crate) fn of_push(error: &PullError) -> Status {
     match error {
         PullError::Store(StoreError::NotFound { .. }) => Status::not_found(full_chain(error)),
         PullError::Denied { .. } => Status::permission_denied(full_chain(error)),

@@ -8,7 +8,7 @@ use tonic::Status;
 use worker_images::Reference;
 
 /// Removes a published tag from the catalog, where it would hide the registry's image. Does nothing on a worker.
-pub(super) async fn withdraw(node: &Node, actor: Actor, reference: &Reference) -> Result<(), Status> {
+pub(crate) async fn withdraw(node: &Node, actor: Actor, reference: &Reference) -> Result<(), Status> {
     let is_external_tag = reference.digest().is_none() && reference.registry() != CLUSTER_REGISTRY;
     let Some(tag) = reference.tag().filter(|_| is_external_tag) else { return Ok(()) };
     if catalog_state(node).await.is_none_or(|state| digest_in(&state, reference).is_none()) {

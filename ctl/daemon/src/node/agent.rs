@@ -16,8 +16,9 @@ use tokio::{sync::Mutex, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
-    Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins, StandaloneContainers, Worker,
-    WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network, users_in,
+    BuildRunner, CacheReclaimer, Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins,
+    StandaloneContainers, Worker, WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network,
+    users_in,
 };
 use worker_images::{ClusterHandle, Hold, ImageId, ImageStore, StoreError};
 
@@ -59,6 +60,7 @@ impl Agent {
         data_key: DataKey,
         managers: Managers,
         cluster_images: ClusterHandle,
+        build_cache: CacheReclaimer,
     ) -> Result<Self, AgentError> {
         let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
         let membership = managers.membership();
@@ -94,6 +96,7 @@ impl Agent {
         let facilities = Facilities {
             images: images.clone(),
             cluster_images: Some(cluster_images),
+            build_cache: Some(build_cache),
             connector: Arc::new(managers),
             jitter: Box::new(|| {
                 let mut bytes = [0; 4];
@@ -123,6 +126,11 @@ impl Agent {
     /// The node's own containers, beside those of services.
     pub fn own(&self) -> &StandaloneContainers {
         self.handle.own()
+    }
+
+    /// Returns the runner of build steps.
+    pub fn build_runner(&self) -> BuildRunner {
+        self.handle.build_runner()
     }
 
     /// The plugins that it runs.

@@ -39,6 +39,7 @@ impl Node {
         // Only a daemon that stops ends a node's work without waiting for its turn.
         let Active { parts, manager, follower } = self.active().take().ok_or(NodeError::Stopping)?;
         follower.end().await;
+        self.build_cache.stop().await;
         parts.agent.clear().await;
         if let Some(manager) = manager {
             manager.stop().await;
@@ -69,6 +70,7 @@ impl Node {
         let node = known.map_or(NodeId::from_bits(0), |membership| membership.node);
         let cleared = clear_machine(&self.config, node).await;
         cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
+        self.build_cache.close().await;
         self.forget()
     }
 }

@@ -27,6 +27,7 @@ mod roles;
 
 use crate::{
     api::manager_images::ManagerImagesService,
+    builds::{cache::BuildCache, relay, service::BuildsService},
     config::DaemonConfig,
     distribution::Distribution,
     identity::{IdentityStore, Membership},
@@ -56,6 +57,7 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
+use tonic::service::Routes;
 use tracing::{info, warn};
 
 /// How long the daemon, when it stops, waits for a change of the node's membership to end.
@@ -74,6 +76,8 @@ pub struct Node {
     api_listeners: Arc<[SocketAddr]>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,
+    /// The node's builder and its cache.
+    pub(crate) build_cache: BuildCache,
     identity: IdentityStore,
     /// Has the key that the node's files are encrypted with.
     vault: Vault,
@@ -154,6 +158,7 @@ impl Node {
         let identity = IdentityStore::new(config.identity_dir(), vault.clone());
         Self {
             distribution: Distribution::new(&config),
+            build_cache: BuildCache::new(&config),
             config: Arc::new(config),
             api_listeners: Arc::default(),
             identity,
@@ -237,6 +242,7 @@ impl Node {
         let taken = self.active().take();
         if let Some(Active { parts, manager, follower }) = taken {
             follower.end().await;
+            self.build_cache.stop().await;
             parts.agent.stop().await;
             self.distribution.disconnect();
             if let Some(manager) = manager {
@@ -348,9 +354,17 @@ impl Node {
             further_addrs: self.config.manager_addrs.clone(),
             credentials: credentials.clone(),
             registries: Arc::new(ImageLookup::new(self.clone())),
-            node_services: self.distribution.routes().add_service(ManagerImagesService::server(self.clone())),
+            node_services: self
+                .peer_routes()
+                .add_service(ManagerImagesService::server(self.clone()))
+                .add_service(BuildsService::for_cluster(self.clone())),
             blobs: Arc::new(self.distribution.clone()),
         }
+    }
+
+    /// Returns the services that every node offers to other nodes on its cluster port.
+    fn peer_routes(&self) -> Routes {
+        relay::server::add_to(self.distribution.routes(), self.clone())
     }
 
     /// Begins the node's work; if its agent does not start, its manager is stopped as well.
@@ -387,8 +401,16 @@ impl Node {
         );
         self.distribution.connect(managers.clone(), credentials.clone());
         let (data_key, images) = (self.vault.open()?, self.distribution.handle());
-        let agent =
-            Agent::start(&self.config, &self.api_listeners, data_key, managers.clone(), images).await?;
+        let agent = Agent::start(
+            &self.config,
+            &self.api_listeners,
+            data_key,
+            managers.clone(),
+            images,
+            self.build_cache.reclaimer(),
+        )
+        .await?;
+        self.build_cache.recover();
         Ok(Parts { managers, credentials, agent })
     }
 

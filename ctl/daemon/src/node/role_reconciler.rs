@@ -2,6 +2,7 @@
 //! certificate before it expires.
 
 use crate::{
+    distribution::Distribution,
     identity::enrol,
     managers::DesiredNodeState,
     node::{Node, NodeError, Parts, manager_rediscovery},
@@ -242,7 +243,7 @@ async fn wait(
     }
 }
 
-/// Uses the cluster port of a worker: for serving blobs, and for rediscovery once it has lost its managers. Returns when a
+/// Uses the cluster port of a worker: for serving blobs and builds, and for rediscovery once it has lost its managers. Returns when a
 /// manager has found it. The port is free during each step, so a promotion can bind it.
 async fn use_worker_port(node: &Node, parts: &Parts) {
     let membership = parts.managers.membership();
@@ -251,7 +252,7 @@ async fn use_worker_port(node: &Node, parts: &Parts) {
     }
     loop {
         tokio::select! {
-            () = node.distribution.serve(&membership.listen_addr, &parts.credentials) => {}
+            () = Distribution::serve(&membership.listen_addr, &parts.credentials, node.peer_routes()) => {}
             () = parts.managers.lost() => {}
         }
         tokio::select! {

@@ -9,7 +9,10 @@ use crate::{
     spec,
 };
 use proto::{
-    model::{Problems, cluster::{check_build_constraints, check_node_access}},
+    model::{
+        Problems,
+        cluster::{check_build_constraints, check_node_access},
+    },
     wire::{Cluster, ClusterSpec, GetClusterRequest, UpdateClusterRequest},
 };
 

@@ -85,9 +85,22 @@ pub(crate) async fn pull(
     let scratch = Workplace(Some(Arc::new(scratch)));
     let (kind, surplus) = (options.kind, Surplus::default());
     let (platform, names) = (options.platform.unwrap_or_else(|| core.platform.clone()), options.names);
-    Pull { core, flights, registry, peers, catalog_entry, scratch, progress, reference, kind, platform, names, surplus }
-        .run()
-        .await
+    Pull {
+        core,
+        flights,
+        registry,
+        peers,
+        catalog_entry,
+        scratch,
+        progress,
+        reference,
+        kind,
+        platform,
+        names,
+        surplus,
+    }
+    .run()
+    .await
 }
 
 /// Returns the image's entry in the cluster's catalog, or `None` if it comes from an external registry.

@@ -69,7 +69,11 @@ impl ImageStore {
     }
 
     /// Puts an image's manifest, config and layers into a replica store. `image` is a name or an ID.
-    pub async fn export(&self, image: impl ToString, replicas: &ReplicaStore) -> Result<Exported, StoreError> {
+    pub async fn export(
+        &self,
+        image: impl ToString,
+        replicas: &ReplicaStore,
+    ) -> Result<Exported, StoreError> {
         let (query, replicas) = (image.to_string(), replicas.clone());
         self.run(move |core| {
             let image = core.sending(&query)?;
