@@ -8,8 +8,9 @@ use docker_core::{
 };
 use http::StatusCode;
 use proto::wire::{
-    ImageSummary, InspectImageRequest, InspectImageResponse, ListImagesRequest, PruneImagesRequest,
-    RemoveImageRequest, RemoveImageResponse, TagImageRequest,
+    ImageSummary, InspectImageRequest, InspectImageResponse, ListBuildCacheRequest, ListImagesRequest,
+    PruneImagesRequest, RemoveImageRequest, RemoveImageResponse, TagImageRequest,
+    builds_client::BuildsClient,
 };
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -25,12 +26,14 @@ pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     Ok(ApiResponse::ok(&images.into_iter().map(listed).collect::<Vec<_>>()))
 }
 
-/// How much room they take, and volumes, and how much of it is for nothing.
+/// Reports the disk usage of images, volumes and the build cache.
 pub async fn disk_usage(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (images, containers, volumes) =
         (all(backend).await?, own(backend).await?, volumes::all(backend).await?);
+    let mut builds = BuildsClient::new(backend.door.clone()).max_decoding_message_size(usize::MAX);
+    let cache = builds.list_build_cache(ListBuildCacheRequest::default()).await?.into_inner().records;
     let is_verbose = call.query.flag("verbose");
-    Ok(ApiResponse::ok(&DiskUsage::new(images, &containers, volumes, call.version, is_verbose)))
+    Ok(ApiResponse::ok(&DiskUsage::new(images, &containers, volumes, cache, call.version, is_verbose)))
 }
 
 async fn all(backend: &Backend) -> Result<Vec<ImageSummary>, ApiError> {

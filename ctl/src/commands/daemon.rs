@@ -509,6 +509,15 @@ log-opts = [\"gelf-address=udp://logs:12201\", \"max-file=7\"]";
     }
 
     #[test]
+    fn the_build_cache_size_has_a_default_and_is_validated() {
+        let size =
+            |text: &str| with_file(text, DaemonArgs::default()).map(|(config, _)| config.build_cache_bytes);
+        assert_eq!(size("").unwrap(), 10 << 30);
+        assert_eq!(size("build-cache-size = '512m'").unwrap(), 512 << 20);
+        assert!(size("build-cache-size = 'large'").unwrap_err().to_string().contains("--build-cache-size"));
+    }
+
+    #[test]
     fn an_unknown_key_is_named() {
         let error = with_file("data_dir = \"/srv\"", DaemonArgs::default()).unwrap_err();
         let text = format!("{error}: {}", std::error::Error::source(&error).unwrap());

@@ -6,6 +6,7 @@ mod attached;
 mod autolock;
 mod autoscale;
 mod backup;
+mod build_cluster;
 mod change;
 mod clocks;
 mod cluster_image_commands;

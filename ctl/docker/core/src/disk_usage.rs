@@ -1,12 +1,13 @@
-//! How much room a node's images and volumes take, as docker's API tells it.
+//! The disk usage of a node's images, volumes and build cache in Docker's format.
 
 use crate::{
     container::{list::image, parts::KnownContainer},
     image::{ListedImage, is_meant},
+    times::rfc3339,
     version::ApiVersion,
     volume::InspectedVolume,
 };
-use proto::wire::{ImageSummary, LocalVolume};
+use proto::wire::{BuildCacheRecord, ImageSummary, LocalVolume};
 use serde::Serialize;
 
 /// Since when the room taken is told in sums.
@@ -29,8 +30,8 @@ pub enum DiskUsage {
         containers: [(); 0],
         /// The volumes.
         volumes: Vec<UsedVolume>,
-        /// Nothing is built here.
-        build_cache: [(); 0],
+        /// The records of the build cache.
+        build_cache: Vec<CacheRecord>,
     },
     /// Sums.
     #[serde(rename_all = "PascalCase")]
@@ -41,8 +42,8 @@ pub enum DiskUsage {
         container_usage: Sum<()>,
         /// Of the volumes.
         volume_usage: Sum<UsedVolume>,
-        /// Nothing is built here.
-        build_cache_usage: Sum<()>,
+        /// Of the build cache.
+        build_cache_usage: Sum<CacheRecord>,
     },
 }
 
@@ -88,12 +89,44 @@ impl From<LocalVolume> for UsedVolume {
     }
 }
 
+/// A record of the build cache.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct CacheRecord {
+    #[serde(rename = "ID")]
+    id: String,
+    r#type: String,
+    description: String,
+    in_use: bool,
+    /// Always false: removing a record frees its whole size.
+    shared: bool,
+    size: u64,
+    created_at: String,
+    last_used_at: String,
+}
+
+impl From<BuildCacheRecord> for CacheRecord {
+    fn from(record: BuildCacheRecord) -> Self {
+        Self {
+            id: record.id,
+            r#type: record.r#type,
+            description: record.description,
+            in_use: record.in_use,
+            shared: false,
+            size: record.size_bytes,
+            created_at: rfc3339(record.created_at),
+            last_used_at: rfc3339(record.last_used_at),
+        }
+    }
+}
+
 impl DiskUsage {
-    /// What a node's images and volumes take, as clients of a version read it; the objects themselves if it is to be `verbose`.
+    /// Returns the usage in the format of an API version. The sums include their objects only if `verbose` is set.
     pub fn new(
         images: Vec<ImageSummary>,
         containers: &[KnownContainer],
         volumes: Vec<LocalVolume>,
+        build_cache: Vec<BuildCacheRecord>,
         version: ApiVersion,
         verbose: bool,
     ) -> Self {
@@ -111,8 +144,9 @@ impl DiskUsage {
         };
         let mut images: Vec<ListedImage> = images.into_iter().map(listed).collect();
         let mut volumes: Vec<UsedVolume> = volumes.into_iter().map(UsedVolume::from).collect();
+        let build_cache: Vec<CacheRecord> = build_cache.into_iter().map(CacheRecord::from).collect();
         if version < SUMS_SINCE {
-            let (containers, build_cache) = ([], []);
+            let containers = [];
             return DiskUsage::Objects { layers_size: total_size, images, containers, volumes, build_cache };
         }
         if !verbose {
@@ -134,7 +168,17 @@ impl DiskUsage {
                 items: volumes,
                 ..Sum::default()
             },
-            build_cache_usage: Sum::default(),
+            build_cache_usage: Sum {
+                active_count: build_cache.iter().filter(|record| record.in_use).count(),
+                total_count: build_cache.len(),
+                total_size: build_cache.iter().map(|record| record.size).sum(),
+                reclaimable: build_cache
+                    .iter()
+                    .filter(|record| !record.in_use)
+                    .map(|record| record.size)
+                    .sum(),
+                items: if verbose { build_cache } else { Vec::new() },
+            },
         }
     }
 }
@@ -165,7 +209,14 @@ mod tests {
         let images = [("a", 1), ("b", 10), ("c", 100), ("d", 1000)].map(|(name, size)| image(name, size));
         let containers = ["a:1", "a:1", "b:1@sha256:of-b", "sha256:c"].map(of_image);
         let told = |minor| {
-            let usage = DiskUsage::new(images.to_vec(), &containers, Vec::new(), ApiVersion(1, minor), false);
+            let usage = DiskUsage::new(
+                images.to_vec(),
+                &containers,
+                Vec::new(),
+                Vec::new(),
+                ApiVersion(1, minor),
+                false,
+            );
             serde_json::to_value(usage).unwrap()
         };
         let old = told(41);
@@ -179,9 +230,22 @@ mod tests {
     fn the_room_taken_is_told_in_the_form_of_the_clients_version() {
         let image = ImageSummary { id: "sha256:a".into(), size_bytes: 7, ..Default::default() };
         let db = LocalVolume { name: "db".into(), users: vec!["service db".into()], ..Default::default() };
+        let record = |size_bytes, in_use| BuildCacheRecord {
+            r#type: "regular".into(),
+            size_bytes,
+            in_use,
+            ..Default::default()
+        };
+        let cache = [record(1, true), record(10, false)];
         let told = |minor| {
-            let usage =
-                DiskUsage::new(vec![image.clone()], &[], vec![db.clone()], ApiVersion(1, minor), false);
+            let usage = DiskUsage::new(
+                vec![image.clone()],
+                &[],
+                vec![db.clone()],
+                cache.to_vec(),
+                ApiVersion(1, minor),
+                false,
+            );
             serde_json::to_value(usage).unwrap()
         };
         let (old, new) = (told(41), told(52));
@@ -194,5 +258,12 @@ mod tests {
         assert_eq!((&volume["Name"], &volume["UsageData"]["RefCount"]), (&"db".into(), &1.into()));
         assert_eq!((&new["ImageUsage"]["TotalSize"], new.get("Images")), (&7.into(), None));
         assert_eq!(new["VolumeUsage"]["ActiveCount"], 1);
+        assert_eq!(
+            (&old["BuildCache"][1]["Type"], &old["BuildCache"][1]["Size"]),
+            (&"regular".into(), &10.into())
+        );
+        let sums =
+            serde_json::json!({ "ActiveCount": 1, "TotalCount": 2, "TotalSize": 11, "Reclaimable": 10 });
+        assert_eq!(new["BuildCacheUsage"], sums);
     }
 }

@@ -87,7 +87,7 @@ endpoints! {
     SystemPingHead "HEAD" "/_ping" Yes;
     ImageCommit "POST" "/commit" No("build images with another tool, such as Buildah");
     SystemEvents "GET" "/events" Partly("workers report only their standalone containers; image events cover only removals under disk pressure; there are no volume events");
-    SystemDataUsage "GET" "/system/df" Partly("reports images and volumes only, without volume sizes");
+    SystemDataUsage "GET" "/system/df" Partly("reports images, volumes and the build cache only, without volume sizes");
     ImageGet "GET" "/images/{name}/get" Yes;
     ImageGetAll "GET" "/images/get" Yes;
     ImageLoad "POST" "/images/load" Yes;

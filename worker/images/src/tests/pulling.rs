@@ -10,8 +10,8 @@ use tempfile::TempDir;
 use super::archives::{Layer, Packing, TestImage, descriptor, foreign, index, variant};
 use super::registry::{Lie, Registry};
 use crate::{
-    BasicAuth, Digest, ImageStore, LayerState, Platform, PullError, PullOptions, PullProgress, Reference,
-    RetryPolicy, list_tags, look_up, look_up_news,
+    BasicAuth, Digest, ImageStore, LayerState, Platform, PullError, PullNames, PullOptions, PullProgress,
+    Reference, RetryPolicy, list_tags, look_up, look_up_news,
 };
 
 async fn store() -> (TempDir, ImageStore) {
@@ -255,6 +255,28 @@ async fn an_index_gives_the_variant_for_this_node_and_keeps_its_own_digest_as_a_
     registry.push_manifest("2", index(&[variant(&other, &there)]));
     let error = pull_error(&store, &registry.reference("app:2")).await;
     assert!(matches!(&*error, PullError::Platform(error) if error.offered == [there]), "{error:?}");
+}
+
+#[tokio::test]
+async fn a_pull_for_another_platform_leaves_the_tag_and_the_index_digest_alone() {
+    let (_folder, store) = store().await;
+    let registry = Registry::start().await;
+    let here = Platform::of_this_node();
+    let there = Platform { architecture: "s390x".to_owned(), variant: None, ..here.clone() };
+    let (own, other) = (image("own"), TestImage::built_for(&there, &[], Packing::Plain));
+    registry.push("own", &own);
+    registry.push("other", &other);
+    registry.push_manifest("1", index(&[variant(&other, &there), variant(&own, &here)]));
+    let tag = registry.reference("app:1");
+    let unnamed = PullOptions { names: PullNames::None, ..anonymous() };
+    assert!(store.pull(&tag, &unnamed, |_| {}).await.unwrap().references.is_empty());
+    store.pull(&tag, &anonymous(), |_| {}).await.unwrap();
+
+    let options = PullOptions { platform: Some(there), names: PullNames::Manifest, ..anonymous() };
+    let pulled = store.pull(&tag, &options, |_| {}).await.unwrap();
+    assert_eq!((pulled.id, pulled.references), (other.id(), vec![tag.at(Digest::of(&other.manifest()))]));
+    let tagged = store.resolve(&tag.to_string()).await.unwrap().unwrap();
+    assert_eq!((tagged.id, tagged.references.len()), (own.id(), 2));
 }
 
 #[tokio::test]
