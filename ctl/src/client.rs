@@ -10,10 +10,10 @@ use hyper_util::rt::TokioIo;
 use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
     InfoResponse, Role, access_client::AccessClient, backups_client::BackupsClient,
-    cluster_images_client::ClusterImagesClient, containers_client::ContainersClient,
-    control_client::ControlClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
-    node_backups_client::NodeBackupsClient, node_local_client::NodeLocalClient,
-    node_plugins_client::NodePluginsClient, trust_client::TrustClient,
+    builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
+    containers_client::ContainersClient, control_client::ControlClient, locks_client::LocksClient,
+    manager_images_client::ManagerImagesClient, node_backups_client::NodeBackupsClient,
+    node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
 };
 use std::{
     io,
@@ -89,6 +89,11 @@ impl Client {
     /// Returns the client for the manager's image store if this is a context, which cannot use [`Client::node`].
     pub fn manager_images(&self) -> Option<ManagerImagesClient<Channel>> {
         self.is_context.then(|| ManagerImagesClient::new(self.channel.clone()))
+    }
+
+    /// Returns the client for image builds.
+    pub fn builds(&self) -> BuildsClient<Channel> {
+        BuildsClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// The calls about backups.

@@ -1,6 +1,7 @@
 //! Why a command failed, in one sentence that says what to do.
 
 use crate::{
+    builds::BuildError,
     certify::CertifyError,
     client,
     commands::{
@@ -60,6 +61,9 @@ pub enum CliError {
     /// An archive can't be written.
     #[error(transparent)]
     Save(#[from] SaveError),
+    /// An image cannot be built.
+    #[error(transparent)]
+    Build(#[from] BuildError),
     /// A backup can't be written, read or tried.
     #[error(transparent)]
     Backup(#[from] BackupFault),
@@ -291,7 +295,7 @@ impl CliError {
             // As docker does, whatever the reason; scripts tell it from what the command itself ends with.
             CliError::NotRun(_) => 125,
             // As a shell says of a program that SIGINT ended.
-            CliError::Interrupted { .. } => 130,
+            CliError::Interrupted { .. } | CliError::Build(BuildError::Canceled) => 130,
             CliError::Output(OutputError(error)) if error.kind() == io::ErrorKind::BrokenPipe => 0,
             _ => 1,
         }

@@ -81,7 +81,7 @@ fn asks_nobody(command: &Command) -> bool {
             | Command::Daemon(_)
             | Command::Up(_)
             | Command::Down(_)
-    )
+    ) || matches!(command, Command::Build(args) if args.check)
 }
 
 fn run_with(

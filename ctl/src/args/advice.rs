@@ -7,7 +7,7 @@ use clap::{
 
 /// Unsupported commands, each with a tip that names the alternative.
 const INSTEAD: [(&str, &str); 13] = [
-    ("build", "Shoal does not build images; build elsewhere, then use 'image load' or a registry"),
+    ("buildx", "use 'build' to build an image, or 'stack deploy' to build the images of a Compose file"),
     ("compose", "to deploy a Compose file, use 'stack deploy -c FILE STACK'"),
     ("create", "use 'run' to create and start a container, or 'service create' to create a service"),
     ("delete", "to remove an object, use 'rm'"),

@@ -17,7 +17,10 @@ pub(super) const TOPICS: [(&str, &[&str]); 7] = [
     ("Cluster", &["status", "swarm", "node", "events", "registry", "user", "context"]),
     ("Containers on any node", &["exec", "logs", "attach", "top", "stats", "cp", "port-forward"]),
     ("Containers on this node", &["run", "ps", "inspect", "stop", "wait", "rm", "container"]),
-    ("Images on this node", &["image", "images", "pull", "push", "load", "save", "tag", "history", "rmi"]),
+    (
+        "Images on this node",
+        &["build", "builder", "image", "images", "pull", "push", "load", "save", "tag", "history", "rmi"],
+    ),
     ("This node", &["daemon", "info", "version", "system", "volume", "plugin"]),
     ("Development and setup", &["up", "down", "completion", "man"]),
 ];

@@ -7,6 +7,8 @@ use std::path::PathBuf;
 /// Subcommands.
 #[derive(Debug, Subcommand)]
 pub enum ImageCommand {
+    /// Build an image from a Dockerfile
+    Build(Box<super::build::BuildArgs>),
     /// Load images from a tar archive or stdin
     Load(LoadArgs),
     /// Pull an image from a registry

@@ -3,6 +3,7 @@
 //! Values stay strings here. [`crate::parse`] parses them, so that all errors of a command are reported together.
 
 mod advice;
+pub mod build;
 pub mod container;
 pub mod context;
 pub mod cp;
@@ -147,6 +148,11 @@ pub enum Command {
     Status(status::StatusArgs),
     /// Stream cluster events
     Events(events::EventsArgs),
+    /// Build an image from a Dockerfile
+    Build(Box<build::BuildArgs>),
+    /// Manage builds and the build cache
+    #[command(subcommand)]
+    Builder(build::BuilderCommand),
     /// List images (same as 'image ls')
     Images(image::LsArgs),
     /// Load images from a tar archive (same as 'image load')

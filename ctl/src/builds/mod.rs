@@ -1,8 +1,30 @@
 //! Runs image builds for `shoal build` and for stacks.
 
-use crate::{commands::Session, error::CliError};
+mod display;
+mod error;
+mod prepare;
+mod provider;
+mod ssh;
+
+pub use error::BuildError;
+
+use crate::{commands::Session, error::CliError, output::build_progress::diagnostics};
+use display::Display;
+use futures::{StreamExt, future::try_join_all, stream::select_all};
 use proto::wire::{BuildOptions, BuildResult};
-use std::{collections::BTreeMap, path::PathBuf};
+use provider::LocalProvider;
+use std::{collections::BTreeMap, io, path::PathBuf, pin::pin, sync::Arc, time::Duration};
+use tokio::{
+    sync::mpsc,
+    task,
+    time::{Instant, MissedTickBehavior, interval_at},
+};
+use tokio_stream::wrappers::ReceiverStream;
+
+/// The number of events of one build that may wait for the display.
+const QUEUED_EVENTS: usize = 64;
+/// The time between updates of the display.
+const REFRESH_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The inputs of one build. Relative paths start at the working directory.
 #[derive(Default)]
@@ -69,6 +91,59 @@ pub async fn run(
     inputs: Vec<(String, BuildInput)>,
     progress: ProgressMode,
 ) -> Result<Vec<BuildResult>, CliError> {
-    let _ = (session, inputs, progress);
-    Err(CliError::node(tonic::Status::unimplemented("this client cannot build images")))
+    let prepared = blocking(move || prepare::all(inputs)).await??;
+    for warning in prepared.iter().flat_map(|build| &build.warnings) {
+        session.printer.note(&format!("WARNING: {warning}"));
+    }
+    let client = session.client().await?;
+    let mut display =
+        Display::new(session, progress, prepared.iter().map(|build| build.name.clone()).collect());
+    let (mut builds, mut receivers, mut providers) = (Vec::new(), Vec::new(), Vec::new());
+    for (index, prepare::Prepared { name, options, resources, .. }) in prepared.into_iter().enumerate() {
+        let (sender, receiver) = mpsc::channel(QUEUED_EVENTS);
+        let provider = Arc::new(LocalProvider { resources, events: sender.downgrade() });
+        let build = build_client::build(client.builds(), options, provider.clone(), sender);
+        builds.push(async move { build.await.map_err(|status| BuildError::from_status(status).of(&name)) });
+        receivers.push(ReceiverStream::new(receiver).map(move |event| (index, event)));
+        providers.push(provider);
+    }
+    let show = async {
+        let mut events = pin!(select_all(receivers));
+        let mut refresh = interval_at(Instant::now() + REFRESH_INTERVAL, REFRESH_INTERVAL);
+        refresh.set_missed_tick_behavior(MissedTickBehavior::Delay);
+        loop {
+            tokio::select! {
+                event = events.next() => match event {
+                    Some((index, event)) => display.event(index, event),
+                    None => break,
+                },
+                _ = refresh.tick() => display.refresh(),
+            }
+        }
+    };
+    // The block drops the other builds after a failure, which ends their events.
+    let (results, ()) = tokio::join!(async move { try_join_all(builds).await }, show);
+    display.finish(results.is_ok());
+    for provider in providers {
+        provider.resources.save_digests();
+    }
+    Ok(results?)
+}
+
+/// Reports the errors and warnings of a Dockerfile, without a daemon. Fails if there are any.
+pub async fn check(session: &Session, input: BuildInput) -> Result<(), CliError> {
+    let (file, content, report) = blocking(move || prepare::check(input)).await??;
+    let mut findings: Vec<_> = report.errors.iter().map(|error| ("", error)).collect();
+    findings.extend(report.warnings.iter().map(|warning| ("warning: ", warning)));
+    if findings.is_empty() {
+        return Ok(session.printer.line("Check complete, no warnings found.")?);
+    }
+    findings.sort_by_key(|(_, finding)| finding.position);
+    session.printer.line(&diagnostics::render(&file, &content, &findings))?;
+    Err(BuildError::Check { file, errors: report.errors.len(), warnings: report.warnings.len() }.into())
+}
+
+/// Runs `work` on another thread, so that signals are handled while it reads standard input.
+async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> Result<T, CliError> {
+    task::spawn_blocking(work).await.map_err(|error| CliError::Program(io::Error::other(error)))
 }

@@ -1,6 +1,8 @@
 //! Commands carried out: options in, calls made, answers printed.
 
 pub mod attach;
+pub mod build;
+pub mod builder;
 pub mod completion;
 mod confirmation;
 pub mod container;
@@ -95,6 +97,8 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::System(command) => system::run(session, command).boxed_local(),
         Command::Status(args) => status::run(session, args).boxed_local(),
         Command::Events(args) => events::run(session, args).boxed_local(),
+        Command::Build(args) => build::run(session, *args).boxed_local(),
+        Command::Builder(command) => builder::run(session, command).boxed_local(),
         Command::Images(args) => image::ls::run(session, args).boxed_local(),
         Command::Load(args) => image::load::run(session, args).boxed_local(),
         Command::Save(args) => image::save::run(session, args).boxed_local(),

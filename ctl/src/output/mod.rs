@@ -2,6 +2,8 @@
 
 pub mod audit;
 pub mod backups;
+pub mod build_cache;
+pub mod build_progress;
 pub mod cluster_images;
 pub mod cluster_settings;
 pub mod containers;

@@ -2,6 +2,7 @@
 //! right when it is wrong.
 
 pub mod attachment;
+pub mod build;
 pub mod choice;
 pub mod cpus;
 pub mod csv;

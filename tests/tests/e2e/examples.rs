@@ -47,7 +47,9 @@ fn the_examples_of_the_help_are_run_from_the_first_to_the_last() -> Result<()> {
     let cluster = start(1, 2)?;
     let directory = cluster.dir().join("examples");
     fs::copy(tests::images::example("1")?, directory.join("app.tar"))?;
+    fs::create_dir(directory.join("site"))?;
     for (name, text) in [
+        ("site/Dockerfile", "FROM example:1\nARG VERSION=1\nLABEL version=$VERSION\nCOPY Dockerfile /\n"),
         ("password.txt", "hunter2"),
         ("new-password.txt", "hunter3"),
         ("site.conf", "a=1\n"),

@@ -23,6 +23,7 @@ use tonic::{Code, Status};
 /// Carries a command out.
 pub async fn run(session: &Session, command: ImageCommand) -> Result<(), CliError> {
     match command {
+        ImageCommand::Build(args) => super::build::run(session, *args).await,
         ImageCommand::Load(args) => load::run(session, args).await,
         ImageCommand::Pull(args) => pull::run(session, args).await,
         ImageCommand::Ls(args) => ls::run(session, args).await,

@@ -1,0 +1,83 @@
+//! The local resources that a builder may query.
+
+use super::ssh::Agent;
+use crate::docker_config;
+use build_client::{ArchiveContext, Connection, Context, DirectoryContext, Provider};
+use proto::wire::{BuildEvent, RegistryLogin, build_event::Kind};
+use std::{collections::BTreeMap, sync::Arc};
+use tokio::{net::UnixStream, sync::mpsc, task};
+
+/// The contexts, secrets and SSH agents of one build.
+#[derive(Default)]
+pub(super) struct Resources {
+    /// The main context, if it came from standard input.
+    pub archive: Option<Arc<ArchiveContext>>,
+    pub directories: BTreeMap<String, Arc<DirectoryContext>>,
+    pub secrets: BTreeMap<String, Vec<u8>>,
+    pub agents: BTreeMap<String, Agent>,
+}
+
+impl Resources {
+    pub fn save_digests(&self) {
+        for directory in self.directories.values() {
+            // Without the cache, the next build only takes longer.
+            let _ = directory.save_digests();
+        }
+    }
+}
+
+pub(super) struct LocalProvider {
+    pub resources: Resources,
+    /// For warnings. It does not keep the build's events open.
+    pub events: mpsc::WeakSender<BuildEvent>,
+}
+
+#[tonic::async_trait]
+impl Provider for LocalProvider {
+    async fn context(&self, name: &str) -> Result<Arc<dyn Context>, String> {
+        let context: Arc<dyn Context> = match (self.resources.directories.get(name), &self.resources.archive)
+        {
+            (Some(directory), _) => directory.clone(),
+            (None, Some(archive)) if name.is_empty() => archive.clone(),
+            _ => {
+                return Err(format!("the client has no build context `{name}`: add it with --build-context"));
+            }
+        };
+        Ok(context)
+    }
+
+    async fn secret(&self, id: &str) -> Result<Option<Vec<u8>>, String> {
+        Ok(self.resources.secrets.get(id).cloned())
+    }
+
+    async fn has_ssh(&self, id: &str) -> bool {
+        self.resources.agents.contains_key(id)
+    }
+
+    async fn ssh(&self, id: &str) -> Result<Box<dyn Connection>, String> {
+        let agent = self.resources.agents.get(id).ok_or_else(|| format!("there is no SSH agent `{id}`"))?;
+        let stream = UnixStream::connect(&agent.socket).await.map_err(|error| {
+            format!("cannot connect to SSH agent `{id}` at {}: {error}", agent.socket.display())
+        })?;
+        let connection: Box<dyn Connection> = Box::new(stream);
+        Ok(connection)
+    }
+
+    /// Like `shoal pull`, continues without credentials if they cannot be read.
+    async fn credentials(&self, registry: &str) -> Result<Option<RegistryLogin>, String> {
+        let registry = registry.to_owned();
+        let lookup =
+            task::spawn_blocking(move || docker_config::login(&registry).map_err(|error| error.to_string()));
+        match lookup.await.map_err(|error| error.to_string())? {
+            Ok(credentials) => Ok(credentials),
+            Err(error) => {
+                if let Some(events) = self.events.upgrade() {
+                    let kind = Some(Kind::Warning(format!("{error}; continuing without credentials")));
+                    // It fails only if the build has ended.
+                    let _ = events.send(BuildEvent { step: 0, kind }).await;
+                }
+                Ok(None)
+            }
+        }
+    }
+}
