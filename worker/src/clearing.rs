@@ -3,6 +3,7 @@
 
 use crate::{
     blocking::blocking,
+    build,
     executor::{secret_files::SecretFiles, task_files::TaskFiles},
     storage::volumes::Volumes,
     worker::WorkerError,
@@ -55,7 +56,9 @@ pub async fn clear_machine(
         tell(images.release(&task.to_string()).await);
     }
     let payloads = SecretFiles::new(data_dir);
+    let run_dir = network.run_dir.clone();
     let ended = blocking(move || {
+        build::remove_files(&run_dir);
         tell(payloads.keep(&BTreeSet::new()));
         tell(volumes.plugins().keep(&BTreeSet::new()));
         runtime.remove_node_cgroups()

@@ -16,6 +16,7 @@
 //! | `driver` | feeds events to `worker_core::agent` and executes its actions |
 //! | `session` | the session with a manager, over the [`Connector`] |
 //! | `containers`, `logs` | exec, attach, copy, stats and log streams that users request |
+//! | `build` | the containers of image builds |
 //! | `standalone` | containers that belong to no service, and those of plugins |
 //! | `executor` | the steps of each task, and its devices, secrets and files |
 //! | `network` | cluster networks, DNS servers, published ports |
@@ -30,6 +31,7 @@
 
 mod blocking;
 mod board;
+mod build;
 mod clearing;
 mod clock;
 mod config;
@@ -47,6 +49,9 @@ mod worker;
 
 pub use ::storage::sealed::DataKey;
 pub use board::Board;
+pub use build::{
+    BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildRunError, BuildRunner, BuildSettings,
+};
 pub use clearing::clear_machine;
 pub use config::{CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
 pub use containers::Containers;

@@ -3,6 +3,7 @@
 use crate::{
     blocking::blocking,
     board::Board,
+    build::{self, BuildRunner},
     clock::Clock,
     config::{Facilities, WorkerConfig},
     containers::Containers,
@@ -93,6 +94,7 @@ pub struct Worker {
 #[derive(Clone)]
 pub struct Handle {
     board: Board,
+    builds: BuildRunner,
     containers: Containers,
     own: StandaloneContainers,
     plugins: RunningPlugins,
@@ -105,6 +107,11 @@ impl Handle {
     /// How far each task has come.
     pub fn board(&self) -> &Board {
         &self.board
+    }
+
+    /// Returns the runner for the commands of image builds.
+    pub fn build_runner(&self) -> BuildRunner {
+        self.builds.clone()
     }
 
     /// What can be done with its containers.
@@ -197,6 +204,8 @@ impl Worker {
             remove(&node, id)
         }))
         .await;
+        let run_dir = config.network.run_dir.clone();
+        blocking(move || build::remove_files(&run_dir)).await;
         let kept: BTreeSet<TaskId> = running.iter().map(|(id, _)| *id).collect();
         let this = node.clone();
         if let Err(error) = blocking(move || this.payload_files.keep(&kept)).await {
@@ -232,7 +241,8 @@ impl Worker {
         let volumes = node.volumes.plugins().clone();
         let plugins = RunningPlugins::new(&config.data_dir, own.clone(), volumes);
         let ledger = node.ledger.clone();
-        let handle = Handle { board, containers, own, plugins, ledger, clear, over: is_over };
+        let builds = BuildRunner::new(node.clone(), &config.network.run_dir);
+        let handle = Handle { board, builds, containers, own, plugins, ledger, clear, over: is_over };
         handle.board.show(&agent);
         Ok(Self {
             config,
@@ -344,7 +354,7 @@ impl Worker {
         }
         stop_sessions.cancel();
         while keeping.join_next().await.is_some() {}
-        executor.wind_down().await;
+        tokio::join!(executor.wind_down(), self.handle.builds.stop());
         self.node.log_senders.stop().await;
         // A network that is being made is finished: it could not be removed otherwise.
         stop_following.cancel();

@@ -14,6 +14,7 @@ mod removal;
 mod root;
 mod unpack;
 mod usage;
+mod visit;
 mod walk;
 
 #[cfg(test)]
@@ -30,6 +31,7 @@ pub use pieces::{Cutter, Pieces};
 pub use removal::remove_tree;
 pub use root::{FileStat, Root};
 pub use usage::{disk_usage, last_change};
+pub use visit::visit_tree;
 pub use walk::Walk;
 
 /// Whose the copies are.

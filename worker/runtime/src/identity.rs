@@ -59,6 +59,16 @@ pub fn identify(
     Ok(users::resolve(user, extra_groups, &passwd, &group)?)
 }
 
+/// Resolves `USER[:GROUP]` like [`identify`], for layers whose directories may be reused for other content. There may be none.
+pub fn identify_uncached(lower_dirs: &[PathBuf], user: &str) -> Result<Identity, IdentityError> {
+    let (passwd, group) = match lower_dirs {
+        [] => Files::default(),
+        [only] => read(only)?,
+        [.., highest] => read_together(lower_dirs, highest)?,
+    };
+    Ok(users::resolve(Some(user), &[], &passwd, &group)?)
+}
+
 /// Reads the files as a container would see them.
 fn read_together(lower_dirs: &[PathBuf], highest: &Path) -> Result<(String, String), IdentityError> {
     let read = || {

@@ -47,7 +47,7 @@ pub use container_dir::ContainerDir;
 pub use device::{DeviceError, mount_device};
 pub use exec::{ExecError, Program};
 pub use exit_record::{ExitRecord, Outcome, RecordError};
-pub use identity::{IdentityError, identify};
+pub use identity::{IdentityError, identify, identify_uncached};
 pub use interfaces::{InterfaceUsage, Traffic};
 pub use left_files::LeftFilesError;
 pub use output::Output;

@@ -16,6 +16,8 @@ use std::{
 const MAX_LOWER_DIRS: usize = 500;
 /// The kernel truncates mount options to one page. This is the smallest page size, in bytes.
 const MAX_OPTIONS: usize = 4096;
+/// Turns off the features with which an upper directory refers to lower ones instead of holding the data.
+const COMPLETE_DIFF: &str = ",redirect_dir=off,metacopy=off,index=off,xino=off";
 const DESCRIPTORS: &str = "/proc/self/fd/";
 
 /// Says why a root can't be mounted.
@@ -63,6 +65,15 @@ pub(crate) struct Changes<'a> {
     pub upper: &'a Path,
     /// Scratch space in the same file system.
     pub work: &'a Path,
+    /// Whether `upper` must be a complete diff, which can serve as a layer.
+    pub is_layer: bool,
+}
+
+/// The open directories of [`Changes`].
+struct Writable {
+    upper: OwnedFd,
+    work: OwnedFd,
+    is_layer: bool,
 }
 
 /// Opens the folders of layers.
@@ -98,11 +109,11 @@ pub(crate) fn mount_opened(
     }
     let failed = |source| OverlayError::Mount { layers: layers.len(), target: target.into(), source };
     let writable = match changes {
-        Some(Changes { upper, work }) => {
+        Some(Changes { upper, work, is_layer }) => {
             let opened = |path: &Path| {
                 open_folder(path).map_err(|source| OverlayError::Upper { path: path.into(), source })
             };
-            Some([opened(upper)?, opened(work)?])
+            Some(Writable { upper: opened(upper)?, work: opened(work)?, is_layer })
         }
         None => None,
     };
@@ -118,8 +129,8 @@ pub(crate) fn mount_opened(
         .map_err(failed)
 }
 
-/// Mounts one overlay. `writable` holds the upper and the work directory.
-fn mount_overlay(layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>, target: &Path) -> nix::Result<()> {
+/// Mounts one overlay.
+fn mount_overlay(layers: &[&OwnedFd], writable: Option<&Writable>, target: &Path) -> nix::Result<()> {
     let mount_with = |options: &str, target: &Path| {
         mount(Some("overlay"), target, Some("overlay"), MsFlags::empty(), Some(options))
     };
@@ -136,15 +147,16 @@ fn mount_overlay(layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>, target: &
 }
 
 /// Builds the mount options. Directories are named by descriptor, which is short and needs no escaping.
-fn options(prefix: &str, layers: &[&OwnedFd], writable: Option<&[OwnedFd; 2]>) -> String {
+fn options(prefix: &str, layers: &[&OwnedFd], writable: Option<&Writable>) -> String {
     let path = |directory: &OwnedFd| format!("{prefix}{}", directory.as_raw_fd());
     // The kernel expects the topmost layer first.
     let lower = layers.iter().rev().map(|layer| path(layer)).collect::<Vec<_>>().join(":");
     match writable {
         // Without `volatile`, the kernel syncs the whole file system when a container exits. No container survives a
         // power failure, so its changes need not either.
-        Some([upper, work]) => {
-            format!("lowerdir={lower},upperdir={},workdir={},volatile", path(upper), path(work))
+        Some(Writable { upper, work, is_layer }) => {
+            let features = if *is_layer { COMPLETE_DIFF } else { "" };
+            format!("lowerdir={lower},upperdir={},workdir={},volatile{features}", path(upper), path(work))
         }
         None => format!("lowerdir={lower}"),
     }
@@ -178,7 +190,7 @@ mod tests {
                 ["upper", "work", "root"].map(|name| directory(format!("{name}{count}")));
             let inspect = || {
                 let before = env::current_dir().unwrap();
-                let changes = is_writable.then_some(Changes { upper: &upper, work: &work });
+                let changes = is_writable.then_some(Changes { upper: &upper, work: &work, is_layer: false });
                 mount_layers(&layers[..count], changes, &target).unwrap();
                 assert_eq!(env::current_dir().unwrap(), before);
                 assert_eq!(fs::read_dir(&target).unwrap().count(), count + 1);

@@ -93,11 +93,15 @@ fn try_overlay(scratch: &Path) -> Result<(), String> {
     let [lower, upper, work, merged] = &folders;
     let tried =
         folders.iter().try_for_each(fs::create_dir_all).map_err(|error| error.to_string()).and_then(|()| {
-            overlay::mount_layers(std::slice::from_ref(lower), Some(Changes { upper, work }), merged)
-                .map_err(|error| {
-                    let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
-                    format!("{error}{}", cause.unwrap_or_default())
-                })?;
+            overlay::mount_layers(
+                std::slice::from_ref(lower),
+                Some(Changes { upper, work, is_layer: false }),
+                merged,
+            )
+            .map_err(|error| {
+                let cause = std::error::Error::source(&error).map(|cause| format!(": {cause}"));
+                format!("{error}{}", cause.unwrap_or_default())
+            })?;
             umount2(merged, MntFlags::MNT_DETACH).map_err(|errno| errno.desc().to_owned())
         });
     for folder in &folders {

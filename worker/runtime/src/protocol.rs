@@ -48,6 +48,9 @@ pub(crate) struct ShimConfig {
     /// Whether there is a compiled filter for its system calls, which its description does not have then.
     #[serde(default)]
     pub is_filtered: bool,
+    /// See [`crate::ContainerStart::is_build`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_build: bool,
 }
 
 impl ShimConfig {

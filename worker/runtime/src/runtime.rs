@@ -81,6 +81,9 @@ pub struct ContainerStart {
     /// Who its users are on the node, if they are others there. Its network namespace belongs to them then:
     /// [`Runtime::namespaces`].
     pub users: Option<UserMap>,
+    /// Whether it runs a step of an image build. Its upper directory is then a complete layer without mount points, it may have
+    /// no lower directories, and it is killed when its listeners close their pipes.
+    pub is_build: bool,
 }
 
 /// What became of a task's container.
@@ -221,6 +224,7 @@ impl Runtime {
             is_heard: !streams.listeners.is_empty(),
             users,
             is_filtered: filter.is_some(),
+            is_build: start.is_build,
         };
         let started = {
             let _starting = self.starting.read().unwrap_or_else(PoisonError::into_inner);

@@ -41,6 +41,13 @@ pub enum StagedOrigin {
     Beneath(Beneath),
     /// What mount(8) would mount.
     Device(VolumeDevice),
+    /// A file or directory in an overlay of layers. Writes are discarded with the container.
+    Layers {
+        /// The layers, lowest first. There may be none.
+        lower_dirs: Vec<PathBuf>,
+        /// The path in the overlay. Symlinks are resolved with the overlay as the root.
+        path: PathBuf,
+    },
 }
 
 /// A file or folder in one whose content a container can change: no link there leads out of it.

@@ -81,11 +81,16 @@ fn disk_of_partition(major: u64, minor: u64) -> Option<String> {
 /// The share that was asked for, where the kernel shares disks out. Elsewhere it means nothing, as with docker.
 pub(super) fn weight(limits: &IoLimits) -> Option<u16> {
     let weight = limits.weight?;
-    let is_shared = SHARES.iter().any(|file| Path::new(file).exists()) || has_sharing_scheduler();
+    let is_shared = has_weights();
     if !is_shared {
         warn!(weight, "--blkio-weight ignored: this node's kernel does not support I/O weights");
     }
     is_shared.then_some(weight)
+}
+
+/// Whether the kernel supports I/O weights.
+pub(crate) fn has_weights() -> bool {
+    SHARES.iter().any(|file| Path::new(file).exists()) || has_sharing_scheduler()
 }
 
 fn has_sharing_scheduler() -> bool {

@@ -2,18 +2,18 @@
 
 pub(crate) mod apparmor;
 mod bind_sources;
-mod connection;
+pub(crate) mod connection;
 mod connections;
 mod container_inputs;
 pub(crate) mod credentials;
 pub(crate) mod devices;
-mod disk_limits;
+pub(crate) mod disk_limits;
 mod last_lines;
 mod log;
 mod mounts;
-mod name_lookup;
+pub(crate) mod name_lookup;
 mod node;
-mod of_node;
+pub(crate) mod of_node;
 mod oom;
 pub(crate) mod pending_attach;
 mod prepare;

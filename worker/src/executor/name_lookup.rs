@@ -32,6 +32,16 @@ struct Container {
     has_other_runtime: bool,
 }
 
+impl Container {
+    fn attached(attachment: Option<&Attachment>) -> Self {
+        Self {
+            has_way_out: attachment.is_some_and(Attachment::has_way_out),
+            has_ipv6: attachment.is_some_and(|it| it.addresses.iter().any(|held| held.address.is_ipv6())),
+            ..Self::default()
+        }
+    }
+}
+
 /// Returns the name lookup of a task's container. `attachment` is `None` in the host's network.
 pub(super) async fn name_lookup(
     node: &Node,
@@ -42,10 +52,21 @@ pub(super) async fn name_lookup(
     let container = Container {
         dns: spec.dns.clone(),
         is_in_network: attachment.is_some() && !networks_of(task).is_empty(),
-        has_way_out: attachment.is_some_and(Attachment::has_way_out),
-        has_ipv6: attachment.is_some_and(|it| it.addresses.iter().any(|held| held.address.is_ipv6())),
         has_other_runtime: spec.confinement.runtime.is_some(),
+        ..Container::attached(attachment)
     };
+    look_up(node, container).await
+}
+
+/// Returns the name lookup of a container that has default settings and is in no cluster network.
+pub(crate) async fn default_name_lookup(
+    node: &Node,
+    attachment: Option<&Attachment>,
+) -> Result<NameLookup, ConnectError> {
+    look_up(node, Container::attached(attachment)).await
+}
+
+async fn look_up(node: &Node, container: Container) -> Result<NameLookup, ConnectError> {
     let host = node.name_servers.host.clone();
     blocking(move || decide(&host, &container)).await.map_err(ConnectError::ResolvConf)
 }

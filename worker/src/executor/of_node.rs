@@ -56,7 +56,7 @@ pub(crate) enum OfNodeError {
 }
 
 /// Finds out what a container gets. Waits for the disk.
-pub(super) fn look_up(confinement: &Confinement, io: &IoLimits) -> Result<OfNode, OfNodeError> {
+pub(crate) fn look_up(confinement: &Confinement, io: &IoLimits) -> Result<OfNode, OfNodeError> {
     let apparmor = match &confinement.security.apparmor {
         Some(profile) if profile != UNCONFINED && !apparmor::is_enabled() => {
             return Err(OfNodeError::NoAppArmor { profile: profile.clone() });

@@ -212,6 +212,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             init: container.init,
             runtime: container.confinement.runtime.clone(),
             users,
+            is_build: false,
         };
         let stdin = if container.stdin_open { Stdin::Kept } else { Stdin::None };
         Ok(Prepared { start, ports, has_probes, stdin })

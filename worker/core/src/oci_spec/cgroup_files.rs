@@ -36,6 +36,7 @@ pub fn settings(resources: &LinuxResources, version: CgroupVersion) -> Vec<Setti
         );
     }
     all.extend(resources.cpu().iter().flat_map(|cpu| processors(cpu, version)));
+    all.extend(resources.cpu().as_ref().and_then(LinuxCpu::shares).map(|shares| cpu_weight(shares, version)));
     all.extend(resources.memory().iter().flat_map(|memory| memory_and_swap(memory, version)));
     all.extend(resources.pids().iter().map(|pids| limit("pids", "pids.max", pids.limit())));
     all.extend(resources.block_io().iter().flat_map(|disks| disks_of(disks, version)));
@@ -49,6 +50,14 @@ fn processors(cpu: &LinuxCpu, version: CgroupVersion) -> Vec<Setting> {
             vec![limit("cpu", "cpu.cfs_period_us", period), limit("cpu", "cpu.cfs_quota_us", quota)]
         }
         CgroupVersion::V2 => vec![limit("cpu", "cpu.max", format!("{quota} {period}"))],
+    }
+}
+
+/// The default weight is 1,024 in version 1 and 100 in version 2.
+fn cpu_weight(shares: u64, version: CgroupVersion) -> Setting {
+    match version {
+        CgroupVersion::V1 => wish("cpu", "cpu.shares", shares),
+        CgroupVersion::V2 => wish("cpu", "cpu.weight", (shares.saturating_mul(100) / 1024).clamp(1, 10_000)),
     }
 }
 
@@ -127,6 +136,17 @@ mod tests {
     fn limits(swap: SwapLimit) -> Limits {
         let (nano_cpus, memory_bytes, pids) = (Some(1_500_000_000), Some(4096), Some(50));
         Limits { nano_cpus, memory_bytes, pids, swap, swappiness: Some(7) }
+    }
+
+    #[test]
+    fn the_cpu_weight_is_scaled_to_the_cgroup_version() {
+        let weight = |shares, version| {
+            let Setting { file, value, .. } = cpu_weight(shares, version);
+            format!("{file}={value}")
+        };
+        assert_eq!(weight(128, CgroupVersion::V1), "cpu.shares=128");
+        assert_eq!(weight(1024, CgroupVersion::V2), "cpu.weight=100");
+        assert_eq!(weight(2, CgroupVersion::V2), "cpu.weight=1");
     }
 
     #[test]

@@ -120,6 +120,11 @@ impl Rootfs {
         self.open_in(path, OFlag::O_PATH | OFlag::O_DIRECTORY).map(drop)
     }
 
+    /// Opens a file or directory with `O_PATH`, following symlinks within the root.
+    pub fn find(&self, path: &Path) -> nix::Result<OwnedFd> {
+        self.open_in(path, OFlag::O_PATH)
+    }
+
     fn open_in(&self, path: &Path, flags: OFlag) -> nix::Result<OwnedFd> {
         let how = OpenHow::new().flags(flags | OFlag::O_CLOEXEC);
         let how = how.resolve(self.resolve | ResolveFlag::RESOLVE_NO_MAGICLINKS);

@@ -90,6 +90,16 @@ impl AttachClients {
         behind.map(|pipe| PollFd::new(pipe.file.as_fd(), PollFlags::POLLOUT))
     }
 
+    /// Returns the descriptors that wake `poll` when a client closes its pipes.
+    pub fn hangups(&self) -> impl Iterator<Item = PollFd<'_>> {
+        self.0.iter().map(|listener| PollFd::new(listener.pipes[0].file.as_fd(), PollFlags::empty()))
+    }
+
+    /// Whether all clients have closed their pipes.
+    pub fn have_all_gone(&self) -> bool {
+        self.0.iter().all(Listener::has_gone)
+    }
+
     /// Lets those go who have heard everything: nothing more is written.
     pub fn dismiss(&mut self) {
         self.0.retain(|listener| listener.pipes.iter().any(|pipe| !pipe.backlog.is_empty()));

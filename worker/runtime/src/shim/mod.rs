@@ -14,6 +14,7 @@
 
 mod attach_clients;
 mod begin;
+mod build_root;
 mod cgroup_view;
 mod channels;
 mod clients;
@@ -136,10 +137,12 @@ fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
     env::set_current_dir(container.path())
         .map_err(|error| format!("cannot enter the container directory: {error}"))?;
     let listener = announce(container)?;
+    let mut is_build = false;
     let Leavings { outcome, problems, oom_kills, mut clients, audience } = match start(container, cgroups) {
         Ok((assignment, created)) => {
             tell_daemon(&Event::Started { pid: created.pid.as_raw().unsigned_abs() });
             os::stand_back_from_oom();
+            is_build = assignment.config.is_build;
             supervise::run(assignment, created, listener)
         }
         Err(reason) => {
@@ -154,7 +157,8 @@ fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
     clients.tell_all(&ended);
     // Once it is written down nobody has to ask any more.
     let asked = written.is_err().then_some(clients);
-    let kept = written.and_then(|()| ExitRecord::keep(&path));
+    // No build survives a power failure, so its record need not either.
+    let kept = written.and_then(|()| if is_build { Ok(()) } else { ExitRecord::keep(&path) });
     audience.see_off(LAST_WORDS);
     let kept = asked.map_or(kept, |clients| insist(&record, &path, clients));
     kept.map_err(|error| compact_chain(&error))

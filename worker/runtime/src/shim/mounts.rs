@@ -67,6 +67,20 @@ pub(crate) fn put(rootfs: &Rootfs, own: &[Mount], systems: &[Mount], owner: Owne
     Ok(())
 }
 
+/// Creates the mount points that [`put`] needs in the root itself, and mounts nothing. [`put`] reports those that fail.
+pub(super) fn create_targets(rootfs: &Rootfs, own: &[Mount], owner: Owner) -> Result<(), String> {
+    let mut targets: Vec<PathBuf> = Vec::new();
+    for mount in own.iter().filter(|mount| !dev::is_deferred(mount)) {
+        let target = place(rootfs, mount.destination(), &targets)?;
+        if !targets.iter().any(|outer| target.starts_with(outer)) {
+            let is_directory = !is_bind(mount) || mount.source().as_deref().is_some_and(Path::is_dir);
+            let _ = rootfs.make_place(&target, is_directory, owner);
+        }
+        targets.push(target);
+    }
+    Ok(())
+}
+
 /// Orders mounts, given with their resolved targets, so that none hides an earlier one that a symlink in the image has
 /// redirected into it.
 fn in_mount_order<'a>(

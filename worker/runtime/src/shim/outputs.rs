@@ -70,6 +70,11 @@ impl Outputs {
         read.map(|source| readable(source.file.as_fd())).chain(self.audience.waiting())
     }
 
+    /// Returns the attached clients.
+    pub fn clients(&self) -> &AttachClients {
+        &self.audience
+    }
+
     /// The container's terminal, if it has one and still uses it.
     pub fn terminal(&self) -> io::Result<Option<OwnedFd>> {
         let terminal = self.sources.iter().find(|source| isatty(&source.file).unwrap_or(false));

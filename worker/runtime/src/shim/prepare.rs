@@ -1,7 +1,7 @@
 //! Makes a container's root, and looks for what would make its creation fail without a word.
 
 use super::{
-    Assignment, dev,
+    Assignment, build_root, dev,
     mounts::{self, of_runtimes},
     stage,
     users::{self, Users},
@@ -29,18 +29,23 @@ pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
     sources_exist(config.mounts.iter().chain(systems))?;
     network_exists(spec.linux().as_ref())?;
     private_mounts::enter().map_err(|error| compact_chain(&error))?;
+    let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
+    build_root::stage_layers(&config.staged, users.as_ref(), owner)?;
     let mut layers = overlay::open_layers(&config.lower_dirs).map_err(|error| compact_chain(&error))?;
     if let Some(users) = &users {
         layers = users.enter(container, layers)?;
     }
     staged.put()?;
     dev::check_sources(&config.mounts, systems)?;
-    let changes = Changes { upper: &container.upper(), work: &container.work() };
+    if config.is_build {
+        build_root::allow_execution(&config.staged);
+        build_root::add_mount_points(container, &mut layers, &config.mounts, owner)?;
+    }
+    let changes = Changes { upper: &container.upper(), work: &container.work(), is_layer: config.is_build };
     overlay::mount_opened(&layers, Some(changes), &container.rootfs())
         .map_err(|error| compact_chain(&error))?;
     let rootfs = Rootfs::open(&container.rootfs())
         .map_err(|errno| format!("cannot open the container's root: {}", errno.desc()))?;
-    let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     system_folders(&rootfs, owner)?;
     unlink_generated(&rootfs, config.mounts.iter().chain(systems))?;
     if let (Some(process), Some(_)) = (spec.process(), &users) {
@@ -81,7 +86,10 @@ fn system_folders(rootfs: &Rootfs, owner: Owner) -> Result<(), String> {
 
 /// Removes the image's symlinks at the paths of generated files, as Docker does. A mount would follow them, often into `/run`,
 /// where a tmpfs hides it.
-fn unlink_generated<'a>(rootfs: &Rootfs, mounts: impl Iterator<Item = &'a Mount>) -> Result<(), String> {
+pub(super) fn unlink_generated<'a>(
+    rootfs: &Rootfs,
+    mounts: impl Iterator<Item = &'a Mount>,
+) -> Result<(), String> {
     let targets = mounts.map(|mount| mount.destination().as_path());
     targets.filter(|target| GENERATED.iter().any(|file| *target == Path::new(file))).try_for_each(|target| {
         let removed = rootfs.remove_link(target);

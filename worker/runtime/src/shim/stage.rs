@@ -36,7 +36,9 @@ pub(super) fn take<'a>(mounts: &'a [StagedMount], users: Option<&Users<'_>>) -> 
         let (path, whole) = match &mount.origin {
             StagedOrigin::Path(path) => (path.clone(), whole(path)?),
             StagedOrigin::Beneath(place) => (place.path(), beneath(place)?),
-            StagedOrigin::Device(_) => return make_place(&mount.at, true).map(|()| (mount, None)),
+            StagedOrigin::Device(_) | StagedOrigin::Layers { .. } => {
+                return make_place(&mount.at, true).map(|()| (mount, None));
+            }
         };
         let found = part(whole, mount.subpath.as_deref())?;
         let is_folder = File::from(found.try_clone().map_err(|error| text(&path, &error))?)
@@ -69,7 +71,7 @@ fn put(mount: &StagedMount, taken: Option<OwnedFd>) -> Result<(), String> {
             let part = subpath.map(|subpath| part(whole(at)?, Some(subpath))).transpose()?;
             part.map(|part| tree(&part)).transpose().map_err(|errno| text(at, &errno.into()))?
         }
-        (StagedOrigin::Path(_) | StagedOrigin::Beneath(_), taken) => taken,
+        (StagedOrigin::Path(_) | StagedOrigin::Beneath(_) | StagedOrigin::Layers { .. }, taken) => taken,
     };
     if let Some(tree) = taken {
         move_mount(&tree, "", CWD, at, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
@@ -103,7 +105,7 @@ fn propagate(at: &Path, mount: &StagedMount) -> Result<(), String> {
 
 fn shown(mount: &StagedMount) -> String {
     match &mount.origin {
-        StagedOrigin::Path(path) => format!("`{}`", path.display()),
+        StagedOrigin::Path(path) | StagedOrigin::Layers { path, .. } => format!("`{}`", path.display()),
         StagedOrigin::Beneath(place) => format!("`{}`", place.path().display()),
         StagedOrigin::Device(device) => format!("`{}`", device.source),
     }

@@ -81,6 +81,8 @@ struct Watch {
     stdin_kind: Stdin,
     /// What is to stay open while no daemon runs.
     held: Vec<OwnedFd>,
+    /// Whether the container is still to be killed once no client is attached.
+    needs_client: bool,
 }
 
 impl Watch {
@@ -110,6 +112,7 @@ impl Watch {
             stdin: created.stdin,
             stdin_kind: assignment.config.stdin,
             held: Vec::new(),
+            needs_client: assignment.config.is_build,
         })
     }
 
@@ -121,8 +124,14 @@ impl Watch {
                 // The system tells all processes at once, and the other one may have been faster.
                 return exit_code(code, is_told_to_end || self.is_told_to_end());
             }
+            if self.needs_client && self.outputs.clients().have_all_gone() {
+                self.needs_client = false;
+                // This fails only if it has exited, which the next round finds.
+                let _ = self.send(model::Signal::KILL);
+            }
+            let hangups = self.outputs.clients().hangups().filter(|_| self.needs_client);
             let told = clients.waiting().chain([self.signals.as_fd()]).map(readable);
-            wait(self.outputs.waiting().chain(told), None);
+            wait(self.outputs.waiting().chain(told).chain(hangups), None);
             if self.is_told_to_end() {
                 is_told_to_end = true;
                 // The container gets its chance to end well.

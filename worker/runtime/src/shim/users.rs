@@ -73,12 +73,7 @@ impl<'a> Users<'a> {
     /// Opens the way to the container's folder, shows the namespaces in it, and gives the layers of its image as theirs. To be
     /// done among the shim's own mounts.
     pub fn enter(&self, container: &ContainerDir, layers: Vec<OwnedFd>) -> Result<Vec<OwnedFd>, String> {
-        let mut shown = Vec::new();
-        for (nth, layer) in layers.iter().enumerate() {
-            let layer = stage::tree(layer).map_err(|errno| layers_failed(&errno.into()))?;
-            self.own(&layer, Path::new(&format!("layer {nth} of the image")))?;
-            shown.push(layer);
-        }
+        let shown = self.idmapped(&layers)?;
         open_way(container.path())?;
         let namespaces = [
             (self.namespace.as_raw_fd(), container.users()),
@@ -96,6 +91,23 @@ impl<'a> Users<'a> {
             format!("cannot change the owner of the container's root to the remapped user: {}", errno.desc())
         })?;
         Ok(shown)
+    }
+
+    /// Returns idmapped mounts of layers, attached below `directory`, over which their overlay can then be mounted.
+    pub fn map_layers(&self, layers: &[OwnedFd], directory: &Path) -> Result<Vec<OwnedFd>, String> {
+        let mapped = self.idmapped(layers)?;
+        attach(&mapped, directory).map_err(|error| layers_failed(&error))?;
+        Ok(mapped)
+    }
+
+    fn idmapped(&self, layers: &[OwnedFd]) -> Result<Vec<OwnedFd>, String> {
+        let mut mapped = Vec::new();
+        for (nth, layer) in layers.iter().enumerate() {
+            let layer = stage::tree(layer).map_err(|errno| layers_failed(&errno.into()))?;
+            self.own(&layer, Path::new(&format!("layer {nth} of the image")))?;
+            mapped.push(layer);
+        }
+        Ok(mapped)
     }
 }
 

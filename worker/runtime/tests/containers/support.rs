@@ -148,6 +148,7 @@ impl Node {
             init: request.container.init,
             runtime: self.config.runtimes.keys().next().cloned(),
             users: request.users.clone(),
+            is_build: false,
         }
     }
 
