@@ -14,7 +14,7 @@ use proto::{
     model::Problems,
     wire::{BuildOptions, BuildResult},
 };
-use std::{collections::BTreeMap, env, fs, io};
+use std::{collections::BTreeMap, env, fs, io, path::Path};
 
 /// Builds an image, or checks its Dockerfile.
 pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
@@ -50,7 +50,7 @@ pub async fn run(session: &Session, args: BuildArgs) -> Result<(), CliError> {
     Ok(())
 }
 
-fn id_file_error(path: &std::path::Path, cause: io::Error) -> BuildError {
+fn id_file_error(path: &Path, cause: io::Error) -> BuildError {
     BuildError::File { action: "write the image ID to", path: path.to_owned(), cause }
 }
 

@@ -1,7 +1,9 @@
 //! A daemon that answers as a test tells it to, and remembers what it was asked.
 
+use crate::fake_builds::BuildScript;
 use proto::wire::{
     UnlockRequest, UnlockResponse,
+    builds_server::BuildsServer,
     control_server::{Control, ControlServer},
     node_local_server::{NodeLocal, NodeLocalServer},
     *,
@@ -51,6 +53,8 @@ pub struct Script {
     pub applied: Vec<ApplyStackRequest>,
     /// Bytes of the image that was loaded.
     pub loaded: Vec<u8>,
+    /// The builder.
+    pub builds: BuildScript,
 }
 
 impl Script {
@@ -78,6 +82,7 @@ impl Fake {
         let listener = UnixListener::bind(folder.path().join("shoal.sock")).expect("bind");
         let script = Arc::new(Mutex::new(script));
         let router = Server::builder()
+            .add_service(BuildsServer::new(Daemon(script.clone())))
             .add_service(ControlServer::new(Daemon(script.clone())))
             .add_service(NodeLocalServer::new(Daemon(script.clone())));
         let server = tokio::spawn(async move {
@@ -134,10 +139,10 @@ impl From<Output> for Ran {
 }
 
 #[derive(Clone)]
-struct Daemon(Arc<Mutex<Script>>);
+pub struct Daemon(Arc<Mutex<Script>>);
 
 impl Daemon {
-    fn called(&self, name: &'static str) -> Result<MutexGuard<'_, Script>, Status> {
+    pub fn called(&self, name: &'static str) -> Result<MutexGuard<'_, Script>, Status> {
         let mut script = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         script.calls.push(name);
         script.refusal.clone().map_or(Ok(script), Err)

@@ -1,8 +1,10 @@
 //! Tests of the `shoal` binary against a fake daemon.
 
+mod builds;
 mod commands;
 mod completion;
 mod fake;
+mod fake_builds;
 mod networks;
 mod stacks;
 mod text_files;

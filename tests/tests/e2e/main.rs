@@ -7,6 +7,7 @@ mod autolock;
 mod autoscale;
 mod backup;
 mod build_cluster;
+mod builds;
 mod change;
 mod clocks;
 mod cluster_image_commands;

@@ -19,7 +19,7 @@ function __shoal_has_names
         switch $word
             case service job stack network secret config user node volume context image
                 # The verb comes first.
-                set -q words[1]
+                set -q words[1]; and test "$word $words[1]" != 'image build'
                 or return 1
         end
         switch $word

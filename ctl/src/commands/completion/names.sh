@@ -5,6 +5,7 @@ _shoal_names() {
     local program=$1 word option
     local -a list cluster
     shift
+    [[ " $* " != *" image build "* ]] || return 1
     for word in "$@"; do
         # Options that stand before a command say which cluster is meant.
         if [[ $word == -* || $option == -[Hc] || $option == --host || $option == --context ]]; then
