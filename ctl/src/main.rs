@@ -21,8 +21,10 @@ fn main() -> ExitCode {
     let mut args = env::args_os();
     let called = args.next().unwrap_or_default();
     // A shim must stay a process of one thread, so nothing else is begun before it.
-    if args.next().is_some_and(|command| command == "shim") {
-        return worker_runtime::shim::main(args);
+    match args.next() {
+        Some(command) if command == "shim" => return worker_runtime::shim::main(args),
+        Some(command) if command == builder::fetch::HELPER_COMMAND => return builder::fetch::helper_main(),
+        _ => {}
     }
     match Path::new(&called).file_name() {
         Some(name) if name == "dockerd" => ctl::run_dockerd(),

@@ -1,1 +1,3 @@
 //! The image builder.
+
+pub mod fetch;
