@@ -7,6 +7,7 @@ mod autolock;
 mod autoscale;
 mod backup;
 mod build_cluster;
+mod build_run;
 mod builds;
 mod change;
 mod clocks;

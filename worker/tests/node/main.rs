@@ -3,6 +3,7 @@
 // Helpers of tests may panic as tests do; clippy exempts only functions that are tests themselves.
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
+mod builds;
 mod full_disk;
 mod image;
 mod manager;

@@ -157,6 +157,12 @@ impl Node {
         self.config.disk_marks.refuse_above = percent;
     }
 
+    /// Maps the IDs in containers to 200,000 and above from the next start on.
+    pub fn remap_users(&mut self) {
+        let ids = || "0 200000 65536".parse().unwrap();
+        self.config.users = Some(worker_core::user_map::UserMap { users: ids(), groups: ids() });
+    }
+
     /// Whether a task's image is kept for it.
     pub fn keeps_image_of(&self, task: &Task) -> bool {
         let holds = futures::executor::block_on(self.images.holds()).unwrap();
