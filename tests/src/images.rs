@@ -130,12 +130,12 @@ pub fn skopeo_copy(from: &str, to: &str) -> Result<()> {
     Ok(())
 }
 
-/// The example's image (`example:VERSION`, or `example:broken`), made once by the script that people use.
+/// Returns the archive of `example:VERSION`, `example:broken` or `example:base`, which `make-image` creates once.
 pub fn example(version: &str) -> Result<PathBuf> {
     made_once(&format!("example-{version}"), |path| {
         let mut make = script("make-image")?;
-        if version == "broken" {
-            make.arg("--broken");
+        if matches!(version, "broken" | "base") {
+            make.arg(format!("--{version}"));
         }
         make.arg(path).env("VERSION", version);
         Ok(make)
