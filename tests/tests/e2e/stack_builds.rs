@@ -41,7 +41,10 @@ fn the_example_is_built_rolled_out_under_load_and_rolled_back() -> Result<()> {
     let project = cluster.dir().join("project");
     fs::create_dir(&project)?;
     for name in ["compose.yaml", "Dockerfile", "nginx.conf", "index.txt"] {
-        fs::copy(Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/example").join(name), project.join(name))?;
+        fs::copy(
+            Path::new(env!("CARGO_MANIFEST_DIR")).join("../deploy/example").join(name),
+            project.join(name),
+        )?;
     }
     let tasks = || cluster.running("shop_web").map(BTreeSet::from_iter);
 
@@ -50,10 +53,12 @@ fn the_example_is_built_rolled_out_under_load_and_rolled_back() -> Result<()> {
     stack(&cluster, &project, &["deploy"])?;
     let (first_image, first_tasks) = (image(&cluster, "shop_web")?, tasks()?);
     ensure!(first_image.starts_with("shoal.internal/shop/web@sha256:"), "{first_image}");
-    ensure!(first_tasks.iter().map(|(_, node, _)| node).collect::<BTreeSet<_>>().len() == 3, "{first_tasks:?}");
-    let serves = |text: &str| {
-        cluster.wait_until(text, SOON, || Ok(cluster.http("m1", "w1", 8080)?.contains(text)))
-    };
+    ensure!(
+        first_tasks.iter().map(|(_, node, _)| node).collect::<BTreeSet<_>>().len() == 3,
+        "{first_tasks:?}"
+    );
+    let serves =
+        |text: &str| cluster.wait_until(text, SOON, || Ok(cluster.http("m1", "w1", 8080)?.contains(text)));
     serves("built from source")?;
 
     stack(&cluster, &project, &["deploy"])?;
@@ -126,7 +131,9 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
     let (output, stderr) = run(&cluster, &project, &["deploy", "--no-build"])?;
     ensure!(!output.status.success() && stderr.contains("omit --no-build"), "{stderr}");
     let stderr = stack(&cluster, &project, &["deploy", "--build-arg", "WORD=one"])?;
-    for expected in ["shop_named is built from source", "shop_existing is not built", "missing does not exist"] {
+    for expected in
+        ["shop_named is built from source", "shop_existing is not built", "missing does not exist"]
+    {
         ensure!(stderr.contains(expected), "{expected}: {stderr}");
     }
     let images = || {
@@ -134,7 +141,8 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
         services.iter().map(|key| image(&cluster, &format!("shop_{key}"))).collect::<Result<Vec<_>>>()
     };
     let deployed = images()?;
-    let [app, twin, user, named, existing, elsewhere] = deployed.first_chunk::<6>().context("six services")?;
+    let [app, twin, user, named, existing, elsewhere] =
+        deployed.first_chunk::<6>().context("six services")?;
     ensure!(app.starts_with("shoal.internal/shop/app@") && twin == app && user == app, "{deployed:?}");
     ensure!(named.starts_with("shoal.internal/shop/named@") && existing == "test:1" && elsewhere == "test:1");
     ensure!(cluster.shoal(&["exec", "shop_user.1", "cat", "/word"])? == "one two\n");

@@ -1,0 +1,2 @@
+FROM base:1
+ADD tree.tar /opt/

@@ -1,0 +1,5 @@
+FROM base:1 AS checked
+HEALTHCHECK CMD ["true"]
+
+FROM checked
+HEALTHCHECK NONE

@@ -1,0 +1,5 @@
+FROM base:1
+COPY *.txt /star/
+COPY ?.md /question/
+COPY [ab].txt /class/
+COPY dir/* /flattened/

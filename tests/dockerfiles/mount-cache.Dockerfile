@@ -1,0 +1,3 @@
+FROM base:1
+RUN --mount=type=cache,target=/data echo cached >/data/file
+RUN --mount=type=cache,target=/data cat /data/file >/out

@@ -1,0 +1,2 @@
+FROM base:1
+RUN --mount=type=tmpfs,target=/data echo scratch >/data/file && cat /data/file >/out

@@ -1,0 +1,2 @@
+FROM case-onbuild-1-parent
+RUN echo child >>/out

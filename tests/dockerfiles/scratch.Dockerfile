@@ -1,0 +1,4 @@
+FROM scratch
+COPY a.txt /
+WORKDIR /work
+CMD ["/a.txt"]

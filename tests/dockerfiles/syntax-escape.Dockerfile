@@ -1,0 +1,5 @@
+# escape=`
+FROM base:1
+ENV WINDOWS=c:\dir
+RUN echo one `
+  two >/out
