@@ -4,8 +4,10 @@
 
 pub mod cache;
 pub mod diagnostic;
+pub mod dockerfile;
 pub mod ignore;
 pub mod plan;
 pub mod planner;
+pub mod remote;
 pub mod select;
 pub mod tree;

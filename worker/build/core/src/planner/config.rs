@@ -39,7 +39,8 @@ impl Evaluator<'_> {
                 && self.trigger.is_none()
                 && let Some(earlier) = singletons.insert(keyword, position)
             {
-                let message = format!("the {keyword} in line {} overrides this one: remove it", position.line);
+                let message =
+                    format!("the {keyword} in line {} overrides this one: remove it", position.line);
                 self.warn(Rule::MultipleInstructionsDisallowed, earlier, &message);
             }
             has_cmd |= keyword == "CMD";
@@ -60,7 +61,12 @@ impl Evaluator<'_> {
     }
 
     /// Returns the history entry and the operation. `None` after an error, and for `ONBUILD`, which has no entry.
-    fn apply(&mut self, stage: usize, state: &mut State, instruction: &Instruction) -> Option<(String, Option<Operation>)> {
+    fn apply(
+        &mut self,
+        stage: usize,
+        state: &mut State,
+        instruction: &Instruction,
+    ) -> Option<(String, Option<Operation>)> {
         let position = instruction.position;
         let created_by = match &instruction.command {
             Command::Run(run) => return self.run(stage, state, run),
@@ -87,16 +93,21 @@ impl Evaluator<'_> {
             }
             Command::Label(pairs) => {
                 let pairs = self.pairs(state, pairs);
-                pairs.iter().for_each(|(name, value)| state.insert("Labels", name.clone(), value.as_str().into()));
+                pairs
+                    .iter()
+                    .for_each(|(name, value)| state.insert("Labels", name.clone(), value.as_str().into()));
                 format!("LABEL {}", assignments(&pairs))
             }
             Command::Cmd(line) => {
                 state.set("ArgsEscaped", true);
                 format!("CMD {}", self.command(state, "Cmd", line, position))
             }
-            Command::Entrypoint(line) => format!("ENTRYPOINT {}", self.command(state, "Entrypoint", line, position)),
+            Command::Entrypoint(line) => {
+                format!("ENTRYPOINT {}", self.command(state, "Entrypoint", line, position))
+            }
             Command::Expose(words) => {
-                let ports: Vec<String> = words.iter().filter_map(|word| self.ports(state, word)).flatten().collect();
+                let ports: Vec<String> =
+                    words.iter().filter_map(|word| self.ports(state, word)).flatten().collect();
                 ports.iter().for_each(|port| state.insert("ExposedPorts", port.clone(), json!({})));
                 format!("EXPOSE [{}]", ports.join(" "))
             }
@@ -174,7 +185,8 @@ impl Evaluator<'_> {
         let expanded = pairs.iter().filter_map(|(word, value)| {
             let (name, value) = (self.word(state, word), self.word(state, value));
             if name.as_deref() == Some("") {
-                return self.reject(word.position, format!("the name {} is empty: set it", quote(&word.text)));
+                return self
+                    .reject(word.position, format!("the name {} is empty: set it", quote(&word.text)));
             }
             name.zip(value)
         });
@@ -201,7 +213,8 @@ impl Evaluator<'_> {
     fn workdir(&mut self, state: &mut State, word: &Word) -> Option<(String, Option<Operation>)> {
         let written = self.word(state, word)?;
         if !state.has_workdir && !written.starts_with('/') && !self.is_uncertain {
-            let message = format!("{} depends on the base image's directory: use an absolute path", quote(&written));
+            let message =
+                format!("{} depends on the base image's directory: use an absolute path", quote(&written));
             self.warn(Rule::WorkdirRelativePath, word.position, &message);
         }
         state.has_workdir = true;
@@ -225,8 +238,16 @@ impl Evaluator<'_> {
                 let message = format!("the host part of {} has no effect: remove it", quote(spec));
                 self.warn(Rule::ExposeInvalidFormat, word.position, &message);
             }
-            if spec.rsplit('/').next().is_some_and(|written| written != protocol && written.eq_ignore_ascii_case(&protocol)) {
-                self.warn(Rule::ExposeProtoCasing, word.position, &format!("write `{protocol}` in lowercase"));
+            if spec
+                .rsplit('/')
+                .next()
+                .is_some_and(|written| written != protocol && written.eq_ignore_ascii_case(&protocol))
+            {
+                self.warn(
+                    Rule::ExposeProtoCasing,
+                    word.position,
+                    &format!("write `{protocol}` in lowercase"),
+                );
             }
             if !self.budget.spend(range.len() * 4 * ITEM_BYTES) {
                 return None;
@@ -249,7 +270,9 @@ fn parse_port(spec: &str) -> Option<(RangeInclusive<u16>, String)> {
     let protocol = if protocol.is_empty() { "tcp".to_owned() } else { protocol.to_ascii_lowercase() };
     let is_valid = matches!(protocol.as_str(), "tcp" | "udp" | "sctp")
         && parts.next().is_none_or(|host| host.is_empty() || range(host).is_some())
-        && parts.next().is_none_or(|ip| ip.is_empty() || ip.trim_matches(['[', ']']).parse::<IpAddr>().is_ok());
+        && parts
+            .next()
+            .is_none_or(|ip| ip.is_empty() || ip.trim_matches(['[', ']']).parse::<IpAddr>().is_ok());
     Some((range(ports).filter(|_| is_valid)?, protocol))
 }
 

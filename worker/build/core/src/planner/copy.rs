@@ -13,15 +13,22 @@ use crate::{
 };
 
 impl Evaluator<'_> {
-    pub(super) fn copy(&mut self, stage: usize, state: &State, copy: &CopyCommand) -> Option<(String, Option<Operation>)> {
+    pub(super) fn copy(
+        &mut self,
+        stage: usize,
+        state: &State,
+        copy: &CopyCommand,
+    ) -> Option<(String, Option<Operation>)> {
         // Every part is evaluated before the first `?`, so that each reports its errors.
-        let from = copy.from.as_ref().map_or(Some(Source::Context(String::new())), |from| self.source(from, stage));
+        let from =
+            copy.from.as_ref().map_or(Some(Source::Context(String::new())), |from| self.source(from, stage));
         let chown = self.flag(state, copy.chown.as_ref(), check_chown);
         let chmod = self.flag(state, copy.chmod.as_ref(), |mode| Chmod::parse(mode).map(drop));
-        let checksum = self.flag(state, copy.checksum.as_ref(), |_| match copy.paths.len() + copy.heredocs.len() {
-            1 if copy.heredocs.is_empty() => Ok(()),
-            _ => Err("`--checksum` needs exactly one URL as the source: split the instruction".into()),
-        });
+        let checksum =
+            self.flag(state, copy.checksum.as_ref(), |_| match copy.paths.len() + copy.heredocs.len() {
+                1 if copy.heredocs.is_empty() => Ok(()),
+                _ => Err("`--checksum` needs exactly one URL as the source: split the instruction".into()),
+            });
         let excludes = self.words(state, &copy.excludes);
         let paths = self.words(state, &copy.paths);
         let inline: Vec<_> = copy.heredocs.iter().map(|heredoc| self.inline(state, heredoc)).collect();
@@ -85,7 +92,10 @@ impl Evaluator<'_> {
     fn inline(&mut self, state: &State, heredoc: &Heredoc) -> Option<CopySource> {
         let (name, position) = (heredoc.name.clone(), heredoc.position);
         if name.contains('/') || name == "." || name == ".." {
-            self.error(position, format!("the heredoc's name {} is not a file name: rename it", quote(&name)));
+            self.error(
+                position,
+                format!("the heredoc's name {} is not a file name: rename it", quote(&name)),
+            );
             return None;
         }
         let mut text = heredoc.content();
@@ -126,15 +136,22 @@ fn source(copy: &CopyCommand, path: &str, checksum: Option<&str>) -> Result<Copy
         return Ok(CopySource::Git { url: git.url, checksum, keeps_git_dir });
     }
     if is_http {
-        let is_digest = |text: &str| text.strip_prefix("sha256:").is_some_and(|hex| hex.len() == 64 && is_hex(hex));
+        let is_digest =
+            |text: &str| text.strip_prefix("sha256:").is_some_and(|hex| hex.len() == 64 && is_hex(hex));
         if let Some(text) = checksum.filter(|text| !is_digest(text)) {
-            return Err(format!("invalid checksum {}: use `sha256:` and 64 lowercase hex digits", quote(text)));
+            return Err(format!(
+                "invalid checksum {}: use `sha256:` and 64 lowercase hex digits",
+                quote(text)
+            ));
         }
         let (url, checksum) = (path.to_owned(), checksum.map(str::to_owned));
         return Ok(CopySource::Url { url, checksum, unpack: copy.unpack.unwrap_or(false) });
     }
     if checksum.is_some() {
-        return Err(format!("cannot verify the checksum of {}, which is not a URL: remove `--checksum`", quote(path)));
+        return Err(format!(
+            "cannot verify the checksum of {}, which is not a URL: remove `--checksum`",
+            quote(path)
+        ));
     }
     Ok(CopySource::Path { pattern: path.to_owned(), unpack: copy.unpack.unwrap_or(copy.is_add) })
 }

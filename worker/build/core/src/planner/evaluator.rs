@@ -94,7 +94,11 @@ impl<'a> Evaluator<'a> {
             build_platform,
             target_platform,
             proxy_env: proxy_env(&options.build_args),
-            contexts: options.contexts.keys().map(|name| (super::stages::normalize(name), name.as_str())).collect(),
+            contexts: options
+                .contexts
+                .keys()
+                .map(|name| (super::stages::normalize(name), name.as_str()))
+                .collect(),
             globals: State::default(),
             declared: BTreeSet::new(),
             headers: Vec::new(),
@@ -188,7 +192,13 @@ impl<'a> Evaluator<'a> {
     }
 
     /// Expands a word, and reports undefined variables under `rule`.
-    pub(super) fn expand(&mut self, state: &State, word: &Word, syntax: Syntax, rule: Rule) -> Option<String> {
+    pub(super) fn expand(
+        &mut self,
+        state: &State,
+        word: &Word,
+        syntax: Syntax,
+        rule: Rule,
+    ) -> Option<String> {
         let expansion = expand(&word.text, syntax, &state.variables, &mut self.budget);
         self.is_uncertain |= state.has_unknown_base
             && expansion.used.iter().any(|&name| {
@@ -201,7 +211,9 @@ impl<'a> Evaluator<'a> {
             let is_shown = !self.warnings.is_full() && !self.checks.skips(rule) && self.trigger.is_none();
             let next = match is_shown.then(|| closest(name, state.variables.names())).flatten() {
                 Some(other) => format!("did you mean {}?", quote(other)),
-                None if rule == Rule::UndefinedArgInFrom => "declare it with ARG before the first FROM".into(),
+                None if rule == Rule::UndefinedArgInFrom => {
+                    "declare it with ARG before the first FROM".into()
+                }
                 None => "declare it with ARG or ENV in this stage".into(),
             };
             self.warn(rule, word.position, &format!("the variable {} is not defined: {next}", quote(name)));
@@ -224,14 +236,16 @@ impl<'a> Evaluator<'a> {
             errors.add(None, "the expanded Dockerfile is larger than 64 MiB: use fewer or shorter variables");
         }
         if self.instruction_count > MAX_INSTRUCTIONS {
-            let message = format!("more than {MAX_INSTRUCTIONS} instructions with the ONBUILD triggers: remove some");
+            let message =
+                format!("more than {MAX_INSTRUCTIONS} instructions with the ONBUILD triggers: remove some");
             errors.add(None, message);
         }
         self.note_unused_args();
         let warnings = mem::take(&mut self.warnings);
         if self.checks.is_error && self.has_violations {
             warnings.into_sorted().into_iter().for_each(|warning| errors.push(warning));
-            errors.add(None, "build checks failed with `error=true`: fix the violations, or skip their rules");
+            errors
+                .add(None, "build checks failed with `error=true`: fix the violations, or skip their rules");
             return Report { errors: errors.into_sorted(), warnings: Vec::new() };
         }
         Report { errors: errors.into_sorted(), warnings: warnings.into_sorted() }
@@ -246,7 +260,8 @@ impl<'a> Evaluator<'a> {
             }
         }
         for name in options.build_args.keys() {
-            let is_predefined = super::run::is_proxy_arg(name) || name == CHECK_ARG || name == "SOURCE_DATE_EPOCH";
+            let is_predefined =
+                super::run::is_proxy_arg(name) || name == CHECK_ARG || name == "SOURCE_DATE_EPOCH";
             if is_predefined || declared.contains(name) || self.warnings.is_full() {
                 continue;
             }

@@ -46,7 +46,12 @@ pub(super) struct Expansion<'a> {
     pub undefined: BTreeSet<&'a str>,
 }
 
-pub(super) fn expand<'a>(word: &'a str, syntax: Syntax, variables: &Variables, budget: &mut Budget) -> Expansion<'a> {
+pub(super) fn expand<'a>(
+    word: &'a str,
+    syntax: Syntax,
+    variables: &Variables,
+    budget: &mut Budget,
+) -> Expansion<'a> {
     let (used, undefined) = (BTreeSet::new(), BTreeSet::new());
     let mut expander = Expander { rest: word, syntax, variables, budget, depth: 0, used, undefined };
     let result = expander.until(None, false);
@@ -177,9 +182,10 @@ impl<'a> Expander<'a, '_> {
                     ('+', Some(_)) | ('-', None) => Ok(word),
                     ('+', None) => Ok(String::new()),
                     (_, Some(value)) => Ok(value.to_owned()),
-                    _ if word.is_empty() => {
-                        Err(ExpandError::Required(name.into(), "declare it with ARG, and set it with --build-arg".into()))
-                    }
+                    _ if word.is_empty() => Err(ExpandError::Required(
+                        name.into(),
+                        "declare it with ARG, and set it with --build-arg".into(),
+                    )),
                     _ => Err(ExpandError::Required(name.into(), word)),
                 }
             }

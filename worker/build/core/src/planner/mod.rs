@@ -56,7 +56,7 @@ pub fn plan(
 ) -> Result<Planned, Vec<Diagnostic>> {
     let mut evaluator = Evaluator::new(file, options, images, Diagnostics::default());
     let target = evaluator.evaluate_target();
-    if evaluator.errors.is_empty() && !evaluator.needs.is_empty() {
+    if evaluator.errors.is_empty() && !evaluator.is_over_limit() && !evaluator.needs.is_empty() {
         return Ok(Planned::Needs(evaluator.needs.into_iter().collect()));
     }
     let Report { errors, warnings } = evaluator.report();

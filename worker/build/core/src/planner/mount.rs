@@ -75,7 +75,8 @@ impl MountOptions {
         let (name, value) = match key {
             "ro" | "readonly" | "rw" | "readwrite" | "required" => {
                 let is_set = value.as_deref().map_or(Some(true), parse_bool);
-                let is_set = is_set.ok_or_else(|| format!("the mount option `{key}` must be true or false"))?;
+                let is_set =
+                    is_set.ok_or_else(|| format!("the mount option `{key}` must be true or false"))?;
                 let name = if key == "required" { key } else { "ro" };
                 (name, Some((is_set != matches!(key, "rw" | "readwrite")).to_string()))
             }
@@ -83,7 +84,8 @@ impl MountOptions {
             "dst" | "destination" => ("target", value),
             _ => (key, value),
         };
-        let value = value.ok_or_else(|| format!("the mount option {} has no value: write NAME=VALUE", quote(key)))?;
+        let value =
+            value.ok_or_else(|| format!("the mount option {} has no value: write NAME=VALUE", quote(key)))?;
         self.0.insert(name.to_owned(), value);
         Ok(())
     }
@@ -125,8 +127,9 @@ impl MountOptions {
         if target.as_deref() == Some("/") {
             return Err("cannot mount over `/`: use another target, or set WORKDIR first".into());
         }
-        let required_target =
-            || target.clone().ok_or_else(|| format!("a mount of type {kind} needs a target: add `target=PATH`"));
+        let required_target = || {
+            target.clone().ok_or_else(|| format!("a mount of type {kind} needs a target: add `target=PATH`"))
+        };
         let source = clean(self.get("source").unwrap_or_default());
         let is_required = self.get("required") == Some("true");
         Ok(match kind {
@@ -155,20 +158,28 @@ impl MountOptions {
             },
             "tmpfs" => {
                 let size = self.get("size").map(|text| {
-                    parse_size(text).ok_or_else(|| format!("invalid size {}: use bytes, or a unit as in 64m", quote(text)))
+                    parse_size(text).ok_or_else(|| {
+                        format!("invalid size {}: use bytes, or a unit as in 64m", quote(text))
+                    })
                 });
-                Mount::Tmpfs { target: required_target()?, size_bytes: size.transpose()?.filter(|&size| size > 0) }
+                Mount::Tmpfs {
+                    target: required_target()?,
+                    size_bytes: size.transpose()?.filter(|&size| size > 0),
+                }
             }
             "secret" => {
                 let base_name = |path: &str| clean(path).rsplit('/').next().unwrap_or_default().to_owned();
                 let id = match (self.get("id"), self.get("source"), &target) {
-                    (Some(_), Some(_), _) => return Err("a secret has both `id` and `source`: remove `source`".into()),
+                    (Some(_), Some(_), _) => {
+                        return Err("a secret has both `id` and `source`: remove `source`".into());
+                    }
                     (Some(id), ..) | (_, Some(id), _) => id.to_owned(),
                     (None, None, Some(target)) => base_name(target),
                     (None, None, None) => return Err("a secret mount needs an ID: add `id=NAME`".into()),
                 };
                 let env = self.get("env").map(str::to_owned);
-                let target = target.or_else(|| env.is_none().then(|| format!("/run/secrets/{}", base_name(&id))));
+                let target =
+                    target.or_else(|| env.is_none().then(|| format!("/run/secrets/{}", base_name(&id))));
                 Mount::Secret { id, target, env, is_required, access: self.access(0o400)? }
             }
             _ => Mount::Ssh {
@@ -200,7 +211,8 @@ fn split_fields(record: &str) -> Vec<String> {
 /// Parses a size with an optional binary unit, such as `1.5g` or `64MiB`.
 fn parse_size(text: &str) -> Option<u64> {
     let text = text.to_ascii_lowercase();
-    let (number, unit) = text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
+    let (number, unit) =
+        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
     let unit = unit.trim_start();
     let prefix = unit.strip_suffix("ib").or(unit.strip_suffix('b')).unwrap_or(unit);
     let power = ["", "k", "m", "g", "t", "p"].iter().position(|known| *known == prefix)?;

@@ -29,12 +29,22 @@ impl Pattern {
         Self(tokens)
     }
 
-    pub(super) fn trim_start(self, value: &str, longest: bool, budget: &mut Budget) -> Result<String, ExpandError> {
+    pub(super) fn trim_start(
+        self,
+        value: &str,
+        longest: bool,
+        budget: &mut Budget,
+    ) -> Result<String, ExpandError> {
         let length = self.match_length(value.chars(), longest, budget)?;
         Ok(value[length.unwrap_or(0)..].to_owned())
     }
 
-    pub(super) fn trim_end(mut self, value: &str, longest: bool, budget: &mut Budget) -> Result<String, ExpandError> {
+    pub(super) fn trim_end(
+        mut self,
+        value: &str,
+        longest: bool,
+        budget: &mut Budget,
+    ) -> Result<String, ExpandError> {
         self.0.reverse();
         let length = self.match_length(value.chars().rev(), longest, budget)?;
         Ok(value[..value.len() - length.unwrap_or(0)].to_owned())

@@ -17,18 +17,21 @@ impl Platform {
     /// Parses `OS/ARCH[/VARIANT]`, `ARCH`, or `OS` with the architecture of `default`.
     pub(super) fn parse(text: &str, default: &Platform) -> Result<Self, String> {
         const ARCHITECTURES: &[&str] = &[
-            "386", "aarch64", "amd64", "arm", "arm64", "armel", "armhf", "i386", "loong64", "mips64le", "ppc64le",
-            "riscv64", "s390x", "x86-64", "x86_64",
+            "386", "aarch64", "amd64", "arm", "arm64", "armel", "armhf", "i386", "loong64", "mips64le",
+            "ppc64le", "riscv64", "s390x", "x86-64", "x86_64",
         ];
         let lower = text.to_ascii_lowercase();
         let parts: Vec<&str> = lower.splitn(4, '/').collect();
         let is_word = |part: &&str| {
-            (1..=32).contains(&part.len()) && part.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c))
+            (1..=32).contains(&part.len())
+                && part.chars().all(|c| c.is_ascii_alphanumeric() || "_-.".contains(c))
         };
         let is_valid = parts.iter().all(is_word);
         match parts[..] {
             ["linux"] => Ok(Self::new("linux", &default.architecture, &default.variant)),
-            [architecture] if ARCHITECTURES.contains(&architecture) => Ok(Self::new("linux", architecture, "")),
+            [architecture] if ARCHITECTURES.contains(&architecture) => {
+                Ok(Self::new("linux", architecture, ""))
+            }
             [os, architecture] if is_valid => Ok(Self::new(os, architecture, "")),
             [os, architecture, variant] if is_valid => Ok(Self::new(os, architecture, variant)),
             _ => Err(format!("invalid platform {}: use OS/ARCH[/VARIANT], such as linux/amd64", quote(text))),

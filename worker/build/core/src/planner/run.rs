@@ -17,7 +17,8 @@ pub(super) fn is_proxy_arg(name: &str) -> bool {
 pub fn proxy_env(build_args: &BTreeMap<String, String>) -> Vec<String> {
     let mut env = Vec::new();
     for proxy in PROXY_ARGS {
-        let given = build_args.iter().find(|(name, value)| name.eq_ignore_ascii_case(proxy) && !value.is_empty());
+        let given =
+            build_args.iter().find(|(name, value)| name.eq_ignore_ascii_case(proxy) && !value.is_empty());
         if let Some((_, value)) = given {
             env.push(format!("{proxy}={value}"));
             env.push(format!("{}={value}", proxy.to_ascii_lowercase()));
@@ -27,7 +28,12 @@ pub fn proxy_env(build_args: &BTreeMap<String, String>) -> Vec<String> {
 }
 
 impl Evaluator<'_> {
-    pub(super) fn run(&mut self, stage: usize, state: &State, run: &RunCommand) -> Option<(String, Option<Operation>)> {
+    pub(super) fn run(
+        &mut self,
+        stage: usize,
+        state: &State,
+        run: &RunCommand,
+    ) -> Option<(String, Option<Operation>)> {
         let mut mounts = self.mounts(stage, state, &run.mounts)?;
         let args = match (&run.line, &run.heredocs[..]) {
             (CommandLine::Exec(args), _) => args.clone(),
@@ -55,7 +61,9 @@ impl Evaluator<'_> {
             words.insert(0, format!("|{}", words.len()));
         }
         words.extend_from_slice(&args);
-        let is_unset = |entry: &&String| entry.split_once('=').is_some_and(|(name, _)| state.variables.get(name).is_none());
+        let is_unset = |entry: &&String| {
+            entry.split_once('=').is_some_and(|(name, _)| state.variables.get(name).is_none())
+        };
         let run = Run {
             args,
             env: state.variables.assignments(),

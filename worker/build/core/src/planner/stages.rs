@@ -48,13 +48,15 @@ impl<'a> Evaluator<'a> {
                 let text = self.expand(globals, word, syntax, Rule::UndefinedArgInFrom)?;
                 if text.is_empty() {
                     let next = "give the argument a default before the first FROM, or use --build-arg";
-                    return self.reject(word.position, format!("the base {} is empty: {next}", quote(&word.text)));
+                    return self
+                        .reject(word.position, format!("the base {} is empty: {next}", quote(&word.text)));
                 }
                 Some(Word { text, position: word.position })
             });
             let platform = self.platform_flag(globals, source, syntax);
             let name = source.name.as_ref().map(|name| name.text.as_str());
-            let replacement = name.filter(|name| self.options.contexts.contains_key(*name)).map(str::to_owned);
+            let replacement =
+                name.filter(|name| self.options.contexts.contains_key(*name)).map(str::to_owned);
             let parent = base.as_ref().and_then(|base| self.find_stage(&base.text, index));
             self.headers.push(Header {
                 base,
@@ -74,9 +76,17 @@ impl<'a> Evaluator<'a> {
         };
         let name = source.name.as_ref().map_or("", |name| name.text.as_str());
         if matches!(word.text.as_str(), "$TARGETPLATFORM" | "${TARGETPLATFORM}") {
-            self.warn(Rule::RedundantTargetPlatform, word.position, "the target platform is the default: remove the flag");
-        } else if !word.text.contains('$') && !name.contains(&platform.os) && !name.contains(&platform.architecture) {
-            let message = "a constant platform prevents builds for others: use `$BUILDPLATFORM`, or remove the flag";
+            self.warn(
+                Rule::RedundantTargetPlatform,
+                word.position,
+                "the target platform is the default: remove the flag",
+            );
+        } else if !word.text.contains('$')
+            && !name.contains(&platform.os)
+            && !name.contains(&platform.architecture)
+        {
+            let message =
+                "a constant platform prevents builds for others: use `$BUILDPLATFORM`, or remove the flag";
             self.warn(Rule::FromPlatformFlagConstDisallowed, word.position, message);
         }
         Some(platform)
@@ -84,7 +94,8 @@ impl<'a> Evaluator<'a> {
 
     /// Finds the last stage with this name among the first `count`.
     fn find_stage(&self, name: &str, count: usize) -> Option<usize> {
-        let is_named = |stage: &StageSource| stage.name.as_ref().is_some_and(|own| own.text.eq_ignore_ascii_case(name));
+        let is_named =
+            |stage: &StageSource| stage.name.as_ref().is_some_and(|own| own.text.eq_ignore_ascii_case(name));
         self.file.stages[..count].iter().rposition(is_named)
     }
 
@@ -102,7 +113,11 @@ impl<'a> Evaluator<'a> {
                 let found = self.find_stage(name, count);
                 if found.is_none() {
                     let names = self.stage_names(count);
-                    let next = if names.is_empty() { "name a stage with `AS`".into() } else { suggest(name, &names) };
+                    let next = if names.is_empty() {
+                        "name a stage with `AS`".into()
+                    } else {
+                        suggest(name, &names)
+                    };
                     self.errors.add(None, format!("the target stage {} does not exist: {next}", quote(name)));
                 }
                 found
@@ -155,7 +170,8 @@ impl<'a> Evaluator<'a> {
             steps = self.steps(index, &mut state, triggers.chain(own));
         }
         let name = source.name.as_ref().map_or_else(|| format!("stage-{index}"), |name| name.text.clone());
-        let stage = Stage { name, position: source.position, base, platform: state.platform.to_string(), steps };
+        let stage =
+            Stage { name, position: source.position, base, platform: state.platform.to_string(), steps };
         Evaluated { stage, state }
     }
 
@@ -167,7 +183,8 @@ impl<'a> Evaluator<'a> {
             return (Source::Stage(parent), evaluated.state.clone());
         }
         let (platform, position) = (header.platform.clone(), self.file.stages[index].position);
-        let name = header.replacement.clone().map(|text| Word { text, position }).or_else(|| header.base.clone());
+        let name =
+            header.replacement.clone().map(|text| Word { text, position }).or_else(|| header.base.clone());
         let source = name.and_then(|name| self.external(&name, &platform, index));
         let images = self.images;
         let image = match &source {
@@ -210,7 +227,8 @@ impl<'a> Evaluator<'a> {
         if !self.images.contains_key(&request) && !self.needs.contains(&request) {
             if may_be_stage && let Some(other) = closest(&request.reference, self.stage_names(stage)) {
                 let image = quote(&request.reference);
-                let message = format!("{image} is not a stage, so it is an image: did you mean {}?", quote(other));
+                let message =
+                    format!("{image} is not a stage, so it is an image: did you mean {}?", quote(other));
                 self.note(Some(name.position), message);
             }
             self.needs.insert(request.clone());
@@ -227,7 +245,9 @@ impl<'a> Evaluator<'a> {
         };
         let message = match index {
             _ if from.text.contains('$') => {
-                format!("cannot expand variables in the source {name}: add a stage `FROM ... AS NAME`, and use its name")
+                format!(
+                    "cannot expand variables in the source {name}: add a stage `FROM ... AS NAME`, and use its name"
+                )
             }
             None => return self.external(from, &self.target_platform.clone(), current),
             Some(index) if index < current => {
@@ -238,7 +258,9 @@ impl<'a> Evaluator<'a> {
                 format!("the stage {name} depends on itself: use an earlier stage, or rename this one")
             }
             Some(index) if index < count => {
-                format!("the stage {name} comes after the stage that uses it: move it up, and remove any circular dependency")
+                format!(
+                    "the stage {name} comes after the stage that uses it: move it up, and remove any circular dependency"
+                )
             }
             Some(_) => format!("there is no stage {name}: stages are numbered from 0 to {}", count - 1),
         };
@@ -273,7 +295,8 @@ impl<'a> Evaluator<'a> {
             stages.push(stage);
             if index == target {
                 // A cross-compiled image is for the target platform, whatever its base is.
-                let platform = (self.target_platform != self.build_platform).then(|| self.target_platform.clone());
+                let platform =
+                    (self.target_platform != self.build_platform).then(|| self.target_platform.clone());
                 config = Some(state.into_image(&self.options.labels, platform));
             }
         }
