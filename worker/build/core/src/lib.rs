@@ -2,12 +2,16 @@
 //!
 //! The builder and its clients share this crate. It does no I/O.
 
+mod glob;
 pub mod cache;
 pub mod diagnostic;
 pub mod dockerfile;
 pub mod ignore;
+pub mod listing;
+pub mod mode;
 pub mod plan;
 pub mod planner;
 pub mod remote;
 pub mod select;
 pub mod tree;
+pub mod tree_path;

@@ -43,6 +43,22 @@ pub struct Entry {
     pub inode: Option<u64>,
 }
 
+impl Entry {
+    /// Returns the root of a tree: a directory with mode 0755 that belongs to 0:0.
+    pub fn root() -> Self {
+        Self {
+            path: Box::default(),
+            kind: Kind::Directory,
+            mode: 0o755,
+            uid: 0,
+            gid: 0,
+            modified_at: 0,
+            xattrs: BTreeMap::new(),
+            inode: None,
+        }
+    }
+}
+
 /// A directory tree. Paths are as in [`Entry::path`], so an implementation never follows a link.
 pub trait Tree {
     /// Returns the entry at a path.
