@@ -1,3 +1,4 @@
 //! The image builder.
 
 pub mod fetch;
+pub mod files;

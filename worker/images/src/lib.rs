@@ -71,6 +71,7 @@ pub use store::usage::ImageTotals;
 pub use store::{ImageStore, StoreError};
 pub use unpack::UnpackError;
 pub use unpack::limits::{ArchiveError, Limits};
+pub use unpack::reader::{ArchiveEntry, ArchiveEntryKind, ArchiveReader};
 
 #[cfg(test)]
 #[global_allocator]

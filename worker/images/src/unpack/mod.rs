@@ -11,6 +11,7 @@ pub mod limits;
 mod marker;
 mod paths;
 mod pax;
+pub(crate) mod reader;
 pub(crate) mod sparse;
 pub(crate) mod tar_stream;
 mod tree;

@@ -1,0 +1,56 @@
+//! File operations of builds: reading layers, `COPY`, `ADD`, `WORKDIR`, and packing a layer. All of them block.
+//!
+//! Nothing is mounted. Links are resolved in user space with the stage as the root directory, so the kernel only gets paths
+//! whose parents are real directories. This requires that no process changes a layer during an operation.
+
+mod archive;
+mod copying;
+mod decompress;
+mod gzip;
+mod layered;
+mod owner;
+mod packing;
+mod writer;
+mod xattrs;
+
+#[cfg(test)]
+mod tests;
+
+pub use archive::extract;
+pub use copying::{Input, copy, workdir};
+pub use layered::{LayeredTree, read_file};
+pub use packing::{Packed, pack};
+
+use build_core::tree_path::display;
+use std::io;
+use tokio_util::sync::CancellationToken;
+
+/// A failed file operation. Each message includes its cause, with paths escaped for display.
+#[derive(Debug, thiserror::Error)]
+pub enum FilesError {
+    /// The build was canceled.
+    #[error("the build was canceled")]
+    Canceled,
+    /// The instruction or its files are invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// A file cannot be read or written.
+    #[error("cannot {action} `/{path}`: {error}")]
+    Io {
+        /// The operation.
+        action: &'static str,
+        /// The path in the stage or in the source.
+        path: String,
+        /// The cause.
+        error: io::Error,
+    },
+}
+
+/// Returns a function that adds the operation and the path to an error.
+fn failed(action: &'static str, path: &[u8]) -> impl FnOnce(io::Error) -> FilesError {
+    move |error| FilesError::Io { action, path: display(path), error }
+}
+
+fn check_canceled(cancel: &CancellationToken) -> Result<(), FilesError> {
+    if cancel.is_cancelled() { Err(FilesError::Canceled) } else { Ok(()) }
+}
