@@ -30,6 +30,9 @@ pub trait Context: Send + Sync {
     /// Calls `each` for every entry that is not ignored, a directory before its content.
     fn list(&self, each: &mut dyn FnMut(BuildFile) -> io::Result<()>) -> io::Result<()>;
 
+    /// Announces the files that are about to be hashed or read, so that a remote context can request them in one round trip.
+    fn prefetch(&self, _paths: &[Vec<u8>], _needs_content: bool) {}
+
     /// Returns the SHA-256 digest of a file.
     fn digest(&self, path: &[u8]) -> io::Result<[u8; 32]>;
 

@@ -243,6 +243,7 @@ fn list(context: &dyn Context, _: &[Vec<u8>], replies: &Replies) -> io::Result<(
 }
 
 fn hash(context: &dyn Context, paths: &[Vec<u8>], replies: &Replies) -> io::Result<()> {
+    context.prefetch(paths, false);
     let mut digests = Vec::new();
     for path in paths {
         if replies.sender.is_closed() {
@@ -254,6 +255,7 @@ fn hash(context: &dyn Context, paths: &[Vec<u8>], replies: &Replies) -> io::Resu
 }
 
 fn read(context: &dyn Context, paths: &[Vec<u8>], replies: &Replies) -> io::Result<()> {
+    context.prefetch(paths, true);
     let mut chunk = Vec::with_capacity(CHUNK_BYTES);
     for path in paths {
         let mut file = context.read(path).map_err(|error| read_error(path, &error))?;

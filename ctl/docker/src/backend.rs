@@ -1,13 +1,14 @@
 //! What the API stands on: the daemon's own door to the node and the cluster, called without a socket.
 
-use crate::{ApiError, RemoteClient, execs::Execs};
+use crate::{ApiError, Builds, RemoteClient, execs::Execs, remote_clients::RemoteClients};
 use docker_core::registry_config::RegistryConfig;
 use http::{Request, Response, StatusCode};
 use proto::{
     model::log::LogDriver,
     wire::{
-        control_client::ControlClient, locks_client::LocksClient, node_local_client::NodeLocalClient,
-        node_plugins_client::NodePluginsClient, trust_client::TrustClient,
+        builds_client::BuildsClient, control_client::ControlClient, locks_client::LocksClient,
+        node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient,
+        trust_client::TrustClient,
     },
 };
 use std::{convert::Infallible, sync::Arc};
@@ -48,6 +49,8 @@ pub struct Backend {
     pub place: Arc<dyn Fn() -> ClusterMembership + Send + Sync>,
     /// Programs that clients run in containers.
     pub execs: Arc<Execs>,
+    /// The sessions and solves of running builds.
+    pub builds: Builds,
     /// The daemon's version.
     pub version: String,
     /// The release of the machine's kernel.
@@ -59,13 +62,15 @@ pub struct Backend {
 }
 
 impl Backend {
-    /// The same for calls of a client that came over a network: each says who makes it, by a [`RemoteClient`] among its extensions.
-    pub(crate) fn called_by(self, guest: RemoteClient) -> Self {
+    /// Returns the backend for a remote client. Each request to the daemon carries the [`RemoteClient`] as an extension.
+    pub(crate) fn called_by(self, guest: RemoteClient, clients: RemoteClients) -> Self {
+        let builds =
+            self.builds.clone().of_remote(guest.certificate.as_deref()).rate_limited(clients, guest.clone());
         let named = move |mut request: Request<tonic::body::Body>| {
             request.extensions_mut().insert(guest.clone());
             request
         };
-        Self { door: Door::new(self.door.clone().map_request(named)), ..self }
+        Self { door: Door::new(self.door.clone().map_request(named)), builds, ..self }
     }
 
     /// Calls to the cluster; refused unless this node is a manager.
@@ -104,6 +109,11 @@ impl Backend {
                 unavailable("This node cannot rejoin the swarm. Run \"docker info\" for the cause.")
             }
         }
+    }
+
+    /// Returns a client of the node's builder.
+    pub fn builder(&self) -> BuildsClient<Door> {
+        BuildsClient::new(self.door.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Calls about the node's plugins.

@@ -1,7 +1,9 @@
 //! The server: connections, and what every answer has in common.
 
 use crate::{
-    ApiError, ApiResponse, Backend, Body, BoxError, Call, handlers,
+    ApiError, ApiResponse, Backend, Body, BoxError, Call,
+    build::grpc,
+    handlers,
     listener::{Caller, Listener},
     remote_clients::RemoteClients,
 };
@@ -63,7 +65,7 @@ async fn answer_all(
         Err(error) => return debug!(%error, "Docker API client rejected"),
     };
     let backend = match &guest {
-        Some(guest) => backend.called_by(guest.clone()),
+        Some(guest) => backend.called_by(guest.clone(), guests.clone()),
         None => backend,
     };
     let service = service_fn(move |request| {
@@ -98,9 +100,12 @@ async fn answer_all(
     }
 }
 
-/// Answers a client of the daemon's own API. Docker's speak HTTP/1.1 only, and who may use the one may use the other.
+/// Serves an HTTP/2 request, for BuildKit's services or for the daemon's own API. Access to the Engine API includes both.
 async fn answer_own(mut backend: Backend, request: Request<Incoming>) -> Result<Response<Body>, Infallible> {
-    let response = backend.door.call(request.map(tonic::body::Body::new)).await?;
+    let request = request.map(tonic::body::Body::new);
+    let is_buildkit = grpc::is_buildkit(request.uri().path());
+    let response =
+        if is_buildkit { grpc::route(backend, request).await } else { backend.door.call(request).await? };
     Ok(response.map(|body| body.map_err(Into::into).boxed_unsync()))
 }
 

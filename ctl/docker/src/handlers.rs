@@ -1,9 +1,10 @@
 //! Which function answers which endpoint.
 
 use crate::{
-    ApiError, ApiResponse, Backend, Call, archive, attach, auth, connections, containers,
-    conversation::find_container, distribution, events, exec, image_transfers, images, logs, networks, nodes,
-    own_containers, payloads, plugins, service_changes, services, swarm, system, tasks, volumes,
+    ApiError, ApiResponse, Backend, Call, archive, attach, auth, build::endpoints as builds, connections,
+    containers, conversation::find_container, distribution, events, exec, image_transfers, images, logs,
+    networks, nodes, own_containers, payloads, plugins, service_changes, services, swarm, system, tasks,
+    volumes,
 };
 use docker_core::endpoints::{Endpoint, Row, Support};
 use futures::future::BoxFuture;
@@ -59,6 +60,11 @@ async fn answered(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
         Endpoint::ImageInspect => images::inspect(backend, call).await,
         Endpoint::ImageHistory => images::history(backend, call).await,
         Endpoint::ImageCreate => image_transfers::pull(backend, call).await,
+        Endpoint::ImageBuild => builds::build(backend, call).await,
+        Endpoint::BuildPrune => builds::prune(backend, call).await,
+        Endpoint::BuildCancel => builds::cancel(backend, &call),
+        Endpoint::Session => builds::session(backend, call),
+        Endpoint::Grpc => builds::grpc(backend, call),
         Endpoint::ImagePush => image_transfers::push(backend, call).await,
         Endpoint::ImageLoad => image_transfers::load(backend, call).await,
         Endpoint::ImageGet | Endpoint::ImageGetAll => image_transfers::save(backend, call).await,

@@ -10,7 +10,6 @@ use http::StatusCode;
 use proto::wire::{
     ImageSummary, InspectImageRequest, InspectImageResponse, ListBuildCacheRequest, ListImagesRequest,
     PruneImagesRequest, RemoveImageRequest, RemoveImageResponse, TagImageRequest,
-    builds_client::BuildsClient,
 };
 use serde::Serialize;
 use tonic::{Code, Status};
@@ -30,7 +29,7 @@ pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
 pub async fn disk_usage(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (images, containers, volumes) =
         (all(backend).await?, own(backend).await?, volumes::all(backend).await?);
-    let mut builds = BuildsClient::new(backend.door.clone()).max_decoding_message_size(usize::MAX);
+    let mut builds = backend.builder();
     let cache = builds.list_build_cache(ListBuildCacheRequest::default()).await?.into_inner().records;
     let is_verbose = call.query.flag("verbose");
     Ok(ApiResponse::ok(&DiskUsage::new(images, &containers, volumes, cache, call.version, is_verbose)))

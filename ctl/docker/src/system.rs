@@ -29,7 +29,7 @@ pub fn ping(backend: &Backend, call: &Call) -> ApiResponse {
     };
     answer
         .with_header("swarm", swarm)
-        // The builder of old: clients of the new one would want /session.
+        // Clients with buildx use it regardless, and the others then send POST /build with an archive.
         .with_header("builder-version", "1")
         .with_header("cache-control", "no-cache, no-store, must-revalidate")
         .with_header("pragma", "no-cache")

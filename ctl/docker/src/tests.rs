@@ -1,6 +1,6 @@
 //! Calls over HTTP against a daemon that answers as a test tells it to.
 
-use crate::{Backend, ClusterMembership, Door, connection::answer};
+use crate::{Backend, Builds, ClusterMembership, Door, connection::answer};
 use bytes::Bytes;
 use docker_core::endpoints::{ENDPOINTS, Support};
 use http::{Request, Response, StatusCode};
@@ -39,6 +39,7 @@ fn backend(place: ClusterMembership, call: &'static str, message: &impl Message)
         door: Door::new(door),
         place: Arc::new(move || place),
         execs: Arc::default(),
+        builds: Builds::new(std::env::temp_dir()),
         version: "0.1.0".into(),
         kernel_version: "6.1.0".into(),
         registries: docker_core::registry_config::RegistryConfig::new(&["r.lan:5000".into()], &[]),
@@ -76,6 +77,15 @@ async fn a_page_of_another_origin_can_not_make_services() {
     let body = http_body_util::Full::new(Bytes::from_static(b"{}"));
     let request = Request::post("/services/create").header("content-type", "text/plain").body(body).unwrap();
     assert_eq!(answer(&nobody(ClusterMembership::Manager), request).await.status(), StatusCode::BAD_REQUEST);
+}
+
+#[tokio::test]
+async fn a_page_of_another_origin_cannot_build() {
+    let request =
+        Request::post("/build").header("origin", "https://example.com").body(Empty::<Bytes>::new()).unwrap();
+    let body =
+        answer(&nobody(ClusterMembership::Manager), request).await.into_body().collect().await.unwrap();
+    assert!(String::from_utf8_lossy(&body.to_bytes()).contains("Origin header"));
 }
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use crate::{
     node::{Node, Standing},
     systemd,
 };
-use docker_api::{Backend, ClusterMembership, Door, Listener, RegistryConfig, TlsError};
+use docker_api::{Backend, Builds, ClusterMembership, Door, Listener, RegistryConfig, TlsError};
 use nix::unistd::Group;
 use proto::model::Role;
 use std::{io, net::SocketAddr, sync::Arc};
@@ -102,6 +102,7 @@ pub fn backend(node: Node, switch: Switch) -> Backend {
     Backend {
         door: Door::new(switch),
         execs: Arc::default(),
+        builds: Builds::new(node.config.data_dir.clone()),
         version: node.config.version.clone(),
         kernel_version: machine::kernel_version(),
         registries: registries(&node.config),

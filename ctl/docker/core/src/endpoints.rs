@@ -69,8 +69,9 @@ endpoints! {
     PutContainerArchive "PUT" "/containers/{id}/archive" Partly("the container must be running; `copyUIDGID` is ignored and the archive's numeric owners are used");
     ContainerPrune "POST" "/containers/prune" No("use `docker rm` for standalone containers, and `shoal service scale` or `shoal service rm` for tasks");
     ImageList "GET" "/images/json" Partly("labels and container counts are not reported");
-    ImageBuild "POST" "/build" No("build images with another tool, such as Buildah");
-    BuildPrune "POST" "/build/prune" No("there is no build cache; build images with another tool, such as Buildah");
+    ImageBuild "POST" "/build" Partly("`squash`, custom networks and outputs other than an image are rejected; `cachefrom` and resource limits other than `memory` are ignored with a warning; no intermediate containers are kept");
+    BuildPrune "POST" "/build/prune" Partly("only the `until` and `type` filters; `min-free-space` is not supported");
+    BuildCancel "POST" "/build/cancel" Yes;
     ImageCreate "POST" "/images/create" Partly("pull only; importing a root file system (`fromSrc`) is not supported");
     ImageInspect "GET" "/images/{name}/json" Yes;
     ImageAttestations "GET" "/images/{name}/attestations" No("query the registry with another tool, such as Skopeo");
@@ -85,7 +86,7 @@ endpoints! {
     SystemVersion "GET" "/version" Yes;
     SystemPing "GET" "/_ping" Yes;
     SystemPingHead "HEAD" "/_ping" Yes;
-    ImageCommit "POST" "/commit" No("build images with another tool, such as Buildah");
+    ImageCommit "POST" "/commit" No("build the image from a Dockerfile");
     SystemEvents "GET" "/events" Partly("workers report only their standalone containers; image events cover only removals under disk pressure; there are no volume events");
     SystemDataUsage "GET" "/system/df" Partly("reports images, volumes and the build cache only, without volume sizes");
     ImageGet "GET" "/images/{name}/get" Yes;
@@ -150,5 +151,6 @@ endpoints! {
     ConfigDelete "DELETE" "/configs/{id}" Yes;
     ConfigUpdate "POST" "/configs/{id}/update" Yes;
     DistributionInspect "GET" "/distribution/{name}/json" Yes;
-    Session "POST" "/session" No("build images with another tool, such as Buildah");
+    Session "POST" "/session" Yes;
+    Grpc "POST" "/grpc" Partly("builds Dockerfiles into the node's image store; LLB, other frontends and outputs, attestations, cache export and build history are not supported");
 }

@@ -77,7 +77,7 @@ pub fn is_own_platform(platform: &str) -> bool {
 }
 
 /// The name of an architecture in images and in docker's API.
-fn go_arch(arch: &'static str) -> &'static str {
+pub(crate) fn go_arch(arch: &'static str) -> &'static str {
     match arch {
         "x86_64" => "amd64",
         "aarch64" => "arm64",

@@ -1,5 +1,6 @@
 //! The Docker Engine API without its sockets: objects in docker's JSON, with its names of fields in its order.
 
+pub mod build;
 pub mod cluster;
 pub mod cluster_spec;
 pub mod confinement;

@@ -1,4 +1,4 @@
-//! `X-Registry-Auth`: the login for an image's registry that a client sends along.
+//! Registry credentials in the `X-Registry-Auth` and `X-Registry-Config` headers.
 
 use base64::{
     Engine,
@@ -6,7 +6,8 @@ use base64::{
     prelude::BASE64_STANDARD,
 };
 use proto::{convert::registry_of, model, wire::RegistryLogin};
-use serde::Deserialize;
+use serde::{Deserialize, de::DeserializeOwned};
+use std::collections::BTreeMap;
 
 /// Clients write it with the alphabet for addresses or with the usual one, with `=` at the end or without.
 const LENIENT: GeneralPurpose = GeneralPurpose::new(
@@ -20,16 +21,23 @@ pub enum AuthError {
     /// The header has another form.
     #[error("invalid X-Registry-Auth header: expected base64-encoded JSON")]
     Malformed,
+    /// The header of a build has another form.
+    #[error("invalid X-Registry-Config header: expected base64-encoded JSON")]
+    MalformedConfig,
 }
 
 #[derive(Default, Deserialize)]
 #[serde(default)]
 struct Auth {
+    /// docker-py capitalizes the fields that come from a credential helper.
+    #[serde(alias = "Username")]
     username: Option<String>,
+    #[serde(alias = "Password")]
     password: Option<String>,
     /// `USER:PASSWORD` in base64, instead of the two.
     auth: Option<String>,
     /// Instead of the password.
+    #[serde(alias = "IdentityToken")]
     identitytoken: Option<String>,
 }
 
@@ -47,12 +55,7 @@ pub struct LoginBody {
 impl LoginBody {
     /// The login, with the registry by its host; clients write some with a scheme and a path.
     pub fn read(self) -> RegistryLogin {
-        let address = self.serveraddress.as_str();
-        let host = address.split_once("://").map_or(address, |(_, rest)| rest);
-        let registry = match host.split('/').next().unwrap_or_default() {
-            "" | "index.docker.io" | "registry-1.docker.io" => "docker.io",
-            host => host,
-        };
+        let registry = registry_at(&self.serveraddress);
         let (username, password) = match self.identitytoken.is_empty() {
             true => (self.username, self.password),
             false => (model::RegistryLogin::TOKEN_USER.to_owned(), self.identitytoken),
@@ -61,15 +64,40 @@ impl LoginBody {
     }
 }
 
-/// Reads the login for the registry of an image; none, if the client has none.
+/// Returns the `HOST[:PORT]` of a registry's address, which may have a scheme and a path.
+fn registry_at(address: &str) -> &str {
+    let host = address.split_once("://").map_or(address, |(_, rest)| rest);
+    match host.split('/').next().unwrap_or_default() {
+        "" | "index.docker.io" | "registry-1.docker.io" => "docker.io",
+        host => host,
+    }
+}
+
+/// Reads `X-Registry-Auth`, the credentials for an image's registry. Returns `None` if the client has none.
 pub fn login(header: &str, image: &str) -> Result<Option<RegistryLogin>, AuthError> {
+    // The address in the header may be another name of the same registry.
+    credentials(decode(header)?, registry_of(image))
+}
+
+/// Reads `X-Registry-Config`, the credentials for all registries that a build may use.
+pub fn logins(header: &str) -> Result<Vec<RegistryLogin>, AuthError> {
+    let all: BTreeMap<String, Auth> = decode(header).map_err(|_| AuthError::MalformedConfig)?;
+    let logins =
+        all.into_iter().filter_map(|(address, auth)| credentials(auth, registry_at(&address)).transpose());
+    logins.collect::<Result<_, _>>().map_err(|_| AuthError::MalformedConfig)
+}
+
+fn decode<T: DeserializeOwned + Default>(header: &str) -> Result<T, AuthError> {
     let text = header.trim().replace('+', "-").replace('/', "_");
     let bytes = LENIENT.decode(text).map_err(|_| AuthError::Malformed)?;
     if bytes.is_empty() {
-        return Ok(None);
+        return Ok(T::default());
     }
-    let auth: Option<Auth> = serde_json::from_slice(&bytes).map_err(|_| AuthError::Malformed)?;
-    let auth = auth.unwrap_or_default();
+    let value: Option<T> = serde_json::from_slice(&bytes).map_err(|_| AuthError::Malformed)?;
+    Ok(value.unwrap_or_default())
+}
+
+fn credentials(auth: Auth, registry: &str) -> Result<Option<RegistryLogin>, AuthError> {
     let (mut username, mut password) = match auth.identitytoken.filter(|token| !token.is_empty()) {
         Some(token) => (model::RegistryLogin::TOKEN_USER.to_owned(), token),
         None => (auth.username.unwrap_or_default(), auth.password.unwrap_or_default()),
@@ -80,8 +108,7 @@ pub fn login(header: &str, image: &str) -> Result<Option<RegistryLogin>, AuthErr
             both.as_deref().and_then(|both| both.split_once(':')).ok_or(AuthError::Malformed)?;
         (username, password) = (user.to_owned(), secret.to_owned());
     }
-    // The address that the client wrote there may be another name of the same registry.
-    let registry = registry_of(image).to_owned();
+    let registry = registry.to_owned();
     Ok((!username.is_empty()).then_some(RegistryLogin { registry, username, password }))
 }
 
@@ -100,6 +127,19 @@ mod tests {
             let body = LoginBody { serveraddress: address.into(), ..Default::default() };
             assert_eq!(body.read().registry, host, "{address}");
         }
+    }
+
+    #[test]
+    fn a_build_has_credentials_for_several_registries() {
+        let json = r#"{"https://index.docker.io/v1/":{"username":"a","password":"1"},"r.example":{"Username":"b","Password":"2"},"s.example":{}}"#;
+        let read = logins(&BASE64_STANDARD.encode(json)).unwrap();
+        let read: Vec<_> = read
+            .iter()
+            .map(|login| format!("{} {} {}", login.registry, login.username, login.password))
+            .collect();
+        assert_eq!(read, ["docker.io a 1", "r.example b 2"]);
+        assert_eq!(logins(""), Ok(Vec::new()));
+        assert_eq!(logins("e30{"), Err(AuthError::MalformedConfig));
     }
 
     #[test]
