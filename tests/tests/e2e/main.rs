@@ -24,6 +24,7 @@ mod cron;
 mod database;
 mod devices;
 mod docker;
+mod docker_builds;
 mod docker_containers;
 mod docker_libraries;
 mod docker_nouns;
