@@ -7,6 +7,7 @@ pub mod cache;
 pub mod diagnostic;
 pub mod dockerfile;
 pub mod ignore;
+pub mod image;
 pub mod listing;
 pub mod mode;
 pub mod plan;

@@ -1,0 +1,83 @@
+//! The errors of a build.
+
+use proto::error_chain::compact_chain;
+use std::{error::Error, io, path::PathBuf};
+use tonic::{Code, Status};
+
+type Cause = Box<dyn Error + Send + Sync>;
+
+/// The reason why a build failed.
+#[derive(Debug, thiserror::Error)]
+pub enum BuildError {
+    /// The Dockerfile or an option is invalid.
+    #[error("{0}")]
+    Invalid(String),
+    /// The Dockerfile needs an entitlement that the build lacks.
+    #[error("{0}")]
+    NotEntitled(String),
+    /// A command failed.
+    #[error("the command failed with exit code {0}")]
+    Exit(i32),
+    /// A step failed.
+    #[error("{location}: {title}")]
+    Step {
+        /// `FILE:LINE`.
+        location: String,
+        /// The instruction.
+        title: String,
+        /// The cause.
+        #[source]
+        source: Box<BuildError>,
+    },
+    /// The client reported an error, or broke the protocol.
+    #[error("{0}")]
+    Client(String),
+    /// The cache cannot be read or written.
+    #[error("cannot use `{path}` in the build cache")]
+    Cache {
+        /// The file or directory.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
+    /// An error of the image store, the container runtime or the file operations.
+    #[error(transparent)]
+    Other(Cause),
+    /// The client went away, or another step failed.
+    #[error("the build was canceled")]
+    Canceled,
+}
+
+impl BuildError {
+    pub(crate) fn other(error: impl Into<Cause>) -> Self {
+        Self::Other(error.into())
+    }
+
+    pub(crate) fn at(path: impl Into<PathBuf>) -> impl FnOnce(io::Error) -> Self {
+        move |source| Self::Cache { path: path.into(), source }
+    }
+}
+
+impl From<BuildError> for Status {
+    fn from(error: BuildError) -> Self {
+        let code = match error {
+            BuildError::Invalid(_) => Code::InvalidArgument,
+            BuildError::NotEntitled(_) => Code::PermissionDenied,
+            BuildError::Canceled => Code::Cancelled,
+            _ => Code::FailedPrecondition,
+        };
+        Status::new(code, compact_chain(&error))
+    }
+}
+
+/// Runs work on a thread that may block.
+pub(crate) async fn blocking<T: Send + 'static>(
+    work: impl FnOnce() -> Result<T, BuildError> + Send + 'static,
+) -> Result<T, BuildError> {
+    match tokio::task::spawn_blocking(work).await {
+        Ok(result) => result,
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        Err(_) => Err(BuildError::Canceled),
+    }
+}
