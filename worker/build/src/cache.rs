@@ -143,7 +143,12 @@ impl Cache {
         let id = state.newest.get(key)?.clone();
         let slot = state.slots.get_mut(&id)?;
         (slot.record.last_used_at, slot.is_saved) = (now(), false);
-        Some(Lease { directory: self.root.join(&id), id, record: slot.record.clone(), _user: slot.users.clone() })
+        Some(Lease {
+            directory: self.root.join(&id),
+            id,
+            record: slot.record.clone(),
+            _user: slot.users.clone(),
+        })
     }
 
     pub(crate) fn draft(&self) -> Result<Draft, BuildError> {
@@ -226,16 +231,23 @@ impl Cache {
 
     pub(crate) fn list(&self, matches: impl Fn(&Record) -> bool) -> Vec<wire::BuildCacheRecord> {
         let state = self.state();
-        state.slots.iter().filter(|(_, slot)| matches(&slot.record)).map(|(id, slot)| describe(id, slot)).collect()
+        state
+            .slots
+            .iter()
+            .filter(|(_, slot)| matches(&slot.record))
+            .map(|(id, slot)| describe(id, slot))
+            .collect()
     }
 
     /// Removes unused records that match, until `bytes` are free. Blocks.
     pub(crate) fn evict(&self, bytes: u64, matches: impl Fn(&Record) -> bool) -> Vec<wire::BuildCacheRecord> {
         let mut state = self.state();
         let unused = state.slots.iter().filter(|(_, slot)| !slot.is_in_use() && matches(&slot.record));
-        let chosen = cache::evict(unused.map(|(id, slot)| (id.as_str(), &slot.record)), bytes, self.limit_bytes);
+        let chosen =
+            cache::evict(unused.map(|(id, slot)| (id.as_str(), &slot.record)), bytes, self.limit_bytes);
         let chosen = Vec::from_iter(chosen.into_iter().map(str::to_owned));
-        let removed = Vec::from_iter(chosen.iter().filter_map(|id| Some(describe(id, &state.slots.remove(id)?))));
+        let removed =
+            Vec::from_iter(chosen.iter().filter_map(|id| Some(describe(id, &state.slots.remove(id)?))));
         let State { slots, newest } = &mut *state;
         newest.retain(|_, id| slots.contains_key(id));
         drop(state);

@@ -45,7 +45,8 @@ impl Client {
         responses: mpsc::Sender<Result<wire::BuildResponse, Status>>,
     ) -> Self {
         let (queries, canceled) = (Arc::<Queries>::default(), CancellationToken::new());
-        let (routing, closing, token) = (route(requests, queries.clone()), responses.clone(), canceled.clone());
+        let (routing, closing, token) =
+            (route(requests, queries.clone()), responses.clone(), canceled.clone());
         tokio::spawn(async move {
             tokio::select! {
                 () = routing => {}
@@ -54,7 +55,8 @@ impl Client {
             }
             token.cancel();
         });
-        let (last_query, last_step, _stop) = (AtomicU64::new(0), AtomicU32::new(0), canceled.clone().drop_guard());
+        let (last_query, last_step, _stop) =
+            (AtomicU64::new(0), AtomicU32::new(0), canceled.clone().drop_guard());
         Self(Arc::new(Shared { responses, queries, last_query, last_step, canceled, _stop }))
     }
 
@@ -65,7 +67,8 @@ impl Client {
 
     /// Reports the start of a step.
     pub async fn step(&self, title: String) -> Progress {
-        let progress = Progress { client: self.clone(), step: self.0.last_step.fetch_add(1, Ordering::Relaxed) + 1 };
+        let progress =
+            Progress { client: self.clone(), step: self.0.last_step.fetch_add(1, Ordering::Relaxed) + 1 };
         progress.send(build_event::Kind::Started(title)).await;
         progress
     }
@@ -109,7 +112,9 @@ impl Client {
 /// Passes each reply to its query, until the stream ends or has anything else.
 async fn route(requests: impl Stream<Item = Result<wire::BuildRequest, Status>>, queries: Arc<Queries>) {
     let mut requests = pin!(requests);
-    while let Some(Ok(wire::BuildRequest { kind: Some(build_request::Kind::Reply(reply)) })) = requests.next().await {
+    while let Some(Ok(wire::BuildRequest { kind: Some(build_request::Kind::Reply(reply)) })) =
+        requests.next().await
+    {
         let sender = lock(&queries).get(&reply.id).cloned();
         if let Some((sender, kind)) = sender.zip(reply.kind) {
             // The step that asked may have been canceled.
@@ -123,7 +128,9 @@ fn event(step: u32, kind: build_event::Kind) -> build_response::Kind {
 }
 
 pub(crate) fn unexpected_reply() -> BuildError {
-    BuildError::Client("the client sent an invalid reply: use a client of the same version as the daemon".into())
+    BuildError::Client(
+        "the client sent an invalid reply: use a client of the same version as the daemon".into(),
+    )
 }
 
 /// The replies to one query.

@@ -1,4 +1,145 @@
-//! The image builder.
+//! The image builder. It executes the plans of `build-core`, with a cache of overlayfs layers.
+//!
+//! `solve` schedules the stages, `steps` performs each instruction, and `export` puts the result into the image store.
 
+mod cache;
+mod client;
+mod error;
+mod export;
 pub mod fetch;
 pub mod files;
+mod planning;
+mod solve;
+mod steps;
+mod uploads;
+
+pub use client::{Client, Progress};
+pub use error::BuildError;
+
+use build_core::{cache::Record, plan::ImageRequest};
+use cache::Cache;
+use error::blocking;
+use proto::wire;
+use std::{error::Error, path::Path, sync::Arc};
+use tracing::warn;
+use worker::BuildRunner;
+use worker_images::{Digest, Image, ImageId, ImageStore};
+
+/// The prefix of the holds that builds take on their base images.
+const HOLD_PREFIX: &str = "build-";
+
+/// Provides the images that a Dockerfile names.
+#[tonic::async_trait]
+pub trait BaseImages: Send + Sync {
+    /// Checks that the user may read an image, and pulls it if necessary.
+    async fn resolve(
+        &self,
+        request: &ImageRequest,
+        progress: &Progress,
+    ) -> Result<Image, Box<dyn Error + Send + Sync>>;
+}
+
+/// One build, whose options the caller has authorized.
+pub struct Job {
+    /// The client's request.
+    pub options: wire::BuildOptions,
+    /// The client.
+    pub client: Client,
+    /// Has the base images, and receives the result.
+    pub store: ImageStore,
+    /// Runs the commands.
+    pub runner: BuildRunner,
+    /// Resolves the base images.
+    pub images: Arc<dyn BaseImages>,
+}
+
+/// A built image, which is in the store without a name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Built {
+    /// The digest of the config.
+    pub id: ImageId,
+    /// The digest of the manifest.
+    pub manifest: Digest,
+}
+
+/// The builder of a node. Clones share the cache.
+#[derive(Clone)]
+pub struct Builder(Arc<Cache>);
+
+impl Builder {
+    /// Opens the cache in a directory, and deletes the leftovers of a crash.
+    pub async fn open(directory: &Path, limit_bytes: u64) -> Result<Self, BuildError> {
+        let directory = directory.to_owned();
+        let cache =
+            blocking(move || Cache::open(&directory, limit_bytes).map_err(BuildError::at(&directory)));
+        Ok(Self(Arc::new(cache.await?)))
+    }
+
+    /// Runs a build. It ends when the client goes away, and must not be dropped before.
+    pub async fn build(&self, job: Job) -> Result<Built, BuildError> {
+        let built = Box::pin(solve::build(self.0.clone(), job)).await;
+        let builder = self.clone();
+        // The steps that succeeded are kept even if the build failed.
+        tokio::spawn(async move {
+            let cache = builder.0.clone();
+            if let Err(error) = blocking(move || cache.save().map_err(BuildError::other)).await {
+                warn!(%error, "cannot save the build cache; retrying after the next build");
+            }
+            builder.reclaim(builder.size(None).saturating_sub(builder.0.limit_bytes)).await;
+        });
+        built
+    }
+
+    /// Returns the size above which records are evicted.
+    pub fn limit_bytes(&self) -> u64 {
+        self.0.limit_bytes
+    }
+
+    /// Lists the records of a stack, or all.
+    pub async fn records(&self, stack: Option<&str>) -> Vec<wire::BuildCacheRecord> {
+        self.0.list(|record| belongs_to(record, stack))
+    }
+
+    /// Removes the unused records of a stack, or of all, that the request selects.
+    pub async fn prune(
+        &self,
+        stack: Option<&str>,
+        request: &wire::PruneBuildCacheRequest,
+    ) -> Vec<wire::BuildCacheRecord> {
+        let bytes = if request.keep_bytes == 0 {
+            u64::MAX
+        } else {
+            self.size(stack).saturating_sub(request.keep_bytes)
+        };
+        let before = jiff::Timestamp::now().as_millisecond().saturating_sub_unsigned(request.unused_for_ms);
+        let (stack, kind) = (stack.map(str::to_owned), request.r#type.clone());
+        self.evict(bytes, move |record| {
+            belongs_to(record, stack.as_deref())
+                && record.last_used_at <= before
+                && (kind.is_empty() || kind == record.kind.name())
+        })
+        .await
+    }
+
+    /// Frees at least `bytes` if it can, and returns the number of bytes freed.
+    pub async fn reclaim(&self, bytes: u64) -> u64 {
+        self.evict(bytes, |_| true).await.iter().map(|record| record.size_bytes).sum()
+    }
+
+    fn size(&self, stack: Option<&str>) -> u64 {
+        self.0.list(|record| belongs_to(record, stack)).iter().map(|record| record.size_bytes).sum()
+    }
+
+    async fn evict(
+        &self,
+        bytes: u64,
+        matches: impl Fn(&Record) -> bool + Send + 'static,
+    ) -> Vec<wire::BuildCacheRecord> {
+        let cache = self.0.clone();
+        blocking(move || Ok(cache.evict(bytes, matches))).await.unwrap_or_default()
+    }
+}
+
+fn belongs_to(record: &Record, stack: Option<&str>) -> bool {
+    stack.is_none_or(|stack| record.stack == stack)
+}

@@ -134,7 +134,18 @@ mod tests {
     fn record(kind: RecordKind, size_bytes: u64, created_at: i64, last_used_at: i64) -> Record {
         let (key, stack, description) = Default::default();
         let (is_empty, blob) = (false, None);
-        Record { format: FORMAT, key, kind, stack, description, size_bytes, created_at, last_used_at, is_empty, blob }
+        Record {
+            format: FORMAT,
+            key,
+            kind,
+            stack,
+            description,
+            size_bytes,
+            created_at,
+            last_used_at,
+            is_empty,
+            blob,
+        }
     }
 
     #[test]

@@ -49,13 +49,17 @@ pub fn manifest(config: (&str, usize), base_layers: &[Value], additions: &[Addit
     let inherited = base_layers.iter().map(|layer| {
         let media_type = match layer["mediaType"].as_str() {
             Some("application/vnd.docker.image.rootfs.diff.tar.gzip") => GZIP_LAYER_TYPE.into(),
-            Some("application/vnd.docker.image.rootfs.diff.tar") => "application/vnd.oci.image.layer.v1.tar".into(),
+            Some("application/vnd.docker.image.rootfs.diff.tar") => {
+                "application/vnd.oci.image.layer.v1.tar".into()
+            }
             _ => layer["mediaType"].clone(),
         };
         json!({ "mediaType": media_type, "digest": layer["digest"], "size": layer["size"] })
     });
     let added = additions.iter().filter_map(|addition| addition.blob);
-    let added = added.map(|blob| json!({ "mediaType": GZIP_LAYER_TYPE, "digest": sha256(&blob.digest), "size": blob.size }));
+    let added = added.map(
+        |blob| json!({ "mediaType": GZIP_LAYER_TYPE, "digest": sha256(&blob.digest), "size": blob.size }),
+    );
     let manifest = json!({
         "schemaVersion": 2,
         "mediaType": MANIFEST_TYPE,
@@ -82,11 +86,15 @@ mod tests {
             Addition { created_by: "RUN make", created: Some("2021-01-01T00:00:00Z".into()), blob },
             Addition { created_by: "USER app", created: None, blob: None },
         ];
-        let config: Value = serde_json::from_slice(&config(Map::new(), base.as_object().unwrap(), &additions)).unwrap();
+        let config: Value =
+            serde_json::from_slice(&config(Map::new(), base.as_object().unwrap(), &additions)).unwrap();
         assert_eq!(config["created"], "2021-01-01T00:00:00Z");
         assert_eq!(config["rootfs"]["diff_ids"], json!(["sha256:00", sha256(&[1; 32])]));
         let history = config["history"].as_array().unwrap();
-        assert_eq!(Vec::from_iter(history.iter().map(|entry| entry["empty_layer"] == true)), [false, true, false, true]);
+        assert_eq!(
+            Vec::from_iter(history.iter().map(|entry| entry["empty_layer"] == true)),
+            [false, true, false, true]
+        );
         assert_eq!(history[1]["created"], "2020-01-01T00:00:00Z");
     }
 }

@@ -2,10 +2,10 @@
 //!
 //! The builder and its clients share this crate. It does no I/O.
 
-mod glob;
 pub mod cache;
 pub mod diagnostic;
 pub mod dockerfile;
+mod glob;
 pub mod ignore;
 pub mod image;
 pub mod listing;
