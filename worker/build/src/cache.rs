@@ -7,7 +7,10 @@
 //! ```
 
 use crate::{BuildError, error::blocking};
-use build_core::cache::{self, FORMAT, Record, RecordKind};
+use build_core::{
+    cache::{self, FORMAT, Key, Record, RecordKind},
+    tree::FileDigest,
+};
 use proto::wire;
 use std::{
     collections::BTreeMap,
@@ -20,6 +23,8 @@ use std::{
 use tracing::warn;
 
 const RECORD: &str = "record.json";
+/// The most fingerprints that are kept in memory.
+const MAX_FINGERPRINTS: usize = 10_000;
 
 pub(crate) struct Cache {
     root: PathBuf,
@@ -33,6 +38,8 @@ struct State {
     slots: BTreeMap<String, Slot>,
     /// The ID of the newest record for each key.
     newest: BTreeMap<String, String>,
+    /// The fingerprints of selections from snapshots, which never change.
+    fingerprints: BTreeMap<String, FileDigest>,
 }
 
 struct Slot {
@@ -127,6 +134,36 @@ impl Cache {
 
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns the owner of a build's hold on a base image. Daemons may share an image store, so it names this cache.
+    pub(crate) fn hold_owner(&self, scratch: &Draft, number: usize) -> String {
+        format!("{}{}-{number}", self.hold_prefix(), scratch.id)
+    }
+
+    /// Returns whether a hold belongs to a build of this cache that has ended.
+    pub(crate) fn is_stale_hold(&self, owner: &str) -> bool {
+        let build = owner.strip_prefix(&self.hold_prefix()).and_then(|rest| rest.split_once('-'));
+        build.is_some_and(|(scratch, _)| !self.root.join(scratch).exists())
+    }
+
+    fn hold_prefix(&self) -> String {
+        format!(
+            "build-{}-",
+            &Key::new("holds", "").and(self.root.as_os_str().as_encoded_bytes()).finish()[..16]
+        )
+    }
+
+    pub(crate) fn fingerprint(&self, key: &str) -> Option<FileDigest> {
+        self.state().fingerprints.get(key).copied()
+    }
+
+    pub(crate) fn set_fingerprint(&self, key: String, fingerprint: FileDigest) {
+        let fingerprints = &mut self.state().fingerprints;
+        if fingerprints.len() >= MAX_FINGERPRINTS {
+            fingerprints.clear();
+        }
+        fingerprints.insert(key, fingerprint);
     }
 
     /// Returns the lock of a key, which all builds share.
@@ -248,7 +285,7 @@ impl Cache {
         let chosen = Vec::from_iter(chosen.into_iter().map(str::to_owned));
         let removed =
             Vec::from_iter(chosen.iter().filter_map(|id| Some(describe(id, &state.slots.remove(id)?))));
-        let State { slots, newest } = &mut *state;
+        let State { slots, newest, .. } = &mut *state;
         newest.retain(|_, id| slots.contains_key(id));
         drop(state);
         chosen.iter().for_each(|id| delete(&self.root.join(id)));
@@ -290,6 +327,17 @@ mod tests {
         let cache = Cache::open(root.path(), u64::MAX).unwrap();
         assert_eq!(fs::read(cache.find("saved").unwrap().data().join("file")).unwrap(), b"saved");
         assert!(cache.find("unsaved").is_none() && !unsaved.directory.exists());
+    }
+
+    #[test]
+    fn a_hold_is_stale_only_for_its_own_cache_after_a_restart() {
+        let (root, other) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
+        let cache = Cache::open(root.path(), u64::MAX).unwrap();
+        let scratch = cache.draft().unwrap();
+        let owner = cache.hold_owner(&scratch, 0);
+        assert!(!cache.is_stale_hold(&owner));
+        assert!(Cache::open(root.path(), u64::MAX).unwrap().is_stale_hold(&owner));
+        assert!(!Cache::open(other.path(), u64::MAX).unwrap().is_stale_hold(&owner));
     }
 
     #[tokio::test]

@@ -25,9 +25,6 @@ use tracing::warn;
 use worker::BuildRunner;
 use worker_images::{Digest, Image, ImageId, ImageStore};
 
-/// The prefix of the holds that builds take on their base images.
-const HOLD_PREFIX: &str = "build-";
-
 /// Provides the images that a Dockerfile names.
 #[tonic::async_trait]
 pub trait BaseImages: Send + Sync {
@@ -73,6 +70,16 @@ impl Builder {
         let cache =
             blocking(move || Cache::open(&directory, limit_bytes).map_err(BuildError::at(&directory)));
         Ok(Self(Arc::new(cache.await?)))
+    }
+
+    /// Releases the base images that builds of a crashed daemon still hold.
+    pub async fn release_stale_holds(&self, store: &ImageStore) -> Result<(), BuildError> {
+        for hold in store.holds().await.map_err(BuildError::other)? {
+            if self.0.is_stale_hold(&hold.owner) {
+                store.release(&hold.owner).await.map_err(BuildError::other)?;
+            }
+        }
+        Ok(())
     }
 
     /// Runs a build. It ends when the client goes away, and must not be dropped before.

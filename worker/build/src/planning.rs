@@ -1,7 +1,7 @@
 //! Turns a request into a plan: reads the Dockerfile, resolves its images, and checks its entitlements.
 
 use crate::{
-    BuildError, HOLD_PREFIX,
+    BuildError,
     error::blocking,
     files::{self, LayeredTree},
     solve::{Build, Snapshot},
@@ -109,7 +109,7 @@ impl Build {
             let image = image.ok_or(BuildError::Canceled)?.map_err(BuildError::Other)?;
             let owner = {
                 let mut holds = self.holds.lock().unwrap_or_else(PoisonError::into_inner);
-                let owner = format!("{HOLD_PREFIX}{}-{}", self.scratch.id, holds.len());
+                let owner = self.cache.hold_owner(&self.scratch, holds.len());
                 holds.push(owner.clone());
                 owner
             };

@@ -22,6 +22,7 @@ use std::{
     sync::Arc,
 };
 use tokio::runtime::Handle;
+use worker_images::Room;
 
 /// The most paths in one query.
 const BATCH: usize = 1000;
@@ -143,7 +144,9 @@ fn receive(
     directory: &Path,
 ) -> Result<(), BuildError> {
     let (mut chunk, mut offset) = (Vec::new(), 0);
+    let mut room = Room::on(directory);
     for file in files {
+        room.take(file.size, 1).map_err(BuildError::other)?;
         let mut output = File::create(partial).map_err(BuildError::at(partial))?;
         let (mut hasher, mut left) = (Sha256::new(), file.size);
         while left > 0 {

@@ -43,6 +43,7 @@ pub use cluster::{BlobOrigin, CatalogEntry, Cluster, ClusterError, ClusterHandle
 pub use disk::blobs::BlobError;
 pub use disk::fs::FsError;
 pub use disk::layers::LayerError;
+pub use disk::room::Room;
 pub use load::{LoadCheck, LoadError, Loaded};
 pub use pull::certs_dir::CertsDirError;
 pub use pull::lookup::{RemoteImage, declared_platforms, log_in, look_up, look_up_news, plugin_config};

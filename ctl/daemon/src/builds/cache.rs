@@ -20,6 +20,7 @@ use tokio_util::sync::CancellationToken;
 use tonic::Status;
 use tracing::warn;
 use worker::CacheReclaimer;
+use worker_images::ImageStore;
 
 /// How long canceled builds may take to remove their containers.
 const STOP_TIMEOUT: Duration = Duration::from_secs(5);
@@ -59,10 +60,16 @@ impl BuildCache {
     }
 
     /// Opens an existing cache in the background, which removes the leftovers of a crash.
-    pub(crate) fn recover(&self) {
+    pub(crate) fn recover(&self, images: ImageStore) {
         let this = self.clone();
         tokio::spawn(async move {
-            if let Err(status) = this.existing().await {
+            let recover = async {
+                if let Some(builder) = this.existing().await? {
+                    builder.release_stale_holds(&images).await?;
+                }
+                Ok::<_, Status>(())
+            };
+            if let Err(status) = recover.await {
                 warn!(error = status.message(), "cannot open the build cache");
             }
         });

@@ -162,6 +162,11 @@ impl Agent {
         self.handle.tasks()
     }
 
+    /// Returns the node's image store.
+    pub fn images(&self) -> &ImageStore {
+        &self.images
+    }
+
     /// The images that this node's running containers need, and a container for each.
     pub async fn running_images(&self) -> Result<BTreeMap<ImageId, String>, StoreError> {
         let holds = self.images.holds().await?;

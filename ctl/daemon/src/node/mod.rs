@@ -410,7 +410,7 @@ impl Node {
             self.build_cache.reclaimer(),
         )
         .await?;
-        self.build_cache.recover();
+        self.build_cache.recover(agent.images().clone());
         Ok(Parts { managers, credentials, agent })
     }
 

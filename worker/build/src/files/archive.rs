@@ -4,7 +4,8 @@
 
 use super::owner::Owner;
 use super::writer::Writer;
-use super::{FilesError, check_canceled, decompress, failed};
+use super::{FilesError, check_canceled, failed};
+use build_core::compression::decompress;
 use build_core::tree::{Entry, Kind};
 use build_core::tree_path::{display, join, split};
 use std::error::Error;
@@ -36,7 +37,7 @@ pub(super) fn unpack(
     cancel: &CancellationToken,
 ) -> Result<bool, FilesError> {
     let size = file.metadata().map_err(failed("read", name))?.len();
-    let input = decompress::reader(Cancelable { input: file, cancel }).map_err(failed("read", name))?;
+    let input = decompress(Cancelable { input: file, cancel }).map_err(failed("read", name))?;
     let mut reader = ArchiveReader::new(Cancelable { input, cancel }, size, &writer.on_disk(b""));
     let rejected =
         |error: UnpackError| check_canceled(cancel).err().unwrap_or_else(|| describe(name, &error));

@@ -2,7 +2,7 @@
 
 use super::owner::{self, UnknownName};
 use super::writer::{Writer, not_a_directory};
-use super::{FilesError, archive, check_canceled, failed};
+use super::{FilesError, archive, check_canceled, failed, reserve};
 use build_core::mode::Chmod;
 use build_core::plan::CopyFiles;
 use build_core::select::{Match, Selection};
@@ -14,6 +14,7 @@ use std::io::{self, Read};
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 use tokio_util::sync::CancellationToken;
+use worker_images::Room;
 
 /// The bytes that are copied between checks for cancellation.
 const CHUNK_BYTES: u64 = 16 << 20;
@@ -47,6 +48,7 @@ pub fn copy(
             input,
             chmod: chmod.as_ref(),
             cancel,
+            room: Room::on(output),
             next_file: 0,
             inodes: HashMap::new(),
         };
@@ -76,6 +78,7 @@ struct Copier<'a> {
     input: &'a Input<'a>,
     chmod: Option<&'a Chmod>,
     cancel: &'a CancellationToken,
+    room: Room,
     /// The index of the next regular file in the selection.
     next_file: usize,
     /// The copy of each file in the current match that has several hard links.
@@ -157,6 +160,7 @@ impl Copier<'_> {
                 display(path)
             )));
         }
+        reserve(&mut self.room, 0, 1).map_err(failed("create", path))?;
         let index = self.next_file;
         self.next_file += usize::from(matches!(entry.kind, Kind::File(_)));
         if let Some(inode) = entry.inode {
@@ -170,6 +174,7 @@ impl Copier<'_> {
             let mut left = *size;
             while left > 0 {
                 check_canceled(self.cancel)?;
+                reserve(&mut self.room, left.min(CHUNK_BYTES), 0).map_err(failed("write", path))?;
                 let mut chunk = (&source).take(left.min(CHUNK_BYTES));
                 match io::copy(&mut chunk, &mut copy).map_err(failed("write", path))? {
                     0 => return Err(failed("read", &entry.path)(io::ErrorKind::UnexpectedEof.into())),

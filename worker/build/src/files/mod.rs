@@ -5,7 +5,6 @@
 
 mod archive;
 mod copying;
-mod decompress;
 mod gzip;
 mod layered;
 mod owner;
@@ -24,6 +23,7 @@ pub use packing::{Packed, pack};
 use build_core::tree_path::display;
 use std::io;
 use tokio_util::sync::CancellationToken;
+use worker_images::Room;
 
 /// A failed file operation. Each message includes its cause, with paths escaped for display.
 #[derive(Debug, thiserror::Error)]
@@ -44,6 +44,11 @@ pub enum FilesError {
         /// The cause.
         error: io::Error,
     },
+}
+
+/// Fails if writing so many bytes and files would take the disk below its reserve.
+pub(crate) fn reserve(room: &mut Room, bytes: u64, inodes: u64) -> io::Result<()> {
+    room.take(bytes, inodes).map_err(|error| io::Error::new(io::ErrorKind::StorageFull, error))
 }
 
 /// Returns a function that adds the operation and the path to an error.

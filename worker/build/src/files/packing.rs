@@ -2,7 +2,7 @@
 
 use super::gzip::Gzip;
 use super::layered::{is_whiteout, open_file, read_entry};
-use super::{FilesError, check_canceled, failed, xattrs};
+use super::{FilesError, check_canceled, failed, reserve, xattrs};
 use build_core::tree::{Entry, FileDigest, Kind};
 use build_core::tree_path::{display, join, split};
 use nix::sys::stat::{major, minor};
@@ -15,6 +15,7 @@ use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::Path;
 use tar::{EntryType, Header};
 use tokio_util::sync::CancellationToken;
+use worker_images::Room;
 
 const BLOCK: u64 = 512;
 const WHITEOUT_PREFIX: &[u8] = b".wh.";
@@ -42,7 +43,7 @@ pub fn pack(
     let file = File::create(blob).map_err(failed("pack", b""))?;
     let mut packer = Packer {
         layer,
-        tar: Hashed::new(Gzip::new(Hashed::new(file))),
+        tar: Hashed::new(Gzip::new(Hashed::new(BlobFile { file, room: Room::on(layer) }))),
         max_modified_at: max_modified_at.unwrap_or(i64::MAX),
         cancel,
         inodes: HashMap::new(),
@@ -83,7 +84,7 @@ fn sorted_names(directory: &Path) -> io::Result<Names> {
 
 struct Packer<'a> {
     layer: &'a Path,
-    tar: Hashed<Gzip<Hashed<File>>>,
+    tar: Hashed<Gzip<Hashed<BlobFile>>>,
     max_modified_at: i64,
     cancel: &'a CancellationToken,
     /// The first path of each file that has several hard links.
@@ -223,6 +224,23 @@ impl Records {
         }
         self.add(key, value.to_string().as_bytes());
         0
+    }
+}
+
+/// A file that does not grow into the disk's reserve.
+struct BlobFile {
+    file: File,
+    room: Room,
+}
+
+impl Write for BlobFile {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        reserve(&mut self.room, bytes.len() as u64, 0)?;
+        self.file.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.flush()
     }
 }
 

@@ -24,6 +24,7 @@ use std::{
     os::unix::fs::PermissionsExt,
     sync::Arc,
 };
+use tokio_util::sync::CancellationToken;
 
 /// The location of a source's files.
 #[derive(Clone)]
@@ -39,14 +40,10 @@ pub(crate) enum Origin {
 pub(super) struct Selected {
     origin: Origin,
     selection: Arc<Selection>,
+    /// The digests of a client's files, which name their uploads.
     digests: Arc<[FileDigest]>,
+    pub fingerprint: FileDigest,
     unpack: bool,
-}
-
-impl Selected {
-    pub(super) fn fingerprint(&self) -> FileDigest {
-        self.selection.fingerprint(&self.digests)
-    }
 }
 
 impl Solver<'_> {
@@ -83,34 +80,40 @@ impl Solver<'_> {
         options: Option<&CopyFiles>,
     ) -> Result<Selected, BuildError> {
         let (source, path, options) = (origin.clone(), path.to_owned(), options.cloned());
-        let cancel = self.build.cancel.clone();
-        let (selection, mut digests) = blocking(move || {
+        let (cache, cancel) = (self.build.cache.clone(), self.build.cancel.clone());
+        let (selection, fingerprint) = blocking(move || {
             let choose = |tree: &dyn Tree| match &options {
                 Some(options) => select(tree, &path, options).map_err(BuildError::other),
                 None => select_exact(tree, &path).map_err(BuildError::other),
             };
-            let tree = match source {
-                Origin::Client(_, listing) => return Ok((choose(&*listing)?, Vec::new())),
-                Origin::Layers(snapshot) => LayeredTree::new(snapshot.layers),
+            let snapshot = match source {
+                Origin::Client(_, listing) => return Ok((choose(&*listing)?, None)),
+                Origin::Layers(snapshot) => snapshot,
             };
-            let (selection, mut digests) = (choose(&tree)?, Vec::new());
-            for entry in selection.files() {
-                if cancel.is_cancelled() {
-                    return Err(BuildError::Canceled);
-                }
-                let mut hasher = Sha256::new();
-                tree.open(entry)
-                    .and_then(|mut file| io::copy(&mut file, &mut hasher))
-                    .map_err(BuildError::other)?;
-                digests.push(hasher.finalize().into());
-            }
-            Ok((selection, digests))
+            let flags = serde_json::to_vec(&options).map_err(BuildError::other)?;
+            let key = Key::new("fingerprint", &snapshot.id).and(&path).and(flags).finish();
+            let tree = LayeredTree::new(snapshot.layers);
+            let selection = choose(&tree)?;
+            let fingerprint = match cache.fingerprint(&key) {
+                Some(fingerprint) => fingerprint,
+                None => selection.fingerprint(&hash_files(&tree, &selection, &cancel)?),
+            };
+            cache.set_fingerprint(key, fingerprint);
+            Ok((selection, Some(fingerprint)))
         })
         .await?;
-        if let Origin::Client(name, _) = &origin {
-            digests = uploads::digests(&self.build.job.client, name, &selection).await?;
-        }
-        Ok(Selected { origin, selection: Arc::new(selection), digests: digests.into(), unpack: false })
+        let digests = match &origin {
+            Origin::Client(name, _) => uploads::digests(&self.build.job.client, name, &selection).await?,
+            Origin::Layers(_) => Vec::new(),
+        };
+        let fingerprint = fingerprint.unwrap_or_else(|| selection.fingerprint(&digests));
+        Ok(Selected {
+            origin,
+            selection: Arc::new(selection),
+            digests: digests.into(),
+            fingerprint,
+            unpack: false,
+        })
     }
 
     pub(super) async fn copy(&self, input: StepInput<'_>, copy: &CopyFiles) -> Outcome {
@@ -146,7 +149,7 @@ impl Solver<'_> {
                     self.select(Origin::Layers(snapshot), "/", Some(copy)).await?
                 }
             };
-            key = key.and(selected.fingerprint());
+            key = key.and(selected.fingerprint);
             sources.push(selected);
         }
         let create = self.write(input.parent, copy, sources, input.progress);
@@ -170,8 +173,7 @@ impl Solver<'_> {
         destination: &str,
         progress: &Progress,
     ) -> Result<Snapshot, BuildError> {
-        let key =
-            Key::new("files", &self.build.job.options.stack).and(destination).and(selected.fingerprint());
+        let key = Key::new("files", &self.build.job.options.stack).and(destination).and(selected.fingerprint);
         let (copy, empty) = (plain_copy(destination), Snapshot::default());
         let create = self.write(&empty, &copy, vec![selected], progress);
         let (lease, _) = self.build.layer(key, "files of a context", true, create).await?;
@@ -221,6 +223,23 @@ impl Solver<'_> {
         })
         .await
     }
+}
+
+/// Blocks.
+fn hash_files(
+    tree: &LayeredTree,
+    selection: &Selection,
+    cancel: &CancellationToken,
+) -> Result<Vec<FileDigest>, BuildError> {
+    let hash = |entry| {
+        if cancel.is_cancelled() {
+            return Err(BuildError::Canceled);
+        }
+        let mut hasher = Sha256::new();
+        tree.open(entry).and_then(|mut file| io::copy(&mut file, &mut hasher)).map_err(BuildError::other)?;
+        Ok(hasher.finalize().into())
+    };
+    selection.files().map(hash).collect()
 }
 
 /// Returns the options of a `COPY` without flags.

@@ -63,7 +63,7 @@ impl Solver<'_> {
             if let Mount::Bind { from, source, .. } = mount {
                 let origin = self.origin(from).await?;
                 let selected = self.select(origin.clone(), source, None).await?;
-                key = key.and(selected.fingerprint());
+                key = key.and(selected.fingerprint);
                 binds.push((origin, selected));
             }
         }

@@ -13,9 +13,9 @@ const MOST_INODES_KEPT: u64 = 100_000;
 /// The part of smaller disks that is kept free.
 const PART_KEPT: u64 = 50;
 
-/// Watches over what is written, and refuses before the disk is full.
+/// Tracks writes to a file system, and rejects those that would use its reserve.
 #[derive(Debug)]
-pub(crate) struct Room {
+pub struct Room {
     folder: PathBuf,
     /// What may be written before the disk is looked at again, in bytes.
     unchecked: u64,
@@ -24,13 +24,13 @@ pub(crate) struct Room {
 }
 
 impl Room {
-    /// Watches over the disk that has a folder.
-    pub(crate) fn on(folder: &Path) -> Self {
+    /// Tracks the file system of a directory.
+    pub fn on(folder: &Path) -> Self {
         Self { folder: folder.to_owned(), unchecked: 0, unchecked_inodes: 0 }
     }
 
-    /// Says that so many bytes are about to be written, and so many files and folders to be made.
-    pub(crate) fn take(&mut self, bytes: u64, inodes: u64) -> Result<(), FsError> {
+    /// Accounts for bytes and inodes that are about to be used.
+    pub fn take(&mut self, bytes: u64, inodes: u64) -> Result<(), FsError> {
         if bytes <= self.unchecked && inodes <= self.unchecked_inodes {
             self.unchecked -= bytes;
             self.unchecked_inodes -= inodes;

@@ -1,27 +1,55 @@
 //! Decompression of archives, selected by their first bytes.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, Cursor, Read};
 use xz4rust::{XzDecoder, XzError, XzNextBlockResult};
 
 /// The largest xz dictionary, in bytes, which is that of `xz -9`.
 const MAX_XZ_DICTIONARY: usize = 64 << 20;
+/// The length of the longest magic number.
+const MAGIC_BYTES: u64 = 6;
 
-/// Returns the content of a file that is plain or compressed with gzip, bzip2, xz or zstd.
-pub(super) fn reader<'a>(file: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
-    let mut input = BufReader::with_capacity(64 << 10, file);
-    let magic: Vec<u8> = input.fill_buf()?.iter().take(6).copied().collect();
-    Ok(match magic[..] {
-        [0x1f, 0x8b, 0x08, ..] => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
-        [b'B', b'Z', b'h', b'1'..=b'9', ..] => Box::new(bzip2::bufread::MultiBzDecoder::new(input)),
-        [0xfd, b'7', b'z', b'X', b'Z', 0] => {
+/// A compression format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Compression {
+    /// gzip.
+    Gzip,
+    /// bzip2.
+    Bzip2,
+    /// xz.
+    Xz,
+    /// Zstandard.
+    Zstd,
+}
+
+impl Compression {
+    /// Detects the format of a stream from its first bytes.
+    pub fn of(header: &[u8]) -> Option<Self> {
+        match header {
+            [0x1f, 0x8b, 0x08, ..] => Some(Self::Gzip),
+            [b'B', b'Z', b'h', b'1'..=b'9', ..] => Some(Self::Bzip2),
+            [0xfd, b'7', b'z', b'X', b'Z', 0, ..] => Some(Self::Xz),
+            // The second form is a skippable frame.
+            [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => Some(Self::Zstd),
+            _ => None,
+        }
+    }
+}
+
+/// Returns the content of a stream that is plain or compressed with gzip, bzip2, xz or zstd.
+pub fn decompress<'a>(mut stream: impl Read + 'a) -> io::Result<Box<dyn Read + 'a>> {
+    let mut header = Vec::new();
+    stream.by_ref().take(MAGIC_BYTES).read_to_end(&mut header)?;
+    let compression = Compression::of(&header);
+    let input = BufReader::with_capacity(64 << 10, Cursor::new(header).chain(stream));
+    Ok(match compression {
+        Some(Compression::Gzip) => Box::new(flate2::bufread::MultiGzDecoder::new(input)),
+        Some(Compression::Bzip2) => Box::new(bzip2::bufread::MultiBzDecoder::new(input)),
+        Some(Compression::Xz) => {
             let decoder = XzDecoder::in_heap_with_alloc_dict_size(0, MAX_XZ_DICTIONARY);
             Box::new(XzStreams { input, decoder, is_between_streams: false })
         }
-        // The second form is a skippable frame.
-        [0x28, 0xb5, 0x2f, 0xfd, ..] | [0x50..=0x5f, 0x2a, 0x4d, 0x18, ..] => {
-            Box::new(zstd::stream::read::Decoder::with_buffer(input)?)
-        }
-        _ => Box::new(input),
+        Some(Compression::Zstd) => Box::new(zstd::stream::read::Decoder::with_buffer(input)?),
+        None => Box::new(input),
     })
 }
 
