@@ -97,6 +97,18 @@ pub fn is_component(component: &str) -> bool {
         && component.split(is_word).all(is_separator)
 }
 
+/// Converts a name to a component of a repository. A name that has to change gets a hash, so that names stay distinct.
+pub fn to_component(name: &str) -> String {
+    if is_component(name) {
+        return name.to_owned();
+    }
+    // FNV-1a. Another function would rename the images of deployed services.
+    let hash =
+        name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
+    let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
+    words.map(str::to_ascii_lowercase).chain([format!("{hash:08x}")]).collect::<Vec<_>>().join("-")
+}
+
 /// Checks a tag: 1 to [`MAX_TAG`] letters, digits, `_`, `.` and `-`, not starting with `.` or `-`.
 pub fn is_tag(tag: &str) -> bool {
     (1..=MAX_TAG).contains(&tag.len())

@@ -55,7 +55,7 @@ pub struct BuildArgs {
     /// Push each tag to its registry; shoal.internal/NAME is the cluster
     #[arg(long, requires = "tags")]
     pub push: bool,
-    /// Store the image on the node that builds it, which is always done
+    /// Keep the image in the daemon's image store, which is always done
     #[arg(long)]
     pub load: bool,
     /// Write the image ID to a file

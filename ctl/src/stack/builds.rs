@@ -10,7 +10,7 @@ use compose::{
 };
 use proto::{
     convert::check_image_reference,
-    image_reference::{CLUSTER_REGISTRY, Parts, is_component},
+    image_reference::{CLUSTER_REGISTRY, Parts, to_component},
     wire::BuildOptions,
 };
 use std::{collections::BTreeSet, path::PathBuf};
@@ -20,7 +20,7 @@ const INSECURE: &str = "security.insecure";
 
 /// Returns the repository for the images that are built for a service.
 pub fn repository(stack: &str, service: &str) -> String {
-    format!("{CLUSTER_REGISTRY}/{}/{}", component(stack), component(service))
+    format!("{CLUSTER_REGISTRY}/{}/{}", to_component(stack), to_component(service))
 }
 
 /// Returns whether a reference has the form of an image that was built for a stack: in its namespace, and without a tag.
@@ -28,19 +28,7 @@ pub fn is_built(stack: &str, image: &str) -> bool {
     let Parts { name, tag, digest } = Parts::split(image);
     tag.is_none()
         && digest.is_some()
-        && name.starts_with(&format!("{CLUSTER_REGISTRY}/{}/", component(stack)))
-}
-
-/// Converts a name to a component of a repository. A name that has to change gets a hash, so that names stay distinct.
-fn component(name: &str) -> String {
-    if is_component(name) {
-        return name.to_owned();
-    }
-    // FNV-1a. Another function would rename the images of deployed services.
-    let hash =
-        name.bytes().fold(0x811c_9dc5_u32, |hash, byte| (hash ^ u32::from(byte)).wrapping_mul(0x0100_0193));
-    let words = name.split(|c: char| !c.is_ascii_alphanumeric()).filter(|word| !word.is_empty());
-    words.map(str::to_ascii_lowercase).chain([format!("{hash:08x}")]).collect::<Vec<_>>().join("-")
+        && name.starts_with(&format!("{CLUSTER_REGISTRY}/{}/", to_component(stack)))
 }
 
 /// Returns the input of a service's build, and reports its errors. Contexts of the form `service:NAME` are left unresolved.

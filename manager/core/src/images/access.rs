@@ -3,7 +3,7 @@
 use super::{CatalogChange, ImageName, tracker::Scope};
 use crate::{requests::registry_login::login_for, state::State};
 use proto::{
-    image_reference::CLUSTER_REGISTRY,
+    image_reference::{CLUSTER_REGISTRY, to_component},
     model::{Name, NodeId, RegistryLogin, Task, User, UserRole, cluster::IMAGE_CATALOG_LEVEL},
 };
 use std::sync::Arc;
@@ -25,8 +25,11 @@ pub fn is_enabled(state: &State) -> bool {
 
 /// Checks that a user may read a repository. A user who is limited to stacks has `shoal.internal/STACK/` only.
 pub fn check_read(user: &User, repository: &str) -> Result<(), AccessDenied> {
-    let prefixes: Vec<String> =
-        user.stacks.iter().map(|stack| format!("{CLUSTER_REGISTRY}/{stack}/")).collect();
+    let prefixes: Vec<String> = user
+        .stacks
+        .iter()
+        .map(|stack| format!("{CLUSTER_REGISTRY}/{}/", to_component(stack.as_str())))
+        .collect();
     if prefixes.is_empty() || prefixes.iter().any(|prefix| repository.starts_with(prefix)) {
         return Ok(());
     }

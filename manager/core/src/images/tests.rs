@@ -171,5 +171,8 @@ fn a_stack_user_has_only_the_namespace_of_the_stack() {
             CatalogChange::MountBlob { repository: own.into(), digest: digest("layer"), from: other.into() };
         assert!(access::check_read(&user, other).is_err() && access::check_change(&user, &mount).is_err());
     }
+    let uppercase = User { stacks: ["A".parse().unwrap()].into(), ..user.clone() };
+    assert_eq!(access::check_write(&uppercase, "shoal.internal/a-c40bf6cc/web"), Ok(()));
+    assert!(access::check_write(&uppercase, "shoal.internal/a/web").is_err());
     assert!(access::check_write(&User { level: UserRole::Viewer, ..user }, own).is_err());
 }

@@ -78,7 +78,10 @@ impl Build {
 
     async fn fetch_context(&self, url: &str, progress: &Progress) -> Result<Snapshot, BuildError> {
         if remote::is_git_url(url) {
-            return self.checkout(url, None, false, progress).await;
+            let git = remote::GitUrl::parse(url).map_err(BuildError::Invalid)?;
+            return self
+                .checkout(&git.url, git.checksum.as_deref(), git.keeps_git_dir == Some(true), progress)
+                .await;
         }
         let (download, name) = self.download(url, None, progress).await?;
         let (draft, cancel, shown) = (self.cache.draft()?, self.cancel.clone(), remote::redact(url));

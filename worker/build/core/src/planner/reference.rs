@@ -48,7 +48,7 @@ pub(super) const FEATURES: &[(&str, &str, &str)] = &[
     ("`COPY <<\"EOF\"`, which does not", "COPY <<\"E\" /a\n$V\nE", "content: [36, 86, 10]"),
     ("`ADD` of an archive", "ADD a.tar /", r#"pattern: "a.tar", unpack: true"#),
     ("`ADD` of a URL, with `--checksum` and `--unpack`", "ADD --unpack https://h/a /", r#"url: "https://h/a", checksum: None, unpack: true"#),
-    ("`ADD` of a Git repository, with `--checksum` and `--keep-git-dir`", "ADD --checksum=ab12 --keep-git-dir git@h:a#v1 /", r#"checksum: Some("ab12"), keeps_git_dir: true"#),
+    ("`ADD` of a Git repository, with `--checksum` and `--keep-git-dir`", "ADD --checksum=ab12 --keep-git-dir https://h/a.git#v1 /", r#"checksum: Some("ab12"), keeps_git_dir: true"#),
     ("`WORKDIR`", "WORKDIR /a\nWORKDIR b/../c\nCOPY d .", r#"destination: "/a/c/""#),
     ("`ENV`", "ENV A=1\nENV A=2 B=\"$A x\"", "ENV A=2 B=1 x"),
     ("`LABEL`", "LABEL \"a b\"=c", r#""a b": String("c")"#),
