@@ -157,6 +157,7 @@ impl Context for ArchiveContext {
                     modified_at: node.modified_at,
                     link_target: node.link_target.clone(),
                     xattrs: node.xattrs.iter().cloned().collect(),
+                    is_unreadable: false,
                 })?;
             }
         }

@@ -9,7 +9,10 @@ use build_core::{
     listing::MAX_DEPTH,
 };
 use proto::wire::BuildFile;
-use rustix::fs::OFlags;
+use rustix::{
+    fs::{Access, OFlags, access},
+    io::Errno,
+};
 use std::{
     collections::HashMap,
     ffi::OsStr,
@@ -101,9 +104,6 @@ impl DirectoryContext {
     ) -> io::Result<()> {
         let names = match sorted_names(&self.locate(directory)) {
             Ok(names) => names,
-            Err(error) if error.kind() == ErrorKind::PermissionDenied && !withheld.is_empty() => {
-                return Ok(());
-            }
             Err(error) if error.kind() == ErrorKind::NotFound && depth > 0 => return Ok(()),
             Err(error) => return Err(self.list_error(directory, &error)),
         };
@@ -123,6 +123,7 @@ impl DirectoryContext {
                 Err(error) if error.kind() == ErrorKind::NotFound || is_excluded => continue,
                 Err(error) => return Err(self.list_error(&path, &error)),
             };
+            let has_content = metadata.is_dir() && !file.is_unreadable;
             if is_excluded {
                 withheld.push(file);
             } else {
@@ -131,7 +132,7 @@ impl DirectoryContext {
                 }
                 withheld.drain(..).chain([file]).try_for_each(&mut *each)?;
             }
-            if metadata.is_dir() {
+            if has_content {
                 self.walk(&path, depth + 1, withheld, each)?;
             }
             withheld.pop_if(|parent| parent.path == path);
@@ -239,11 +240,13 @@ fn describe(location: &Path, path: &[u8]) -> io::Result<Option<(BuildFile, Metad
         mode: metadata.mode(),
         size_bytes: if kind.is_file() { metadata.size() } else { 0 },
         modified_at: metadata.mtime(),
+        is_unreadable: kind.is_dir()
+            && access(location, Access::READ_OK | Access::EXEC_OK) == Err(Errno::ACCESS),
         ..Default::default()
     };
     if kind.is_symlink() {
         file.link_target = fs::read_link(location)?.into_os_string().into_vec();
-    } else if kind.is_file() || kind.is_dir() {
+    } else if kind.is_file() || (kind.is_dir() && !file.is_unreadable) {
         // Listing fails on file systems without extended attributes.
         for name in xattr::list(location).into_iter().flatten() {
             if let Some(name) = name.to_str().filter(|name| is_portable_xattr(name))

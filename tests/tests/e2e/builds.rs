@@ -107,6 +107,8 @@ fn the_cache_follows_the_content_of_the_context() -> Result<()> {
     assert_eq!(changed.uploads(), ["7B"], "{}", changed.progress);
     assert_eq!(run()?, "second\nrun\nrun\nlibrary\nmain\n");
 
+    // Pruning waits until the records are saved.
+    cluster.shoal(&["builder", "prune", "-f", "--filter", "until=24h"])?;
     cluster.on(cluster.node("m1").kill())?;
     cluster.on(cluster.node("m1").start())?;
     cluster.wait_until("the daemon is back", SOON, || Ok(cluster.shoal(&["node", "ls"]).is_ok()))?;
@@ -116,6 +118,7 @@ fn the_cache_follows_the_content_of_the_context() -> Result<()> {
     let uncached = build(&["--no-cache"])?;
     assert_eq!(uncached.cached()?, [false; 4], "{}", uncached.progress);
     assert_ne!(uncached.id, changed.id);
+    assert_eq!(run()?, "second\nrun\nlibrary\nmain\n", "the cache mount starts empty");
 
     let has_records = |kind: &str| -> Result<bool> {
         Ok(cluster.shoal(&["builder", "du", "--format", "{{.Type}}"])?.lines().any(|line| line == kind))
@@ -129,6 +132,41 @@ fn the_cache_follows_the_content_of_the_context() -> Result<()> {
     assert!(run()?.starts_with("second\n"));
     assert_eq!(build(&[])?.cached()?, [false; 4]);
     assert_eq!(run()?, "second\nrun\nlibrary\nmain\n");
+    cluster.finish()
+}
+
+/// Two stages start with the same steps, a linked layer comes twice, and a cache mount has initial content.
+const SHARED: &str = "\
+FROM test:1 AS seed
+COPY seed /seed/
+FROM test:1 AS one
+RUN cat /proc/sys/kernel/random/uuid > /shared
+COPY --link seed /linked/
+RUN cat /proc/sys/kernel/random/uuid > /one
+FROM test:1
+RUN cat /proc/sys/kernel/random/uuid > /shared
+COPY --link seed /linked/
+COPY --from=one /one /
+COPY --link seed /linked/
+RUN cat /proc/sys/kernel/random/uuid > /two
+FROM test:1 AS seeded
+RUN --mount=type=cache,target=/c,from=seed,source=/seed cat /c/seed > /copy
+";
+
+#[test]
+fn records_that_stages_share_stay_valid() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let (two_stages, _) = SHARED.split_once("FROM test:1 AS seeded").context("no last stage")?;
+    let context = write_context(&cluster, &[("Dockerfile", two_stages), ("seed", "first\n")])?;
+    let uncached = Build::run(&cluster, &context, &["--no-cache"])?;
+    assert_eq!(Build::run(&cluster, &context, &[])?.id, uncached.id);
+
+    for seed in ["first\n", "second\n"] {
+        write_context(&cluster, &[("Dockerfile", SHARED), ("seed", seed)])?;
+        Build::run(&cluster, &context, &[])?;
+        assert_eq!(cluster.shoal(&["run", "--rm", "built:1", "cat", "/copy"])?, seed);
+    }
     cluster.finish()
 }
 

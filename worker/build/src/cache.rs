@@ -99,7 +99,7 @@ fn delete(directory: &Path) {
     }
 }
 
-fn now() -> i64 {
+pub(crate) fn now() -> i64 {
     jiff::Timestamp::now().as_millisecond()
 }
 
@@ -175,11 +175,12 @@ impl Cache {
         lock
     }
 
-    pub(crate) fn find(&self, key: &str) -> Option<Lease> {
+    /// Returns the newest record for a key. All records of a build get the same `used_at`, so that children are evicted first.
+    pub(crate) fn find(&self, key: &str, used_at: i64) -> Option<Lease> {
         let mut state = self.state();
         let id = state.newest.get(key)?.clone();
         let slot = state.slots.get_mut(&id)?;
-        (slot.record.last_used_at, slot.is_saved) = (now(), false);
+        (slot.record.last_used_at, slot.is_saved) = (used_at.max(slot.record.last_used_at), false);
         Some(Lease {
             directory: self.root.join(&id),
             id,
@@ -209,6 +210,7 @@ impl Cache {
         kind: RecordKind,
         stack: &str,
         description: &str,
+        used_at: i64,
     ) -> Result<Lease, BuildError> {
         let data = draft.data.clone();
         let (size_bytes, is_empty) = blocking(move || {
@@ -226,7 +228,7 @@ impl Cache {
             description,
             size_bytes,
             created_at,
-            last_used_at: created_at,
+            last_used_at: used_at,
             is_empty,
             blob: None,
         };
@@ -278,11 +280,25 @@ impl Cache {
 
     /// Removes unused records that match, until `bytes` are free. Blocks.
     pub(crate) fn evict(&self, bytes: u64, matches: impl Fn(&Record) -> bool) -> Vec<wire::BuildCacheRecord> {
-        let mut state = self.state();
+        let state = self.state();
         let unused = state.slots.iter().filter(|(_, slot)| !slot.is_in_use() && matches(&slot.record));
         let chosen =
             cache::evict(unused.map(|(id, slot)| (id.as_str(), &slot.record)), bytes, self.limit_bytes);
         let chosen = Vec::from_iter(chosen.into_iter().map(str::to_owned));
+        self.remove(state, &chosen)
+    }
+
+    /// Removes the unused records that a newer one with the same key has replaced. Blocks.
+    pub(crate) fn remove_replaced(&self) {
+        let state = self.state();
+        let is_replaced =
+            |id, slot: &Slot| !slot.is_in_use() && state.newest.get(&slot.record.key) != Some(id);
+        let chosen = state.slots.iter().filter(|(id, slot)| is_replaced(*id, slot)).map(|(id, _)| id.clone());
+        let chosen = Vec::from_iter(chosen);
+        self.remove(state, &chosen);
+    }
+
+    fn remove(&self, mut state: MutexGuard<'_, State>, chosen: &[String]) -> Vec<wire::BuildCacheRecord> {
         let removed =
             Vec::from_iter(chosen.iter().filter_map(|id| Some(describe(id, &state.slots.remove(id)?))));
         let State { slots, newest, .. } = &mut *state;
@@ -314,7 +330,7 @@ mod tests {
     async fn add(cache: &Cache, key: &str) -> Lease {
         let draft = cache.draft().unwrap();
         fs::write(draft.data.join("file"), key).unwrap();
-        cache.insert(draft, key, RecordKind::Layer, "", key).await.unwrap()
+        cache.insert(draft, key, RecordKind::Layer, "", key, 0).await.unwrap()
     }
 
     #[tokio::test]
@@ -325,8 +341,8 @@ mod tests {
         cache.save().unwrap();
         let unsaved = add(&cache, "unsaved").await;
         let cache = Cache::open(root.path(), u64::MAX).unwrap();
-        assert_eq!(fs::read(cache.find("saved").unwrap().data().join("file")).unwrap(), b"saved");
-        assert!(cache.find("unsaved").is_none() && !unsaved.directory.exists());
+        assert_eq!(fs::read(cache.find("saved", 0).unwrap().data().join("file")).unwrap(), b"saved");
+        assert!(cache.find("unsaved", 0).is_none() && !unsaved.directory.exists());
     }
 
     #[test]
@@ -341,12 +357,24 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_replaced_record_is_removed_once_it_is_unused() {
+        let root = tempfile::tempdir().unwrap();
+        let cache = Cache::open(root.path(), u64::MAX).unwrap();
+        let (old, new) = (add(&cache, "key").await, add(&cache, "key").await.id);
+        cache.remove_replaced();
+        assert_eq!(cache.list(|_| true).len(), 2);
+        drop(old);
+        cache.remove_replaced();
+        assert_eq!(Vec::from_iter(cache.list(|_| true).into_iter().map(|record| record.id)), [new]);
+    }
+
+    #[tokio::test]
     async fn a_leased_record_is_not_evicted() {
         let root = tempfile::tempdir().unwrap();
         let cache = Cache::open(root.path(), u64::MAX).unwrap();
         let leased = add(&cache, "leased").await;
         let unused = add(&cache, "unused").await.directory;
         assert_eq!(cache.evict(u64::MAX, |_| true).len(), 1);
-        assert!(leased.data().exists() && !unused.exists() && cache.find("unused").is_none());
+        assert!(leased.data().exists() && !unused.exists() && cache.find("unused", 0).is_none());
     }
 }

@@ -21,6 +21,7 @@ use cache::Cache;
 use error::blocking;
 use proto::wire;
 use std::{error::Error, path::Path, sync::Arc};
+use tokio::sync::RwLock;
 use tracing::warn;
 use worker::BuildRunner;
 use worker_images::{Digest, Image, ImageId, ImageStore};
@@ -61,7 +62,11 @@ pub struct Built {
 
 /// The builder of a node. Clones share the cache.
 #[derive(Clone)]
-pub struct Builder(Arc<Cache>);
+pub struct Builder {
+    cache: Arc<Cache>,
+    /// Each build holds a read lock from its end until its records are saved.
+    saving: Arc<RwLock<()>>,
+}
 
 impl Builder {
     /// Opens the cache in a directory, and deletes the leftovers of a crash.
@@ -69,13 +74,13 @@ impl Builder {
         let directory = directory.to_owned();
         let cache =
             blocking(move || Cache::open(&directory, limit_bytes).map_err(BuildError::at(&directory)));
-        Ok(Self(Arc::new(cache.await?)))
+        Ok(Self { cache: Arc::new(cache.await?), saving: Arc::default() })
     }
 
     /// Releases the base images that builds of a crashed daemon still hold.
     pub async fn release_stale_holds(&self, store: &ImageStore) -> Result<(), BuildError> {
         for hold in store.holds().await.map_err(BuildError::other)? {
-            if self.0.is_stale_hold(&hold.owner) {
+            if self.cache.is_stale_hold(&hold.owner) {
                 store.release(&hold.owner).await.map_err(BuildError::other)?;
             }
         }
@@ -84,27 +89,37 @@ impl Builder {
 
     /// Runs a build. It ends when the client goes away, and must not be dropped before.
     pub async fn build(&self, job: Job) -> Result<Built, BuildError> {
-        let built = Box::pin(solve::build(self.0.clone(), job)).await;
-        let builder = self.clone();
+        let built = Box::pin(solve::build(self.cache.clone(), job)).await;
+        let (builder, saving) = (self.clone(), self.saving.clone().read_owned().await);
         // The steps that succeeded are kept even if the build failed.
         tokio::spawn(async move {
-            let cache = builder.0.clone();
-            if let Err(error) = blocking(move || cache.save().map_err(BuildError::other)).await {
+            let cache = builder.cache.clone();
+            let save = move || {
+                cache.remove_replaced();
+                cache.save().map_err(BuildError::other)
+            };
+            if let Err(error) = blocking(save).await {
                 warn!(%error, "cannot save the build cache; retrying after the next build");
             }
-            builder.reclaim(builder.size(None).saturating_sub(builder.0.limit_bytes)).await;
+            builder.reclaim(builder.size(None).saturating_sub(builder.cache.limit_bytes)).await;
+            drop(saving);
         });
         built
     }
 
+    /// Waits until the records of the builds that have ended are saved.
+    pub async fn flush(&self) {
+        drop(self.saving.write().await);
+    }
+
     /// Returns the size above which records are evicted.
     pub fn limit_bytes(&self) -> u64 {
-        self.0.limit_bytes
+        self.cache.limit_bytes
     }
 
     /// Lists the records of a stack, or all.
     pub async fn records(&self, stack: Option<&str>) -> Vec<wire::BuildCacheRecord> {
-        self.0.list(|record| belongs_to(record, stack))
+        self.cache.list(|record| belongs_to(record, stack))
     }
 
     /// Removes the unused records of a stack, or of all, that the request selects.
@@ -113,6 +128,7 @@ impl Builder {
         stack: Option<&str>,
         request: &wire::PruneBuildCacheRequest,
     ) -> Vec<wire::BuildCacheRecord> {
+        self.flush().await;
         let bytes = if request.keep_bytes == 0 {
             u64::MAX
         } else {
@@ -134,7 +150,7 @@ impl Builder {
     }
 
     fn size(&self, stack: Option<&str>) -> u64 {
-        self.0.list(|record| belongs_to(record, stack)).iter().map(|record| record.size_bytes).sum()
+        self.cache.list(|record| belongs_to(record, stack)).iter().map(|record| record.size_bytes).sum()
     }
 
     async fn evict(
@@ -142,7 +158,7 @@ impl Builder {
         bytes: u64,
         matches: impl Fn(&Record) -> bool + Send + 'static,
     ) -> Vec<wire::BuildCacheRecord> {
-        let cache = self.0.clone();
+        let cache = self.cache.clone();
         blocking(move || Ok(cache.evict(bytes, matches))).await.unwrap_or_default()
     }
 }

@@ -49,6 +49,8 @@ impl Snapshot {
         // A linked layer has the same record on any parent, so the parent stays a part of the identity.
         self.id = build_core::cache::Key::new("snapshot", &self.id).and(&lease.id).finish();
         if !lease.record.is_empty {
+            // A linked layer may come twice, which overlayfs rejects.
+            self.layers.retain(|layer| *layer != lease.data());
             self.layers.push(lease.data());
         }
         self.leases.push(Arc::new(lease));
@@ -67,6 +69,8 @@ pub(crate) struct Solved {
 pub(crate) struct Build {
     pub cache: Arc<Cache>,
     pub job: Job,
+    /// In milliseconds since the Unix epoch.
+    pub started_at: i64,
     pub settings: BuildSettings,
     /// The default network of commands.
     pub network: BuildNetwork,
@@ -102,6 +106,7 @@ pub(crate) async fn build(cache: Arc<Cache>, job: Job) -> Result<Built, BuildErr
     let build = Build {
         settings: BuildSettings::from_options(&job.options).map_err(BuildError::Invalid)?,
         network,
+        started_at: crate::cache::now(),
         cancel: job.client.canceled(),
         scratch: cache.draft()?,
         holds: Mutex::default(),
@@ -133,7 +138,7 @@ impl Build {
         self.end_step(progress, exported.map(|built| (built, false))).await
     }
 
-    /// Reports a step's result, which has a flag for a cache hit. A failure cancels the other steps.
+    /// Reports a step's result. A failure cancels the other steps.
     pub(crate) async fn end_step<T>(
         &self,
         progress: Progress,
@@ -141,16 +146,18 @@ impl Build {
     ) -> Result<T, BuildError> {
         let result =
             result.map_err(|error| if self.cancel.is_cancelled() { BuildError::Canceled } else { error });
-        let end = match &result {
-            Ok((_, cached)) => wire::BuildStepEnd { cached: *cached, ..Default::default() },
-            Err(BuildError::Canceled) => wire::BuildStepEnd { canceled: true, ..Default::default() },
-            Err(error) => {
-                self.cancel.cancel();
-                wire::BuildStepEnd { error: compact_chain(error), ..Default::default() }
-            }
-        };
-        progress.end(end).await;
-        result.map(|(value, _)| value)
+        if result.is_err() {
+            self.cancel.cancel();
+        }
+        report(progress, result).await
+    }
+
+    /// Returns the record for a key. Without `uses_cache`, only one that was created during this build counts, so that equal steps
+    /// of two stages still share a record.
+    pub(crate) fn find(&self, key: &str, uses_cache: bool) -> Option<Lease> {
+        self.cache
+            .find(key, self.started_at)
+            .filter(|lease| uses_cache || lease.record.created_at >= self.started_at)
     }
 
     /// Returns all values, or else the error that canceled the others.
@@ -159,6 +166,20 @@ impl Build {
         let values = causes.collect::<Result<_, _>>()?;
         if self.cancel.is_cancelled() { Err(BuildError::Canceled) } else { Ok(values) }
     }
+}
+
+/// Reports a step's result, which has a flag for a cache hit.
+pub(crate) async fn report<T>(
+    progress: Progress,
+    result: Result<(T, bool), BuildError>,
+) -> Result<T, BuildError> {
+    let end = match &result {
+        Ok((_, cached)) => wire::BuildStepEnd { cached: *cached, ..Default::default() },
+        Err(BuildError::Canceled) => wire::BuildStepEnd { canceled: true, ..Default::default() },
+        Err(error) => wire::BuildStepEnd { error: compact_chain(error), ..Default::default() },
+    };
+    progress.end(end).await;
+    result.map(|(value, _)| value)
 }
 
 impl Solver<'_> {
@@ -204,10 +225,10 @@ impl Solver<'_> {
         self.build.cancel.run_until_cancelled(complete).await.flatten().ok_or(BuildError::Canceled)
     }
 
-    /// Returns the file system of a source. A client's context is transferred whole.
+    /// Returns the file system of a source. A context is copied whole, so that its content identifies it.
     pub(crate) async fn snapshot(&self, source: &Source) -> Result<Snapshot, BuildError> {
         match self.origin(source).await? {
-            crate::steps::Origin::Layers(snapshot) => Ok(snapshot),
+            crate::steps::Origin::Layers(snapshot) if !matches!(source, Source::Context(_)) => Ok(snapshot),
             origin => {
                 let progress = self.build.job.client.step("loading context".into()).await;
                 let loaded = self.materialize(origin, "/", "/", &progress).await;

@@ -2,7 +2,7 @@
 
 use crate::{
     BuildError, Client, Progress,
-    cache::{Cache, Lease},
+    cache::{Cache, Lease, now},
     client::{Replies, unexpected_reply},
     error::blocking,
 };
@@ -62,9 +62,9 @@ pub(crate) async fn digests(
 pub(crate) async fn record(cache: &Cache, stack: &str) -> Result<Lease, BuildError> {
     let key = Key::new("uploads", stack).finish();
     let _creating = cache.lock(&key).write_owned().await;
-    match cache.find(&key) {
+    match cache.find(&key, now()) {
         Some(lease) => Ok(lease),
-        None => cache.insert(cache.draft()?, &key, RecordKind::Context, stack, "uploaded files").await,
+        None => cache.insert(cache.draft()?, &key, RecordKind::Context, stack, "uploaded files", now()).await,
     }
 }
 

@@ -15,6 +15,11 @@ pub enum BuildRunError {
     /// The node is under disk or memory pressure.
     #[error("cannot run a build step on this node: {0}")]
     Pressure(String),
+    /// The command has used the disk's reserve.
+    #[error(
+        "the command filled the node's disk, and was stopped: free space with `shoal builder prune` and `shoal image prune`"
+    )]
+    DiskFull,
     /// The container or its program cannot be started.
     #[error("{0}")]
     Start(String),

@@ -24,11 +24,13 @@ use std::{
     os::unix::fs::{DirBuilderExt, PermissionsExt},
     path::{Path, PathBuf},
     sync::Arc,
+    time::Duration,
 };
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::{sync::CancellationToken, task::AbortOnDropHandle};
 use tracing::warn;
 use worker_core::oci_spec::{Identity, NetworkNamespace};
+use worker_images::{FsError, Room};
 use worker_runtime::{
     ContainerStart, ExitRecord, Heard, Outcome, Output, OutputPipes, Running, StartStreams, Stdin,
     attach::output_pipes, identify_uncached,
@@ -36,6 +38,9 @@ use worker_runtime::{
 
 /// The largest chunk of output, in bytes.
 const CHUNK_BYTES: usize = 32 << 10;
+
+/// How often the free space is checked while a command runs.
+const DISK_CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// The state of one command.
 #[derive(Clone)]
@@ -200,9 +205,29 @@ impl Execution {
                 forward(&mut stderr, BuildOutput::Stderr, output)
             )
         };
-        let (record, (), ()) =
-            self.cancel.run_until_cancelled(exited).await.ok_or(BuildRunError::Canceled)?;
+        let filled = async {
+            loop {
+                tokio::time::sleep(DISK_CHECK_INTERVAL).await;
+                if self.is_disk_full().await {
+                    break;
+                }
+            }
+        };
+        let (record, (), ()) = tokio::select! {
+            exited = exited => exited,
+            () = filled => return Err(BuildRunError::DiskFull),
+            () = self.cancel.cancelled() => return Err(BuildRunError::Canceled),
+        };
+        if self.is_disk_full().await {
+            return Err(BuildRunError::DiskFull);
+        }
         record.map_err(|error| BuildRunError::Lost(Chain(&error).to_string()))
+    }
+
+    /// Returns whether the file system of the container's layer is down to its reserve.
+    async fn is_disk_full(&self) -> bool {
+        let upper = self.node.runtime.dir(self.id).upper();
+        blocking(move || matches!(Room::on(&upper).take(1, 1), Err(FsError::Kept { .. }))).await
     }
 
     fn store_layer(&self, layer: &Path) -> io::Result<()> {

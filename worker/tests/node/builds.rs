@@ -138,7 +138,10 @@ async fn failed_and_canceled_commands_leave_nothing() {
     let binary = error(BuildCommand { env: vec!["KEY=hidden\0".into()], ..shell(&base, "") }).await;
     assert!(binary.contains("`KEY`") && !binary.contains("hidden"), "{binary}");
     let (result, output) = run(&runner, shell(&base, "cat /dev/zero >/full")).await;
-    assert!(result == Ok(1) && output.contains("No space left"), "{result:?}: {output}");
+    assert!(
+        result.as_ref().is_err_and(|error| error.contains("filled the node's disk")),
+        "{result:?}: {output}"
+    );
 
     // A root without layers.
     let program = BuildMount::Host { source: "/bin/busybox".into(), target: "/bin/sh".into() };

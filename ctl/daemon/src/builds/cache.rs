@@ -75,11 +75,18 @@ impl BuildCache {
         });
     }
 
-    /// Cancels the running builds, and waits for them to end.
+    /// Cancels the running builds, and waits until they have ended and the cache is saved.
     pub(crate) async fn stop(&self) {
         let stop = std::mem::take(&mut *self.0.stop.lock().unwrap_or_else(PoisonError::into_inner));
         stop.cancel();
-        if timeout(STOP_TIMEOUT, self.0.running.write()).await.is_err() {
+        let ended = async {
+            drop(self.0.running.write().await);
+            let builder = self.0.builder.lock().await.clone();
+            if let Some(builder) = builder {
+                builder.flush().await;
+            }
+        };
+        if timeout(STOP_TIMEOUT, ended).await.is_err() {
             warn!("canceled builds are still running");
         }
     }

@@ -27,6 +27,9 @@ pub(super) struct Publisher<'a> {
 impl Publisher<'_> {
     /// Returns the result without its `node`.
     pub(super) async fn publish(&self, id: ImageId, names: &Names) -> Result<wire::BuildResult, Status> {
+        if self.client.canceled().is_cancelled() {
+            return Err(Status::cancelled("the build was canceled"));
+        }
         let image_id = id.to_string();
         let image = self.store.resolve(&image_id).await.map_err(|error| of_store(&error))?;
         let image = image.ok_or_else(|| {

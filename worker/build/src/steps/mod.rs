@@ -43,11 +43,12 @@ impl Build {
         let key = key.finish();
         let creating = self.cancel.run_until_cancelled(self.cache.lock(&key).write_owned()).await;
         let _creating = creating.ok_or(BuildError::Canceled)?;
-        if let Some(lease) = uses_cache.then(|| self.cache.find(&key)).flatten() {
+        if let Some(lease) = self.find(&key, uses_cache) {
             return Ok((lease, true));
         }
         let draft = create.await?;
-        Ok((self.cache.insert(draft, &key, RecordKind::Layer, &self.job.options.stack, title).await?, false))
+        let (stack, used_at) = (&self.job.options.stack, self.started_at);
+        Ok((self.cache.insert(draft, &key, RecordKind::Layer, stack, title, used_at).await?, false))
     }
 }
 
@@ -103,7 +104,8 @@ impl Solver<'_> {
                     })
                     .await
                 };
-                self.build.layer(input.key, input.title, input.uses_cache, create).await
+                // The result is always the same, and a new record would invalidate the stages that share it.
+                self.build.layer(input.key, input.title, true, create).await
             }
         }
     }

@@ -6,7 +6,7 @@ use crate::{
     error::blocking,
     fetch::Fetcher,
     files,
-    solve::{Build, Snapshot},
+    solve::{Build, Snapshot, report},
 };
 use build_core::{cache::Key, planner, remote};
 use std::fs;
@@ -71,7 +71,10 @@ impl Build {
         let fetch = || async {
             let progress = self.job.client.step(format!("loading context {}", remote::redact(url))).await;
             let fetched = self.fetch_context(url, &progress).await;
-            self.end_step(progress, fetched.map(|snapshot| (snapshot, false))).await
+            // The step that needs the context fails with this error, and cancels the others.
+            let fetched = fetched
+                .map_err(|error| if self.cancel.is_cancelled() { BuildError::Canceled } else { error });
+            report(progress, fetched.map(|snapshot| (snapshot, false))).await
         };
         self.remote_contexts[name].get_or_try_init(fetch).await
     }

@@ -47,6 +47,9 @@ pub(super) async fn with_output<F: Future>(
     tokio::join!(work(sender), forward).0
 }
 
+/// The initial content of cache mounts, by their IDs.
+type Seeds<'a> = BTreeMap<&'a str, Selected>;
+
 /// A cache mount that a command uses.
 struct MountedCache {
     lease: Lease,
@@ -58,7 +61,7 @@ impl Solver<'_> {
     pub(super) async fn run(&self, input: StepInput<'_>, run: &Run) -> Outcome {
         let options = &self.build.job.options;
         let mut key = options.extra_hosts.iter().fold(input.key.clone().and(&options.network), Key::and);
-        let mut binds = Vec::new();
+        let (mut binds, mut seeds) = (Vec::new(), Seeds::new());
         for mount in &run.mounts {
             if let Mount::Bind { from, source, .. } = mount {
                 let origin = self.origin(from).await?;
@@ -66,8 +69,15 @@ impl Solver<'_> {
                 key = key.and(selected.fingerprint);
                 binds.push((origin, selected));
             }
+            if let Mount::Cache { id, from, source, .. } = mount
+                && *from != Source::Scratch
+            {
+                let selected = self.select(self.origin(from).await?, source, None).await?;
+                key = key.and(selected.fingerprint);
+                seeds.insert(id.as_str(), selected);
+            }
         }
-        let create = self.execute(&input, run, binds);
+        let create = self.execute(&input, run, binds, seeds);
         self.build.layer(key, input.title, input.uses_cache, create).await
     }
 
@@ -76,11 +86,12 @@ impl Solver<'_> {
         input: &StepInput<'_>,
         run: &Run,
         binds: Vec<(Origin, Selected)>,
+        seeds: Seeds<'_>,
     ) -> Result<Draft, BuildError> {
         let (build, client) = (self.build, &self.build.job.client);
         let (mut mounts, mut env) = (Vec::new(), [run.proxy_env.as_slice(), &run.env].concat());
         let (mut binds, mut snapshots, mut agents) = (binds.into_iter(), Vec::new(), JoinSet::new());
-        let caches = self.caches(run, input.progress).await?;
+        let caches = self.caches(input, run, seeds).await?;
         for mount in run.mounts.iter().cloned() {
             match mount {
                 Mount::Bind { source, target, is_writable, .. } => {
@@ -166,20 +177,21 @@ impl Solver<'_> {
     /// Locks the cache mounts of a command in the order of their IDs, so that two commands cannot deadlock.
     async fn caches(
         &self,
+        input: &StepInput<'_>,
         run: &Run,
-        progress: &Progress,
+        mut seeds: Seeds<'_>,
     ) -> Result<BTreeMap<String, MountedCache>, BuildError> {
         let (cache, stack) = (&self.build.cache, &self.build.job.options.stack);
         let wanted = BTreeMap::from_iter(run.mounts.iter().filter_map(|mount| match mount {
-            Mount::Cache { id, sharing, from, source, access, .. } => {
-                Some((id, (*sharing, from, source, *access)))
-            }
+            Mount::Cache { id, sharing, access, .. } => Some((id, (*sharing, *access))),
             _ => None,
         }));
         let mut caches = BTreeMap::new();
-        for (id, (sharing, from, source, access)) in wanted {
+        for (id, (sharing, access)) in wanted {
+            let seed = seeds.remove(id.as_str());
             let key = Key::new("mount", stack)
                 .and(id)
+                .and(seed.as_ref().map(|seed| seed.fingerprint).unwrap_or_default())
                 .and(format!("{}:{}:{:o}", access.uid, access.gid, access.mode));
             let key = |instance: u32| key.clone().and(instance.to_be_bytes()).finish();
             let locking = async {
@@ -194,11 +206,14 @@ impl Solver<'_> {
             let locked = self.build.cancel.run_until_cancelled(locking).await;
             let (key, _shared, _exclusive) = locked.ok_or(BuildError::Canceled)?;
             let _creating = cache.lock(&format!("creating {key}")).write_owned().await;
-            let lease = match cache.find(&key) {
+            let lease = match self.build.find(&key, input.uses_cache) {
                 Some(lease) => lease,
                 None => {
-                    let draft = self.new_cache(from, source, access, progress).await?;
-                    cache.insert(draft, &key, RecordKind::Mount, stack, &format!("cache mount {id}")).await?
+                    let draft = self.new_cache(seed, access, input.progress).await?;
+                    let description = format!("cache mount {id}");
+                    cache
+                        .insert(draft, &key, RecordKind::Mount, stack, &description, self.build.started_at)
+                        .await?
                 }
             };
             caches.insert(id.clone(), MountedCache { lease, _shared, _exclusive });
@@ -208,16 +223,13 @@ impl Solver<'_> {
 
     async fn new_cache(
         &self,
-        from: &Source,
-        source: &str,
+        seed: Option<Selected>,
         access: Access,
         progress: &Progress,
     ) -> Result<Draft, BuildError> {
-        let draft = if *from == Source::Scratch {
-            self.build.cache.draft()?
-        } else {
-            let selected = self.select(self.origin(from).await?, source, None).await?;
-            self.write(&Snapshot::default(), &plain_copy("/"), vec![selected], progress).await?
+        let draft = match seed {
+            Some(seed) => self.write(&Snapshot::default(), &plain_copy("/"), vec![seed], progress).await?,
+            None => self.build.cache.draft()?,
         };
         std::os::unix::fs::chown(&draft.data, Some(access.uid), Some(access.gid))
             .and_then(|()| fs::set_permissions(&draft.data, fs::Permissions::from_mode(access.mode)))

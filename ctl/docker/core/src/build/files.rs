@@ -49,6 +49,7 @@ pub fn build_file(stat: Stat) -> Option<BuildFile> {
         modified_at: stat.modified_at_ns.div_euclid(SECOND_NS),
         link_target: if kind == SYMLINK { stat.link_target } else { Vec::new() },
         xattrs: xattrs.collect(),
+        is_unreadable: false,
     })
 }
 

@@ -70,6 +70,8 @@ pub struct Listing {
     /// The parent, the hash of the name, and the index of each node.
     index: BTreeSet<(u32, u32, u32)>,
     xattrs: BTreeMap<u32, BTreeMap<String, Vec<u8>>>,
+    /// The directories whose content the client may not list.
+    unreadable: BTreeSet<u32>,
     metadata_bytes: usize,
     content_bytes: u64,
 }
@@ -108,6 +110,9 @@ impl Listing {
         self.strings.extend_from_slice(name);
         self.strings.extend_from_slice(target);
         self.index.insert((parent, hash(name), index));
+        if file.is_unreadable {
+            self.unreadable.insert(index);
+        }
         if !file.xattrs.is_empty() {
             self.xattrs.insert(index, file.xattrs.into_iter().collect());
         }
@@ -145,6 +150,14 @@ impl Listing {
         components(path).try_fold(ROOT, |parent, name| self.child(parent, name))
     }
 
+    fn check_readable(&self, directory: u32) -> io::Result<()> {
+        if self.unreadable.contains(&directory) {
+            let message = "permission denied on the client: exclude the directory with .dockerignore";
+            return Err(io::Error::new(io::ErrorKind::PermissionDenied, message));
+        }
+        Ok(())
+    }
+
     fn entry_of(&self, index: u32, path: Vec<u8>) -> Entry {
         let Some(node) = self.nodes.get(index as usize) else { return Entry::root() };
         let target = node.offset as usize + usize::from(node.name_length);
@@ -166,11 +179,18 @@ impl Listing {
 
 impl Tree for Listing {
     fn entry(&self, path: &[u8]) -> io::Result<Option<Entry>> {
-        Ok(self.find(path).map(|index| self.entry_of(index, path.to_vec())))
+        let mut index = ROOT;
+        for name in components(path) {
+            self.check_readable(index)?;
+            let Some(child) = self.child(index, name) else { return Ok(None) };
+            index = child;
+        }
+        Ok(Some(self.entry_of(index, path.to_vec())))
     }
 
     fn children(&self, directory: &[u8]) -> io::Result<Vec<Entry>> {
         let Some(parent) = self.find(directory) else { return Ok(Vec::new()) };
+        self.check_readable(parent)?;
         let children = self.index.range((parent, 0, 0)..=(parent, u32::MAX, u32::MAX));
         let mut children: Vec<u32> = children.map(|(_, _, index)| *index).collect();
         children.sort_unstable_by_key(|index| self.name(*index));

@@ -102,3 +102,13 @@ proptest! {
         }
     }
 }
+
+#[test]
+fn an_unreadable_directory_fails_only_when_its_content_is_needed() {
+    let mut listing = Listing::default();
+    listing.push(wire::BuildFile { mode: 0o040_700, is_unreadable: true, ..file("data") }).unwrap();
+    assert_eq!(listing.children(b"").unwrap().len(), 1);
+    assert!(listing.entry(b"data").unwrap().is_some());
+    assert_eq!(listing.children(b"data").unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+    assert_eq!(listing.entry(b"data/file").unwrap_err().kind(), io::ErrorKind::PermissionDenied);
+}
