@@ -1,0 +1,60 @@
+"""Options, test data and output that `bench --images` and `bench --builds` share."""
+
+import argparse
+import os
+import sys
+from collections.abc import Collection
+from pathlib import Path
+
+from images_cluster import run
+
+MB = 1_000_000
+
+
+def arguments(
+    mode: str, numbers: dict[str, tuple[int, int]], measures: Collection[str]
+) -> argparse.Namespace:
+    """Parses the command line. `numbers` has each numeric option with its default and its minimum."""
+    parser = argparse.ArgumentParser(prog=f"bench --{mode}", add_help=False)
+    for internal in ("--program", "--base-layer", "--repository"):
+        parser.add_argument(internal, required=True, help=argparse.SUPPRESS)
+    parser.add_argument(f"--{mode}", action="store_true", help=argparse.SUPPRESS)
+    for option, (default, _) in numbers.items():
+        parser.add_argument(f"--{option}", type=int, default=default)
+    parser.add_argument("--only", type=lambda text: text.split(","), default=list(measures))
+    parser.add_argument("--output")
+    given = parser.parse_args()
+    if unknown := [name for name in given.only if name not in measures]:
+        parser.error(f"unknown benchmark {', '.join(unknown)}: choose from {', '.join(measures)}")
+    for option, (_, minimum) in numbers.items():
+        if (value := getattr(given, option.replace("-", "_"))) < minimum:
+            parser.error(f"--{option} {value}: use {minimum} or more")
+    return given
+
+
+def write_random(path: Path, megabytes: int) -> None:
+    """Writes a file of incompressible data."""
+    with path.open("wb") as file:
+        for _ in range(megabytes):
+            file.write(os.urandom(MB))
+
+
+def pack_image(given: argparse.Namespace, archive: Path, name: str, *layers: Path) -> None:
+    """Packs busybox and these directories into an OCI archive."""
+    config = archive.with_suffix(".json")
+    config.write_text('{"Env":["PATH=/bin"]}')
+    pack = f"{given.repository}/deploy/example/pack-oci"
+    run(pack, str(archive), name, str(config), given.base_layer, *map(str, layers))
+
+
+def publish(lines: list[str], failures: list[str], output: str | None) -> None:
+    """Prints a report and writes it to `output`. Exits with an error if a benchmark failed."""
+    lines = [*lines, "", "Values are medians. In brackets: the range and the number of samples."]
+    if failures:
+        lines += ["", "Failed:", "", *(f"- {' '.join(failure.split())}" for failure in failures)]
+    text = "\n".join(lines) + "\n"
+    print(text, end="")
+    if output:
+        Path(output).write_text(text, encoding="utf-8")
+    if failures:
+        sys.exit("bench: some benchmarks failed; the report names them")
