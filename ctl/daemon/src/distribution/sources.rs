@@ -17,7 +17,7 @@ use std::{
 };
 use tokio::time::{Instant, sleep, timeout};
 use tonic::{Code, Status, Streaming};
-use tracing::{debug, warn};
+use tracing::{info, warn};
 use worker_images::{BlobOrigin, ClusterError, PeerStream, Sources};
 
 /// A source that sends nothing for this long is given up.
@@ -100,7 +100,7 @@ impl PeerSources {
         }
         if !self.request.in_catalog {
             return Ok(self.first_source(offset, PEER_ATTEMPTS, true).await.unwrap_or_else(|status| {
-                debug!(digest = self.blob.digest, error = status.message(), "no tracker; using the registry");
+                info!(digest = self.blob.digest, error = status.message(), "no tracker; using the registry");
                 None
             }));
         }
@@ -150,7 +150,7 @@ impl PeerSources {
                     return Ok(Some(stream));
                 }
                 Err(status) => {
-                    debug!(%node, digest = self.blob.digest, error = status.message(), "cannot read blob from node");
+                    info!(%node, digest = self.blob.digest, error = status.message(), "cannot read blob from node");
                     if status.code() == Code::Unavailable && !source.is_manager {
                         self.distribution.state().unreachable.0.insert(node, Instant::now());
                     }

@@ -38,9 +38,20 @@ pub(crate) async fn run(node: Node, parts: Parts) {
     loop {
         roots.mark_unchanged();
         let step = next_step(&view(&node, &parts, &mut renewal, &mut told));
-        if let Step::Wait(span) = step {
+        if let Step::Wait(mut span) = step {
             pause = PAUSE_MIN;
-            wait(&mut told, &mut roots, (&node, &parts), span).await;
+            // The port stays open until there is a step to take: closing it drops the connections that are being set up.
+            let idle = async {
+                loop {
+                    wait(&mut told, &mut roots, &node, span).await;
+                    roots.mark_unchanged();
+                    let Step::Wait(next) = next_step(&view(&node, &parts, &mut renewal, &mut told)) else {
+                        break;
+                    };
+                    span = next;
+                }
+            };
+            with_worker_port(&node, &parts, idle).await;
             continue;
         }
         if let Err(error) = take(step, &node, &parts).await {
@@ -49,7 +60,7 @@ pub(crate) async fn run(node: Node, parts: Parts) {
         // Taken again at once, a step that does nothing, such as asking for a certificate that comes with
         // the old role, would be taken for ever.
         if next_step(&view(&node, &parts, &mut renewal, &mut told)) == step {
-            wait(&mut told, &mut roots, (&node, &parts), pause).await;
+            with_worker_port(&node, &parts, wait(&mut told, &mut roots, &node, pause)).await;
             pause = (pause * 2).min(PAUSE_MAX);
         } else {
             pause = PAUSE_MIN;
@@ -229,17 +240,23 @@ async fn renew(node: &Node, parts: &Parts) -> Result<(), String> {
 async fn wait(
     told: &mut watch::Receiver<Option<DesiredNodeState>>,
     roots: &mut watch::Receiver<Option<String>>,
-    (node, parts): (&Node, &Parts),
+    node: &Node,
     span: Duration,
 ) {
     tokio::select! {
         () = node.manager_failure() => {}
         () = node.manager_recovery(span) => {}
-        () = use_worker_port(node, parts) => {}
         // All only say "look again". The senders live as long as the node's parts.
         _ = told.changed() => {}
         _ = roots.changed() => {}
         () = tokio::time::sleep(span) => {}
+    }
+}
+
+async fn with_worker_port(node: &Node, parts: &Parts, waiting: impl Future<Output = ()>) {
+    tokio::select! {
+        () = waiting => {}
+        () = use_worker_port(node, parts) => {}
     }
 }
 
