@@ -63,11 +63,21 @@ impl Node {
 impl ArchiveContext {
     /// Reads an archive that is plain or compressed with gzip, bzip2, xz or zstd. Empty input is an empty context. Blocks.
     pub fn read(archive: impl Read, spool_directory: &Path) -> Result<Self, ContextError> {
+        Self::read_within(archive, spool_directory, &mut |_| Ok(()))
+    }
+
+    /// Does the same, and calls `reserve` with the size of each file before it is written.
+    pub fn read_within(
+        archive: impl Read,
+        spool_directory: &Path,
+        reserve: &mut dyn FnMut(u64) -> io::Result<()>,
+    ) -> Result<Self, ContextError> {
         let spool = tempfile::tempfile_in(spool_directory).map_err(|error| {
             let directory = spool_directory.display();
             ContextError::Archive(io::Error::other(format!("cannot create a file in {directory}: {error}")))
         })?;
-        let nodes = decompress(archive).and_then(|tar| index(tar, &spool)).map_err(ContextError::Archive)?;
+        let nodes =
+            decompress(archive).and_then(|tar| index(tar, &spool, reserve)).map_err(ContextError::Archive)?;
         Ok(Self { spool: Arc::new(spool), nodes, ignore: Ignore::default() })
     }
 
@@ -93,6 +103,16 @@ impl ArchiveContext {
             }
         }
         Ok(())
+    }
+
+    /// Restricts the ignore file to itself and the Dockerfile, as dockerd does. Docker's clients have applied it to all other files.
+    pub fn ignore_only_build_files(&mut self, dockerfile: &str) {
+        let ignore = std::mem::take(&mut self.ignore);
+        for path in [dockerfile, ".dockerignore"].map(|path| normalize(path.as_bytes()).unwrap_or_default()) {
+            if ignore.excludes(&path) && self.nodes.get(&path).is_some_and(|node| !node.is(DIRECTORY)) {
+                self.nodes.remove(&path);
+            }
+        }
     }
 
     /// Returns at most `limit + 1` bytes of a regular file.
@@ -206,7 +226,11 @@ impl<R: Read> Read for Budgeted<'_, R> {
 }
 
 /// Reads a tar stream, and appends the contents of its files to `spool`.
-fn index(tar: impl Read, spool: &File) -> io::Result<BTreeMap<Vec<u8>, Node>> {
+fn index(
+    tar: impl Read,
+    spool: &File,
+    reserve: &mut dyn FnMut(u64) -> io::Result<()>,
+) -> io::Result<BTreeMap<Vec<u8>, Node>> {
     let budget = Cell::new(MAX_HEADER_BYTES);
     let mut archive = tar::Archive::new(Budgeted { inner: tar, budget: &budget });
     let mut spool = BufWriter::with_capacity(256 << 10, spool);
@@ -229,6 +253,7 @@ fn index(tar: impl Read, spool: &File) -> io::Result<BTreeMap<Vec<u8>, Node>> {
                 if node.size > MAX_ARCHIVE_BYTES - offset {
                     return Err(io::Error::other("its files exceed the limit of 32 GiB"));
                 }
+                reserve(node.size)?;
                 budget.set(u64::MAX);
                 if io::copy(&mut entry, &mut spool)? != node.size {
                     return Err(invalid(&path, "is truncated"));

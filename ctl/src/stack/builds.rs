@@ -1,5 +1,6 @@
 //! Converts the `build` section of a service to the input of a build.
 
+use super::image_source::is_same_image;
 use crate::{
     builds::{BuildInput, DockerfileSource, SecretSource},
     parse::bytes,
@@ -53,6 +54,7 @@ pub fn input(
         );
     }
     check_contexts(service, build, project, report);
+    check_tags(build, project, report);
     let dockerfile = match (&build.dockerfile_inline, &build.dockerfile) {
         (Some(content), _) => DockerfileSource::Inline(content.value.clone()),
         (None, Some(path)) if Build::is_remote(&build.context) => {
@@ -74,6 +76,21 @@ pub fn input(
         contexts: pairs(&build.additional_contexts),
         secrets: secrets.collect(),
         ssh: build.ssh.iter().map(|(id, path)| (id.clone(), paths(path))).collect(),
+    }
+}
+
+/// Tags name a build only within the file. A tag on the manager would override the registry for every stack, even after a failed
+/// deployment.
+fn check_tags(build: &Build, project: &Project, report: &Report) {
+    for tag in &build.tags {
+        let images = project.services.values().filter_map(|service| service.image.as_ref());
+        if report.read(tag, |tag| check_image_reference(tag).map(drop)).is_some()
+            && !images.clone().any(|image| is_same_image(image, tag))
+        {
+            let message =
+                "ignored: no service has this image, and a deployment creates no tags: use `shoal build -t`";
+            report.warn(&tag.place, &tag.path, message);
+        }
     }
 }
 
@@ -99,9 +116,6 @@ fn options(service: &Service, build: &Build, stack: &str, report: &Report) -> Bu
             known.ok_or_else(|| format!("unknown entitlement `{name}`: use {HOST_NETWORK} or {INSECURE}"))
         }));
     }
-    for tag in &build.tags {
-        report.read(tag, |tag| check_image_reference(tag).map(drop));
-    }
     let shm_size = build.shm_size.as_ref().and_then(|size| report.read(size, |size| bytes::parse(size)));
     let ulimits =
         build.ulimits.iter().map(|limit| format!("{}={}:{}", limit.name.value, limit.soft, limit.hard));
@@ -110,11 +124,11 @@ fn options(service: &Service, build: &Build, stack: &str, report: &Report) -> Bu
         build_args: pairs(&build.args),
         labels: pairs(&build.labels),
         platform: platform(service, build, report),
-        tags: build.tags.iter().map(|tag| tag.value.clone()).collect(),
         stack: stack.to_owned(),
         repository: repository(stack, &service.key),
         on_cluster: true,
         no_cache: build.no_cache,
+        no_cache_stages: build.no_cache_filter.iter().map(|stage| stage.value.clone()).collect(),
         pull: build.pull,
         network,
         extra_hosts: build.extra_hosts.iter().map(|(name, ip)| format!("{name}:{}", ip.value)).collect(),

@@ -31,6 +31,7 @@ services:
       shm_size: 1m
       ulimits: {nofile: {soft: 1, hard: 2}}
       no_cache: true
+      no_cache_filter: deps
       pull: true
       platforms: [linux/arm64]
       privileged: true
@@ -43,11 +44,11 @@ secrets: {token: {environment: FROM_ENV}, key: {file: key.txt}}
         build_args: [("A".into(), "1".into()), ("FROM_ENV".into(), "2".into())].into(),
         labels: [("tier".into(), "front".into())].into(),
         platform: "linux/arm64".into(),
-        tags: vec!["web:1".into()],
         stack: "shop".into(),
         repository: "shoal.internal/shop/web".into(),
         on_cluster: true,
         no_cache: true,
+        no_cache_stages: vec!["deps".into()],
         pull: true,
         network: "host".into(),
         extra_hosts: vec!["db:10.0.0.1".into()],

@@ -65,7 +65,9 @@ impl Candidate<'_> {
             has_same_name && is_built(self.stack, image_of(spec))
         });
         let runs_image = self.deployed.is_some_and(|spec| {
-            canonical_name(Parts::split(image_of(spec)).name) == canonical_name(named.name)
+            let image = image_of(spec);
+            !is_built(self.stack, image)
+                && canonical_name(Parts::split(image).name) == canonical_name(named.name)
         });
         Some(if mode == BuildMode::Always {
             ImageSource::Build

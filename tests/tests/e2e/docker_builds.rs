@@ -179,6 +179,21 @@ fn clients_with_buildx_build() -> Result<()> {
     let checked = project.expect(false, "printf 'FROM test:1\\nCPOY a b\\n' | docker build --check -")?;
     ensure!(checked.contains("Dockerfile:2:1"), "{checked}");
 
+    let hosts = "printf 'FROM test:1\\nRUN grep host.docker /etc/hosts >/hosts\\n'";
+    project
+        .run(&format!("{hosts} | docker build -t hosts:1 --add-host host.docker.internal:host-gateway -"))?;
+    let entry = cluster.shoal(&["run", "--rm", "hosts:1", "cat", "/hosts"])?;
+    ensure!(entry.ends_with("host.docker.internal\n") && !entry.starts_with("240."), "{entry}");
+
+    // Root without these capabilities cannot read another user's directory.
+    project.run("mkdir -m 700 data && touch data/file && chown 999 data")?;
+    let unprivileged = "setpriv --bounding-set=-dac_override,-dac_read_search docker build";
+    project.run(&format!("{unprivileged} ."))?;
+    let denied =
+        project.expect(false, &format!("printf 'FROM test:1\\nCOPY . /\\n' | {unprivileged} -f - ."))?;
+    ensure!(denied.contains("permission denied on the client"), "{denied}");
+    project.run("rm -r data")?;
+
     project.run("docker buildx bake default linked")?;
     for (tag, greeting) in [("one", "one"), ("two", "two"), ("linked", "one")] {
         project.check_file(&format!("baked:{tag}"), "/greeting", &format!("{greeting} from shoal\n"))?;

@@ -148,8 +148,16 @@ fn services_share_builds_and_existing_images_are_not_built() -> Result<()> {
     ensure!(cluster.shoal(&["exec", "shop_user.1", "cat", "/word"])? == "one two\n");
     ensure!(cluster.shoal(&["secret", "ls", "-q"])?.is_empty());
 
+    ensure!(cluster.shoal(&["image", "inspect", "shoal.internal/shop/app:1"]).is_err(), "a tag was created");
+
     stack(&cluster, &project, &["deploy", "--no-build"])?;
     ensure!(images()? == deployed);
+
+    let renamed = SERVICES.replace("named:1", "named:2").replace("a=b", "a=c");
+    fs::write(project.join("compose.yaml"), renamed)?;
+    stack(&cluster, &project, &["deploy", "--build-arg", "WORD=one"])?;
+    let rebuilt = image(&cluster, "shop_named")?;
+    ensure!(rebuilt.starts_with("shoal.internal/shop/named@") && rebuilt != *named, "{rebuilt}");
     cluster.shoal(&["stack", "rm", "shop"])?;
     cluster.finish()
 }

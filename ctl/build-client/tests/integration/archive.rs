@@ -69,6 +69,10 @@ fn the_dockerfile_is_found_through_links_and_selects_the_ignore_file() {
     assert_eq!(context.dockerfile("Dockerfile").unwrap(), b"FROM b");
     assert_eq!(paths(&context), ["ci", "ci/real"]);
     assert!(read(&context, "secret").is_err());
+    let mut from_docker = open(&archive).unwrap();
+    from_docker.dockerfile("dockerfile").unwrap();
+    from_docker.ignore_only_build_files("dockerfile");
+    assert_eq!(paths(&from_docker), ["app", "app.dockerignore", "ci", "ci/real", "loop", "secret"]);
     for missing in ["loop", "ci", "other"] {
         assert!(matches!(context.dockerfile(missing), Err(ContextError::NoDockerfile(_))), "{missing}");
     }

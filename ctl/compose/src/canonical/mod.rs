@@ -121,6 +121,7 @@ fn service(node: &mut Node, path: &KeyPath, home: &Home, report: &Report) {
 
 fn build_section(build: &mut Map, home: &Home) {
     list(build, "ssh");
+    list(build, "no_cache_filter");
     for key in ["args", "labels", "ssh", "additional_contexts", "extra_hosts"] {
         pairs(build, key);
     }

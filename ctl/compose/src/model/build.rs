@@ -46,6 +46,8 @@ pub struct Build {
     pub ulimits: Vec<Ulimit>,
     /// Whether the cache is bypassed.
     pub no_cache: bool,
+    /// The stages for which the cache is bypassed.
+    pub no_cache_filter: Vec<At<String>>,
     /// Whether base images are checked for updates.
     pub pull: bool,
     /// The platforms to build for.
@@ -132,6 +134,7 @@ fn section(fields: Fields) -> Build {
         shm_size: fields.text_or_number("shm_size").filter(|size| !size.is_empty()),
         ulimits: ulimits(&fields),
         no_cache: is_set("no_cache"),
+        no_cache_filter: fields.nonempty_texts("no_cache_filter"),
         pull: is_set("pull"),
         platforms: fields.nonempty_texts("platforms"),
         privileged: is_set("privileged"),

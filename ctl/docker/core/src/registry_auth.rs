@@ -81,9 +81,10 @@ pub fn login(header: &str, image: &str) -> Result<Option<RegistryLogin>, AuthErr
 
 /// Reads `X-Registry-Config`, the credentials for all registries that a build may use.
 pub fn logins(header: &str) -> Result<Vec<RegistryLogin>, AuthError> {
-    let all: BTreeMap<String, Auth> = decode(header).map_err(|_| AuthError::MalformedConfig)?;
+    let all: BTreeMap<String, Option<Auth>> = decode(header).map_err(|_| AuthError::MalformedConfig)?;
+    // docker-py sends `null` for a credential helper that has no login.
     let logins =
-        all.into_iter().filter_map(|(address, auth)| credentials(auth, registry_at(&address)).transpose());
+        all.into_iter().filter_map(|(address, auth)| credentials(auth?, registry_at(&address)).transpose());
     logins.collect::<Result<_, _>>().map_err(|_| AuthError::MalformedConfig)
 }
 

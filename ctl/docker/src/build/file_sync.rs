@@ -24,6 +24,7 @@ use tokio::{runtime::Handle, sync::mpsc, task::spawn_blocking};
 use tokio_stream::wrappers::UnboundedReceiverStream;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tonic::{Status, Streaming};
+use worker_images::Room;
 
 /// A listed directory. Dropping it ends the transfer.
 pub struct SyncedDirectory {
@@ -31,6 +32,8 @@ pub struct SyncedDirectory {
     entries: Vec<Entry>,
     /// Indexes in `entries`, sorted by path.
     by_path: Vec<usize>,
+    /// Directories that were excluded because the client may not read them.
+    unreadable: Vec<BuildFile>,
     requests: mpsc::UnboundedSender<Packet>,
     transfer: Arc<Transfer>,
     _stop: DropGuard,
@@ -77,6 +80,21 @@ enum RegionState {
     WrongSize,
 }
 
+/// A failed listing.
+#[derive(Debug)]
+pub struct ListError {
+    /// The cause.
+    pub status: Status,
+    /// The directory at which the client stopped, if it may not read it.
+    pub unreadable: Option<Box<BuildFile>>,
+}
+
+impl From<Status> for ListError {
+    fn from(status: Status) -> Self {
+        Self { status, unreadable: None }
+    }
+}
+
 impl SyncedDirectory {
     /// Lists the directory `name`. `filter` has the headers that select files.
     pub async fn open(
@@ -84,13 +102,19 @@ impl SyncedDirectory {
         session: &Session,
         name: &str,
         mut filter: Vec<(String, String)>,
-    ) -> Result<Self, Status> {
+    ) -> Result<Self, ListError> {
         filter.extend(files::headers("dir-name", &[name.to_owned()]));
         let (requests, queued) = mpsc::unbounded_channel();
         let path = "/moby.filesync.v1.FileSync/DiffCopy";
         let mut packets = session.open(path, filter, UnboundedReceiverStream::new(queued)).await?;
         let scope = format!("{:?}", (&builds.owner, &session.shared_key, name));
-        let entries = list(&mut packets, &scope).await?;
+        let mut entries = Vec::new();
+        if let Err(status) = list(&mut packets, &scope, &mut entries).await {
+            let is_denied = status.message().ends_with("permission denied");
+            let last =
+                entries.pop().map(|entry| entry.file).filter(|file| is_denied && files::is_directory(file));
+            return Err(ListError { status, unreadable: last.map(Box::new) });
+        }
         let mut by_path: Vec<usize> = (0..entries.len()).collect();
         by_path.sort_by_key(|index| &entries[*index].file.path);
 
@@ -102,12 +126,25 @@ impl SyncedDirectory {
             Arc::new(Transfer { spool, digests, progress: Mutex::default(), changed: Condvar::new() });
         let stop = CancellationToken::new();
         let (receiver, stopped, runtime) = (transfer.clone(), stop.clone(), Handle::current());
+        let room = Room::on(&builds.shared.spool_directory);
         spawn_blocking(move || {
-            let failure = receiver.receive(packets, &stopped, &runtime);
+            let failure = receiver.receive(packets, room, &stopped, &runtime);
             lock(&receiver.progress).failure = Some(failure);
             receiver.changed.notify_all();
         });
-        Ok(SyncedDirectory { entries, by_path, requests, transfer, _stop: stop.drop_guard() })
+        Ok(SyncedDirectory {
+            entries,
+            by_path,
+            unreadable: Vec::new(),
+            requests,
+            transfer,
+            _stop: stop.drop_guard(),
+        })
+    }
+
+    /// Adds directories that the client may not read to the listing.
+    pub fn with_unreadable(self, unreadable: Vec<BuildFile>) -> Self {
+        Self { unreadable, ..self }
     }
 
     /// Reads a file of at most `max_bytes`, following symbolic links. Returns `None` if it does not exist. Blocks.
@@ -175,7 +212,8 @@ impl SyncedDirectory {
 
 impl Context for SyncedDirectory {
     fn list(&self, each: &mut dyn FnMut(BuildFile) -> io::Result<()>) -> io::Result<()> {
-        self.entries.iter().try_for_each(|entry| each(entry.file.clone()))
+        self.entries.iter().try_for_each(|entry| each(entry.file.clone()))?;
+        self.unreadable.iter().try_for_each(|file| each(BuildFile { is_unreadable: true, ..file.clone() }))
     }
 
     fn prefetch(&self, paths: &[Vec<u8>], needs_content: bool) {
@@ -201,8 +239,8 @@ impl Context for SyncedDirectory {
     }
 }
 
-async fn list(packets: &mut Streaming<Packet>, scope: &str) -> Result<Vec<Entry>, Status> {
-    let (mut entries, now) = (Vec::new(), now_ms());
+async fn list(packets: &mut Streaming<Packet>, scope: &str, entries: &mut Vec<Entry>) -> Result<(), Status> {
+    let now = now_ms();
     for id in 0..=MAX_FILES as u32 {
         let packet = packets
             .message()
@@ -211,7 +249,7 @@ async fn list(packets: &mut Streaming<Packet>, scope: &str) -> Result<Vec<Entry>
         if packet.kind != Packet::STAT {
             return Err(Status::aborted(String::from_utf8_lossy(&packet.data)));
         }
-        let Some(stat) = packet.stat else { return Ok(entries) };
+        let Some(stat) = packet.stat else { return Ok(()) };
         let key = StatKey::new(scope, &stat, now);
         entries.extend(files::build_file(stat).map(|file| Entry { id, file, key }));
     }
@@ -222,7 +260,13 @@ async fn list(packets: &mut Streaming<Packet>, scope: &str) -> Result<Vec<Entry>
 
 impl Transfer {
     /// Writes content to the spool file until the stream ends, and returns the reason. Blocks.
-    fn receive(&self, mut packets: Streaming<Packet>, stop: &CancellationToken, runtime: &Handle) -> String {
+    fn receive(
+        &self,
+        mut packets: Streaming<Packet>,
+        mut room: Room,
+        stop: &CancellationToken,
+        runtime: &Handle,
+    ) -> String {
         // The hash and the size so far of each file that is being received.
         let mut partial: HashMap<u32, (Sha256, u64)> = HashMap::new();
         loop {
@@ -252,6 +296,9 @@ impl Transfer {
             *size += packet.data.len() as u64;
             if *size <= region.size {
                 hash.update(&packet.data);
+                if let Err(error) = room.take(packet.data.len() as u64, 0) {
+                    return error.to_string();
+                }
                 if let Err(error) = self.spool.write_all_at(&packet.data, offset) {
                     return format!("cannot write the build context to the daemon's data directory: {error}");
                 }

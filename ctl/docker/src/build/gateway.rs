@@ -10,8 +10,15 @@ use std::sync::Arc;
 use tonic::{Code, Request, Status, metadata::MetadataMap};
 
 /// The features of the gateway. Clients do not call the RPCs of features that are missing here.
-const CAPABILITIES: [&str; 6] =
-    ["solve.base", "return", "returnmap", "proto.refarray", "gateway.evaluate", "gateway.solve.evaluate"];
+const CAPABILITIES: [&str; 7] = [
+    "solve.base",
+    "return",
+    "returnmap",
+    "proto.refarray",
+    "reference.output",
+    "gateway.evaluate",
+    "gateway.solve.evaluate",
+];
 
 async fn find_solve(backend: &Backend, metadata: &MetadataMap) -> Result<Arc<Solve>, Status> {
     let id = metadata.get("buildkit-controlapi-buildid").and_then(|id| id.to_str().ok());

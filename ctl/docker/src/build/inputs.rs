@@ -2,7 +2,7 @@
 
 use super::{
     Builds,
-    file_sync::SyncedDirectory,
+    file_sync::{ListError, SyncedDirectory},
     session::Session,
     spool::{self, Chunks},
 };
@@ -18,6 +18,9 @@ use tonic::Status;
 
 /// The number of events that may wait for a slow client.
 pub const EVENTS_QUEUED: usize = 64;
+
+/// The most unreadable directories that a context may have. Each costs another listing.
+const MAX_UNREADABLE: usize = 32;
 
 /// A build that is ready to run.
 pub struct Inputs {
@@ -82,6 +85,7 @@ impl Inputs {
                 let content;
                 (archive, content) = blocking(move || {
                     let content = archive.dockerfile(&name).map_err(|error| compact_chain(&error))?;
+                    archive.ignore_only_build_files(&name);
                     Ok((archive, content))
                 })
                 .await?;
@@ -112,7 +116,8 @@ async fn read_files<const N: usize>(
     directory: &Directory,
     paths: [String; N],
 ) -> Result<[Option<Vec<u8>>; N], Status> {
-    let listed = open(builds, directory, files::headers("followpaths", &paths)).await?;
+    let listed =
+        open(builds, directory, files::headers("followpaths", &paths)).await.map_err(|error| error.status)?;
     blocking(move || {
         let mut contents = [const { None }; N];
         for (path, content) in paths.iter().zip(&mut contents) {
@@ -129,13 +134,12 @@ async fn open(
     builds: &Builds,
     directory: &Directory,
     filter: Vec<(String, String)>,
-) -> Result<SyncedDirectory, Status> {
+) -> Result<SyncedDirectory, ListError> {
     let session = builds.shared.sessions.wait_for(&builds.owner, &directory.session).await?;
-    SyncedDirectory::open(builds, &session, &directory.name, filter).await.map_err(|status| {
-        Status::new(
-            status.code(),
-            format!("cannot list the client's directory {:?}: {}", directory.name, status.message()),
-        )
+    SyncedDirectory::open(builds, &session, &directory.name, filter).await.map_err(|error| {
+        let message =
+            format!("cannot list the client's directory {:?}: {}", directory.name, error.status.message());
+        ListError { status: Status::new(error.status.code(), message), ..error }
     })
 }
 
@@ -154,8 +158,19 @@ impl ClientProvider {
             [ignore_file] = read_files(&self.builds, directory, [".dockerignore".to_owned()]).await?;
         }
         // The client applies the patterns, so it does not walk excluded directories.
-        let patterns = files::exclude_patterns(&ignore_file.unwrap_or_default());
-        open(&self.builds, directory, files::headers("exclude-patterns", &patterns)).await
+        let mut patterns = files::exclude_patterns(&ignore_file.unwrap_or_default());
+        let mut unreadable = Vec::new();
+        loop {
+            match open(&self.builds, directory, files::headers("exclude-patterns", &patterns)).await {
+                Ok(listed) => return Ok(listed.with_unreadable(unreadable)),
+                // The client's walk ends at a directory that it may not read, which no step may need.
+                Err(ListError { unreadable: Some(file), .. }) if unreadable.len() < MAX_UNREADABLE => {
+                    patterns.push(files::literal_pattern(&file.path));
+                    unreadable.push(*file);
+                }
+                Err(error) => return Err(error.status),
+            }
+        }
     }
 }
 

@@ -11,6 +11,7 @@ use std::{
 };
 use tokio::{sync::mpsc, task::spawn_blocking, time::timeout};
 use tonic::Status;
+use worker_images::Room;
 
 const CHUNKS_QUEUED: usize = 8;
 
@@ -25,7 +26,9 @@ pub async fn receive(mut chunks: Chunks, directory: PathBuf) -> Result<ArchiveCo
     let (sender, receiver) = mpsc::channel(CHUNKS_QUEUED);
     let reading = spawn_blocking(move || {
         let reader = ChunkReader { receiver, current: Bytes::new() };
-        ArchiveContext::read(reader, &directory).map_err(|error| compact_chain(&error))
+        let mut room = Room::on(&directory);
+        let mut reserve = |bytes| room.take(bytes, 0).map_err(io::Error::other);
+        ArchiveContext::read_within(reader, &directory, &mut reserve).map_err(|error| compact_chain(&error))
     });
     while let Some(chunk) = chunks.next().await {
         if sender.send(chunk).await.is_err() {

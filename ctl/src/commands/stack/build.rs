@@ -3,7 +3,7 @@
 use super::{Session, project::Read};
 use crate::{
     args::stack::BuildChoiceArgs,
-    builds::{self, BuildInput, ProgressMode},
+    builds::{self, BuildError, BuildInput, ProgressMode},
     client::Client,
     commands::image::resolve::{self, image_of},
     error::{CliError, ComposeErrors},
@@ -270,7 +270,7 @@ impl<'a> Plan<'a> {
     }
 
     /// Sets the images of the plan's services. A service whose build has not run gets the image that it is deployed with.
-    pub async fn apply(&self, session: &Session, client: &Client, spec: &mut StackSpec) {
+    pub async fn apply(&self, client: &Client, spec: &mut StackSpec) -> Result<(), CliError> {
         let stack = &self.read.stack;
         let origins: BTreeMap<String, &str> =
             self.origins.iter().map(|(key, origin)| (scoped(stack, key), *origin)).collect();
@@ -285,14 +285,23 @@ impl<'a> Plan<'a> {
                     let image = image_of(deployed);
                     is_built(stack, image) && Parts::split(image).digest == Parts::split(built).digest
                 }),
-                None => deployed.or_else(|| self.deployed.get(&scoped(stack, origin))),
+                None => {
+                    let provider = self.deployed.get(&scoped(stack, origin));
+                    let digest = |spec| Parts::split(image_of(spec)).digest;
+                    deployed
+                        .filter(|own| provider.is_none_or(|provider| digest(provider) == digest(own)))
+                        .or(provider)
+                }
             };
             if let Some(kept) = kept {
                 resolve::apply(&super::images::as_it_is(kept), spec);
             } else if let Some(built) = built {
                 if !resolved.contains_key(built.as_str()) {
                     let response = resolve::resolve(client, built, None).await;
-                    resolve::warn(session, &response);
+                    // Collection removes an image that no service uses, for example while another build takes hours.
+                    if !response.warning.is_empty() {
+                        return Err(BuildError::Failed(format!("{}; deploy again", response.warning)).into());
+                    }
                     resolved.insert(
                         built.as_str(),
                         ResolveImageResponse { reference: built.clone(), ..response },
@@ -301,6 +310,7 @@ impl<'a> Plan<'a> {
                 resolve::apply(&resolved[built.as_str()], spec);
             }
         }
+        Ok(())
     }
 }
 
@@ -328,13 +338,9 @@ async fn exists(
     resolved.is_published || (resolved.reference.contains('@') && (may_pull || !is_external))
 }
 
-/// Merges builds that differ only in the names of their image.
+/// Merges builds that differ only in their repository.
 fn deduplicate(inputs: Vec<(&str, BuildInput)>) -> Vec<(Vec<&str>, BuildInput)> {
-    let unnamed = |input: &BuildInput| BuildOptions {
-        tags: Vec::new(),
-        repository: String::new(),
-        ..input.options.clone()
-    };
+    let unnamed = |input: &BuildInput| BuildOptions { repository: String::new(), ..input.options.clone() };
     let mut groups: Vec<(Vec<&str>, BuildInput)> = Vec::new();
     for (key, input) in inputs {
         let same = groups.iter_mut().find(|(_, other)| {
@@ -343,12 +349,7 @@ fn deduplicate(inputs: Vec<(&str, BuildInput)>) -> Vec<(Vec<&str>, BuildInput)> 
                 && unnamed(other) == unnamed(&input)
         });
         match same {
-            Some((keys, other)) => {
-                keys.push(key);
-                other.options.tags.extend(input.options.tags);
-                other.options.tags.sort();
-                other.options.tags.dedup();
-            }
+            Some((keys, _)) => keys.push(key),
             None => groups.push((vec![key], input)),
         }
     }
@@ -360,18 +361,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn identical_builds_run_once_with_all_tags() {
+    fn identical_builds_run_once() {
         let input = |key: &'static str, target: &str| {
-            let options = BuildOptions {
-                repository: key.to_owned(),
-                tags: vec![key.to_owned()],
-                target: target.to_owned(),
-                ..Default::default()
-            };
+            let options =
+                BuildOptions { repository: key.to_owned(), target: target.to_owned(), ..Default::default() };
             (key, BuildInput { options, ..Default::default() })
         };
         let groups = deduplicate(vec![input("a", ""), input("b", "test"), input("c", "")]);
         assert_eq!(groups.iter().map(|(keys, _)| keys.join(",")).collect::<Vec<_>>(), ["a,c", "b"]);
-        assert_eq!(groups[0].1.options.tags, ["a", "c"]);
     }
 }

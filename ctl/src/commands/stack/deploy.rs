@@ -30,13 +30,13 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         // A spec that the managers reject fails before the builds, which can take minutes.
         let mut trial = ApplyStackRequest { dry_run: true, ..request.clone() };
         let spec = trial.spec.get_or_insert_default();
-        plan.apply(session, &client, spec).await;
+        plan.apply(&client, spec).await?;
         read.reconcile(&client, spec, &plan.deployed()).await?;
         client.control().apply_stack(trial).await.map_err(CliError::cluster)?;
         plan.build(session, &overrides(&args)).await?;
     }
     let spec = request.spec.get_or_insert_default();
-    plan.apply(session, &client, spec).await;
+    plan.apply(&client, spec).await?;
     let images::Pinned { services, republished } =
         images::pin(session, &client, spec, when, &request.registry_logins, plan.services()).await?;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);

@@ -30,7 +30,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
-    plan.apply(session, &client, spec).await;
+    plan.apply(&client, spec).await?;
     let services =
         images::pin(session, &client, spec, when, &Default::default(), plan.services()).await?.services;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);

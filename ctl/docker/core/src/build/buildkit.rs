@@ -35,6 +35,27 @@ pub struct BytesMessage {
 pub struct Definition {
     #[prost(bytes = "vec", repeated, tag = "1")]
     pub operations: Vec<Vec<u8>>,
+    /// By the digest of an operation.
+    #[prost(btree_map = "string, message", tag = "2")]
+    pub metadata: BTreeMap<String, OperationMetadata>,
+}
+
+/// The metadata of an LLB operation.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct OperationMetadata {
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub description: BTreeMap<String, String>,
+}
+
+/// An LLB operation: a source, or the end of a graph, which has only an input.
+#[derive(Clone, PartialEq, prost::Message)]
+pub struct Operation {
+    /// The digests of other operations.
+    #[prost(message, repeated, tag = "1")]
+    pub inputs: Vec<IdRequest>,
+    /// The identifier of the source.
+    #[prost(message, optional, tag = "3")]
+    pub source: Option<IdRequest>,
 }
 
 /// An exporter, or a cache to import or export.
@@ -192,6 +213,8 @@ pub struct Platform {
 pub struct Worker {
     #[prost(string, tag = "1")]
     pub id: String,
+    #[prost(btree_map = "string, string", tag = "2")]
+    pub labels: BTreeMap<String, String>,
     #[prost(message, repeated, tag = "3")]
     pub platforms: Vec<Platform>,
 }

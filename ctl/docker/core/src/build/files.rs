@@ -53,6 +53,11 @@ pub fn build_file(stat: Stat) -> Option<BuildFile> {
     })
 }
 
+/// Whether a file is a directory.
+pub fn is_directory(file: &BuildFile) -> bool {
+    file.mode & TYPE_MASK == DIRECTORY
+}
+
 /// Whether a file has content.
 pub fn is_regular(file: &BuildFile) -> bool {
     file.mode & TYPE_MASK == REGULAR
@@ -100,6 +105,12 @@ pub fn exclude_patterns(ignore_file: &[u8]) -> Vec<String> {
         (!names.is_empty()).then(|| format!("{sign}{}", names.join("/")))
     };
     lines.map(str::trim).filter_map(pattern).collect()
+}
+
+/// Returns the pattern that matches only this path.
+pub fn literal_pattern(path: &[u8]) -> String {
+    let escape = |c: char| if "*?[]\\!".contains(c) { format!("\\{c}") } else { c.to_string() };
+    String::from_utf8_lossy(path).chars().map(escape).collect()
 }
 
 /// Returns the headers for a list of values. If any is not printable ASCII, all are URL-encoded, and another header says so.

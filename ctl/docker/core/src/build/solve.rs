@@ -3,15 +3,17 @@
 use super::{
     BuildSpec, CACHE_IMPORT, ContextSource, DEFAULT_DOCKERFILE, Directory, SpecError,
     buildkit::{
-        Definition, GatewayResult, GatewaySolveRequest, Platform, Reference, SolveRequest, SolveResponse,
-        Worker,
+        Definition, GatewayResult, GatewaySolveRequest, IdRequest, Operation, OperationMetadata, Platform,
+        Reference, SolveRequest, SolveResponse, Worker,
     },
     is_url, list,
 };
 use crate::{engine::go_arch, image::familiar};
 use base64::{Engine, prelude::BASE64_STANDARD};
+use prost::Message;
 use proto::wire::{BuildResult, NamedBuildContext, named_build_context::Remote};
 use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
 use std::collections::BTreeMap;
 
 /// The URL prefix of an archive that the client uploads in its session.
@@ -23,6 +25,12 @@ const LINKED_METADATA: &str = "containerimage.config";
 /// The field in [`LINKED_METADATA`] with the ID of the built image.
 const LINKED_IMAGE: &str = "shoal.image";
 
+/// The worker label with the address that buildx puts in place of `host-gateway`.
+const HOST_GATEWAY_LABEL: &str = "org.mobyproject.buildkit.worker.moby.host-gateway-ip";
+
+/// A reserved address that stands for `host-gateway`, whose real address only the builder knows.
+const HOST_GATEWAY: &str = "240.0.0.1";
+
 /// Options that are read together with others, or that only describe the client.
 const INDIRECT_OPTIONS: [&str; 4] = ["dockerfilekey", "frontend.caps", "source", "cmdline"];
 const INDIRECT_PREFIXES: [&str; 4] = ["local-sessionid:", "input-metadata:", "sharedkey:", "vcs:"];
@@ -33,7 +41,8 @@ type Options = BTreeMap<String, String>;
 /// most cache exports, and pushes through the Engine API.
 pub fn worker() -> Worker {
     let platform = Platform { architecture: go_arch(std::env::consts::ARCH).to_owned(), os: "linux".into() };
-    Worker { id: "shoal".into(), platforms: vec![platform] }
+    let labels = [(HOST_GATEWAY_LABEL.to_owned(), HOST_GATEWAY.to_owned())].into();
+    Worker { id: "shoal".into(), labels, platforms: vec![platform] }
 }
 
 /// Combines a `Control.Solve` request, which has the outputs, with the request to run a frontend.
@@ -136,7 +145,7 @@ fn read_option(spec: &mut BuildSpec, key: &str, value: &str) -> Result<(), SpecE
         "no-cache" => options.no_cache_stages = list(value).collect(),
         "image-resolve-mode" => options.pull = value == "pull",
         "force-network-mode" => options.network = value.to_owned(),
-        "add-hosts" => options.extra_hosts = list(value).map(|host| host.replacen('=', ":", 1)).collect(),
+        "add-hosts" => options.extra_hosts = list(value).map(|host| extra_host(&host)).collect(),
         "ulimit" => options.ulimits = list(value).collect(),
         "shm-size" => {
             let invalid = |_| SpecError(format!("invalid shm-size {value:?}: expected a number of bytes"));
@@ -159,6 +168,14 @@ fn read_option(spec: &mut BuildSpec, key: &str, value: &str) -> Result<(), SpecE
         _ => spec.warnings.push(format!("build option {key:?} is ignored: Shoal does not support it")),
     }
     Ok(())
+}
+
+/// Converts `NAME=ADDRESS` to `NAME:ADDRESS`.
+fn extra_host(host: &str) -> String {
+    match host.split_once('=') {
+        Some((name, HOST_GATEWAY)) => format!("{name}:host-gateway"),
+        _ => host.replacen('=', ":", 1),
+    }
 }
 
 fn remote_context(name: &str, value: &str, options: &Options) -> Result<Remote, SpecError> {
@@ -188,9 +205,23 @@ fn linked_image(input: &str, options: &Options) -> Option<String> {
 pub fn gateway_result(built: &BuildResult) -> GatewayResult {
     let linked = json!({ LINKED_IMAGE: built.image_id }).to_string().into_bytes();
     GatewayResult {
-        reference: Some(Reference { id: built.image_id.clone(), definition: Some(Definition::default()) }),
+        reference: Some(Reference {
+            id: built.image_id.clone(),
+            definition: Some(image_graph(&built.image_id)),
+        }),
         metadata: [(LINKED_METADATA.to_owned(), linked)].into(),
     }
+}
+
+/// Returns the smallest valid LLB graph for an image. Bake needs one to link targets, and Shoal never runs it.
+fn image_graph(image: &str) -> Definition {
+    let id = |id: &str| IdRequest { id: id.to_owned() };
+    let source = Operation { inputs: Vec::new(), source: Some(id(&format!("docker-image://{image}"))) };
+    let source = source.encode_to_vec();
+    let digest = format!("sha256:{:x}", Sha256::digest(&source));
+    let end = Operation { inputs: vec![id(&digest)], source: None }.encode_to_vec();
+    let metadata = OperationMetadata { description: [("image".to_owned(), image.to_owned())].into() };
+    Definition { operations: vec![source, end], metadata: [(digest, metadata)].into() }
 }
 
 /// Returns the response of `Control.Solve` for a built image.
@@ -241,7 +272,7 @@ mod tests {
             ("label:l", "v"),
             ("no-cache", "one,two"),
             ("image-resolve-mode", "pull"),
-            ("add-hosts", "db=::1"),
+            ("add-hosts", "db=::1,host=240.0.0.1"),
             ("shm-size", "7"),
             ("local-sessionid:context", "shared"),
             ("context:base", "docker-image://base:1"),
@@ -257,7 +288,7 @@ mod tests {
             tags: vec!["a:1".into(), "b:2".into()],
             no_cache_stages: vec!["one".into(), "two".into()],
             pull: true,
-            extra_hosts: vec!["db:::1".into()],
+            extra_hosts: vec!["db:::1".into(), "host:host-gateway".into()],
             shm_size_bytes: 7,
             contexts: vec![
                 NamedBuildContext { name: "base".into(), remote: Some(Remote::Image("base:1".into())) },
@@ -306,7 +337,7 @@ mod tests {
         };
         assert!(error(&plain, &gateway("other/frontend")).starts_with("frontend \"other/frontend\""));
         assert!(read(&plain, &gateway("docker.io/docker/dockerfile:1")).is_ok());
-        let definition = Some(Definition { operations: vec![vec![1]] });
+        let definition = Some(Definition { operations: vec![vec![1]], ..Default::default() });
         assert!(error(&plain, &GatewaySolveRequest { definition, ..Default::default() }).starts_with("LLB"));
         let local = SolveRequest { exporters: typed("local", &[]), ..Default::default() };
         assert!(error(&local, &dockerfile(&[])).starts_with("output type \"local\""));
