@@ -2,7 +2,7 @@ FROM base:1
 MAINTAINER Example <team@example.com>
 LABEL one=1 "two words"="a b"
 LABEL one=replaced
-EXPOSE 80 53/udp 8000-8002
+EXPOSE 80 53/udp
 VOLUME /data /cache
 VOLUME ["/json"]
 STOPSIGNAL SIGQUIT

@@ -1,2 +1,3 @@
 FROM base:1
 COPY modes /modes
+# not buildah: it clears the setuid bit

@@ -3,3 +3,4 @@ FROM base:1
 ENV WINDOWS=c:\dir
 RUN echo one `
   two >/out
+# not buildah: it drops the backslash

@@ -26,7 +26,7 @@ use tests::{
 const HTTP_PORT: u16 = 8000;
 const GIT_PORT: u16 = 9418;
 /// The mount points that buildah leaves in an image.
-const BUILDAH_LEFTOVERS: [&str; 9] = [
+const BUILDAH_LEFTOVERS: [&str; 10] = [
     "/dev",
     "/etc/hostname",
     "/etc/hosts",
@@ -34,6 +34,7 @@ const BUILDAH_LEFTOVERS: [&str; 9] = [
     "/proc",
     "/run",
     "/run/.containerenv",
+    "/run/buildkit",
     "/run/secrets",
     "/sys",
 ];
@@ -73,8 +74,11 @@ impl<'a> Fixture<'a> {
             header.set_size(0);
             layer.append_link(&mut header, format!("bin/{name}"), "busybox")?;
         }
-        let config = json!({ "Env": ["PATH=/bin"], "Cmd": ["sh"] });
-        images::archive(&fixture.directory.join("base.tar"), "base:1", &layer.into_inner()?, config)?;
+        let layer = layer.into_inner()?;
+        let mut config = images::config(&layer, json!({ "Env": ["PATH=/bin"], "Cmd": ["sh"] }));
+        // buildah needs an entry for each layer.
+        config["history"] = json!([{ "created": "2020-01-01T00:00:00Z", "created_by": "busybox" }]);
+        images::docker_archive(&fixture.directory.join("base.tar"), "base:1", &layer, &config)?;
         for (port, line) in [
             (HTTP_PORT, format!("busybox httpd -f -p {address}:{HTTP_PORT} -h served")),
             (

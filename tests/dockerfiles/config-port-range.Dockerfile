@@ -1,0 +1,3 @@
+FROM base:1
+EXPOSE 8000-8002
+# not buildah: it does not expand ranges
