@@ -99,7 +99,7 @@ mod tests {
     }
 
     #[test]
-    fn build_constraints_are_replaced_removed_and_validated() {
+    fn build_constraints_are_kept_replaced_and_removed() {
         let set = |given: &[&str]| {
             let present = wire::BuildConstraints { list: vec!["node.role==worker".into()] };
             let mut spec = wire::ClusterSpec { build_constraints: Some(present), ..Default::default() };
@@ -111,7 +111,6 @@ mod tests {
         assert_eq!(set(&[]).unwrap(), ["node.role==worker"]);
         assert_eq!(set(&["node.labels.build==true"]).unwrap(), ["node.labels.build==true"]);
         assert_eq!(set(&["none"]).unwrap(), [""; 0]);
-        assert_eq!(set(&["color==red"]).unwrap_err().0[0].field, "--build-constraint");
     }
 
     #[test]

@@ -204,7 +204,8 @@ fn a_constraint_moves_builds_to_a_worker() -> Result<()> {
 
 #[test]
 fn a_full_disk_empties_the_build_cache() -> Result<()> {
-    let always_full = ["--image-gc-high-threshold=0", "--disk-pressure-threshold=100"];
+    let always_full =
+        ["--image-gc-high-threshold=1", "--image-gc-low-threshold=1", "--disk-pressure-threshold=100"];
     let cluster = TestCluster::start_as(&program()?, 1, 0, &always_full)?;
     load(&cluster, "base:1")?;
     build(&cluster, "root", "-t app:1", "FROM base:1\nRUN echo built > /file\n")?.ok()?;

@@ -74,17 +74,14 @@ impl Project {
             ("app/name", "shoal"),
             ("extra/file", "extra\n"),
             ("token", "12345"),
-            // An invalid plugin hides one that is installed on the host.
-            ("config/cli-plugins/docker-buildx", ""),
         ] {
             let path = project.path(path);
             fs::create_dir_all(path.parent().context("no parent")?)?;
             fs::write(path, content)?;
         }
+        fs::create_dir_all(project.path("config/cli-plugins"))?;
         for plugin in plugins {
-            let link = project.path("config/cli-plugins").join(plugin);
-            let _ = fs::remove_file(&link);
-            symlink(clients.join(plugin), link)?;
+            symlink(clients.join(plugin), project.path("config/cli-plugins").join(plugin))?;
         }
         Ok(project)
     }
@@ -145,7 +142,7 @@ fn clients_without_buildx_build() -> Result<()> {
     ensure!(again.trim() == id, "{again} is not {id}");
     project.check_failure("DOCKER_BUILDKIT=0 docker build")?;
 
-    project.run("TAG=classic docker compose build")?;
+    project.run("DOCKER_BUILDKIT=0 TAG=classic docker compose build")?;
     project.check_file("composed:classic", "/greeting", "classic from shoal\n")?;
 
     if let Some(library) = library("python") {
@@ -188,9 +185,8 @@ fn clients_with_buildx_build() -> Result<()> {
     // Root without these capabilities cannot read another user's directory.
     project.run("mkdir -m 700 data && touch data/file && chown 999 data")?;
     let unprivileged = "setpriv --bounding-set=-dac_override,-dac_read_search docker build";
-    project.run(&format!("{unprivileged} ."))?;
-    let denied =
-        project.expect(false, &format!("printf 'FROM test:1\\nCOPY . /\\n' | {unprivileged} -f - ."))?;
+    project.run(&format!("printf 'FROM test:1\\nCOPY name /\\n' | {unprivileged} -f - ."))?;
+    let denied = project.expect(false, &format!("{unprivileged} ."))?;
     ensure!(denied.contains("permission denied on the client"), "{denied}");
     project.run("rm -r data")?;
 

@@ -29,6 +29,15 @@ pub enum BuildError {
         #[source]
         source: Box<BuildError>,
     },
+    /// An image that the Dockerfile names cannot be used.
+    #[error("cannot get image {reference}")]
+    Image {
+        /// The image's name.
+        reference: String,
+        /// The cause.
+        #[source]
+        source: Box<BuildError>,
+    },
     /// The client reported an error, or broke the protocol.
     #[error("{0}")]
     Client(String),

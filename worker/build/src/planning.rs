@@ -127,7 +127,10 @@ impl Build {
             Ok((BaseImage { snapshot, config, layers }, false))
         };
         let resolved = resolving.await;
-        self.end_step(progress, resolved).await
+        self.end_step(progress, resolved).await.map_err(|error| match error {
+            BuildError::Canceled => error,
+            error => BuildError::Image { reference: request.reference.clone(), source: Box::new(error) },
+        })
     }
 
     fn check(&self, plan: &Plan) -> Result<(), BuildError> {

@@ -376,7 +376,7 @@ mod tests {
 
         #[test]
         fn the_automaton_agrees_with_backtracking(
-            patterns in prop::collection::vec("(a|é|/|\\*|\\*\\*|\\?|\\[^a\\]){1,7}", 1..30),
+            patterns in prop::collection::vec("(a|é|/|\\*|\\*\\*|\\?|\\[\\^a\\]){1,7}", 1..30),
             names in prop::collection::vec("[abé]{1,3}", 1..5),
         ) {
             let patterns: Vec<_> = patterns.iter().map(|pattern| parse(pattern.as_bytes(), Syntax::Ignore).unwrap()).collect();

@@ -77,7 +77,23 @@ pub fn read(solve: &SolveRequest, request: &GatewaySolveRequest) -> Result<Build
         Some(name) => Some(directory(name.as_str())),
         None => matches!(spec.context, ContextSource::Directory(_)).then(|| directory("dockerfile")),
     };
+    check_policy(&mut spec, solve)?;
     Ok(spec)
+}
+
+fn check_policy(spec: &mut BuildSpec, solve: &SolveRequest) -> Result<(), SpecError> {
+    let has_rules = solve.source_policy.as_ref().is_some_and(|policy| !policy.rules.is_empty());
+    let has_session = !solve.source_policy_session.is_empty();
+    if has_rules || (has_session && matches!(spec.context, ContextSource::Directory(_))) {
+        return Err(needs_buildkit("a source policy"));
+    }
+    // buildx cannot look into a remote context, so it opens the session whether or not there is a policy.
+    if has_session {
+        spec.warnings.push(
+            "if the context has a source policy, it is not applied: Shoal does not support them".into(),
+        );
+    }
+    Ok(())
 }
 
 fn check_frontend(request: &GatewaySolveRequest) -> Result<(), SpecError> {
@@ -101,10 +117,6 @@ fn needs_buildkit(feature: &str) -> SpecError {
 }
 
 fn read_outputs(spec: &mut BuildSpec, solve: &SolveRequest) -> Result<(), SpecError> {
-    let has_rules = solve.source_policy.as_ref().is_some_and(|policy| !policy.rules.is_empty());
-    if has_rules || !solve.source_policy_session.is_empty() {
-        return Err(needs_buildkit("a source policy"));
-    }
     for exporter in &solve.exporters {
         spec.export(&exporter.kind, &exporter.attributes)?;
     }

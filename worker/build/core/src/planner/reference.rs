@@ -69,7 +69,7 @@ const REJECTED: &[(&str, &str, &str)] = &[
     ("`RUN --device`", "RUN --device=a b", "cannot use devices"),
     ("`submodules=false` in a Git URL", "ADD https://h/a.git?submodules=false /", "cannot skip the submodules"),
     ("A variable in `--from`, as in BuildKit. Name a stage instead", "COPY --from=$A b c", "cannot expand variables"),
-    ("`--from` a later stage, as in BuildKit. Move it up", "FROM a\nCOPY --from=b c d\nFROM a AS b", "comes after"),
+    ("`--from` a later stage, as in BuildKit. Move it up", "FROM a AS one\nCOPY --from=b c d\nFROM a AS b\nFROM one", "comes after"),
 ];
 
 /// A rule, what it reports, and a sample that violates it.

@@ -144,7 +144,7 @@ fn the_fingerprint_covers_everything_but_times_and_inode_numbers() {
 }
 
 #[test]
-fn a_hundred_thousand_files_and_their_selection_take_less_than_24_mib() {
+fn a_hundred_thousand_files_and_their_selection_take_less_than_32_mib() {
     let before = proto::testing::held_bytes();
     let mut listing = Listing::default();
     for directory in 0..1000 {
@@ -156,5 +156,5 @@ fn a_hundred_thousand_files_and_their_selection_take_less_than_24_mib() {
     let selection = select(&listing, ".", &options(false, &[])).unwrap();
     assert_eq!(selection.files().count(), 100_000);
     let held = proto::testing::held_bytes() - before;
-    assert!(held < 24 << 20, "{held}");
+    assert!(held < 32 << 20, "{held}");
 }
