@@ -5,7 +5,7 @@
 use anyhow::{Context, Result, ensure};
 use std::{
     env, fs,
-    os::unix::fs::symlink,
+    os::unix::fs::PermissionsExt,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -44,6 +44,12 @@ image, _ = client.images.build(path='.', tag='python:built', gzip=True, buildarg
 assert image.labels['by'] == 'py', image.labels
 ";
 
+/// Runs a plugin. conda-forge's buildx reports no version, and Compose rejects it for that.
+const PLUGIN: &str = r#"#!/bin/sh
+[ "$1" = docker-cli-plugin-metadata ] || exec 'PROGRAM' "$@"
+'PROGRAM' "$@" | sed 's/v0.0.0+unknown/v0.34.1/'
+"#;
+
 /// A project directory, and the clients that build it.
 struct Project {
     clients: PathBuf,
@@ -81,7 +87,9 @@ impl Project {
         }
         fs::create_dir_all(project.path("config/cli-plugins"))?;
         for plugin in plugins {
-            symlink(clients.join(plugin), project.path("config/cli-plugins").join(plugin))?;
+            let wrapper = project.path("config/cli-plugins").join(plugin);
+            fs::write(&wrapper, PLUGIN.replace("PROGRAM", &clients.join(plugin).to_string_lossy()))?;
+            fs::set_permissions(wrapper, fs::Permissions::from_mode(0o755))?;
         }
         Ok(project)
     }
@@ -194,7 +202,7 @@ fn clients_with_buildx_build() -> Result<()> {
     for (tag, greeting) in [("one", "one"), ("two", "two"), ("linked", "one")] {
         project.check_file(&format!("baked:{tag}"), "/greeting", &format!("{greeting} from shoal\n"))?;
     }
-    project.run("tar -cz . | docker build -t piped:1 -")?;
+    project.run("tar -cz --exclude=ignored . | docker build -t piped:1 -")?;
     project.check_file("piped:1", "/greeting", "hello from shoal\n")?;
 
     fs::write(project.path("app/name"), "other")?;
