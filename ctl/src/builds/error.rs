@@ -51,6 +51,17 @@ impl BuildError {
         })
     }
 
+    /// Converts the failure of a build that may have been running.
+    pub(super) fn from_build_status(status: Status) -> Self {
+        if status.source().is_some() && status.code() != Code::Unavailable {
+            return Self::Failed(format!(
+                "lost the connection to the daemon during the build: check that it is running, and build again: {}",
+                status.message()
+            ));
+        }
+        Self::from_status(status)
+    }
+
     /// Adds the name of the build, unless it is empty.
     pub(super) fn of(self, name: &str) -> Self {
         if name.is_empty() { self } else { Self::Failed(format!("cannot build {name}: {self}")) }

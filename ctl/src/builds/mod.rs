@@ -103,7 +103,9 @@ pub async fn run(
         let (sender, receiver) = mpsc::channel(QUEUED_EVENTS);
         let provider = Arc::new(LocalProvider { resources, events: sender.downgrade() });
         let build = build_client::build(client.builds(), options, provider.clone(), sender);
-        builds.push(async move { build.await.map_err(|status| BuildError::from_status(status).of(&name)) });
+        builds.push(
+            async move { build.await.map_err(|status| BuildError::from_build_status(status).of(&name)) },
+        );
         receivers.push(ReceiverStream::new(receiver).map(move |event| (index, event)));
         providers.push(provider);
     }
