@@ -14,6 +14,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "container",
         "dispatcher",
         "distribution",
+        "engine",
         "ca",
         "raft",
         "node",

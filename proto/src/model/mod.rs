@@ -59,6 +59,7 @@ pub mod service;
 pub mod signal;
 pub mod sparse;
 pub mod stack;
+pub mod standalone;
 pub mod status_message;
 pub mod sysctl;
 pub mod tag_range;
