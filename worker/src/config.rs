@@ -1,6 +1,9 @@
 //! What a worker is told, and what it is given.
 
-use crate::session::{Jitter, connect::Connector};
+use crate::{
+    session::{Jitter, connect::Connector},
+    standalone::OwnEvents,
+};
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;
@@ -40,6 +43,9 @@ pub struct WorkerConfig {
     pub network: NetworkConfig,
     /// The daemon's sockets, which containers may mount.
     pub sockets: DaemonSockets,
+    /// Whether it is the first worker of this daemon process. Only that one starts stopped containers whose restart policy
+    /// is `always`.
+    pub is_daemon_start: bool,
 }
 
 /// The Unix sockets that the daemon binds.
@@ -69,8 +75,10 @@ pub struct Facilities {
     pub cluster_images: Option<worker_images::ClusterHandle>,
     /// The build cache, which is reclaimed before images when the disk fills up.
     pub build_cache: Option<CacheReclaimer>,
-    /// The way to the managers.
-    pub connector: Arc<dyn Connector>,
+    /// The daemon's log of local events, which outlives this worker.
+    pub events: OwnEvents,
+    /// Connects to the managers; `None` outside a cluster, where the worker has no sessions.
+    pub connector: Option<Arc<dyn Connector>>,
     /// Random numbers for the back-off.
     pub jitter: Jitter,
 }

@@ -9,26 +9,20 @@ use crate::{
     containers::Containers,
     driver::{Driver, Ended},
     executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
-    ledger::{Ledger, LedgerError, copy_ledger},
+    ledger::{Ledger, LedgerError},
     network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::{Sessions, network_checks::NetworkChecks},
-    standalone::{OwnEvents, StandaloneContainers, Wished, plugins::RunningPlugins, uplink::Uplink},
+    standalone::{StandaloneContainers, Wished, plugins::RunningPlugins, uplink::Uplink},
+    task_store::{self, StoreCloser},
 };
 use futures::future::{BoxFuture, join_all};
 use proto::{
     error_chain::Chain,
     model::{NodeId, Task, TaskId, id::IdError},
 };
-use std::{
-    collections::BTreeSet,
-    path::{Path, PathBuf},
-    sync::Arc,
-};
-use storage::{
-    disk::{Disk, DiskError, SledDisk},
-    sealed::{DataKey, SealError, Sealed},
-};
+use std::{collections::BTreeSet, sync::Arc};
+use storage::{disk::DiskError, sealed::SealError};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,
@@ -38,6 +32,7 @@ use tracing::warn;
 use worker_core::{
     agent::{Action, Agent},
     network::{NameError, NodeShort},
+    own_events::OwnLives,
 };
 use worker_network::{Network, NetworkError, Opened};
 use worker_runtime::{Running, Runtime, RuntimeConfig, RuntimeError};
@@ -74,6 +69,16 @@ pub enum WorkerError {
     Network(#[source] NetworkError),
 }
 
+impl WorkerError {
+    /// Whether a full disk, another daemon or a limit on threads keeps an intact task store from being opened.
+    pub fn is_store_busy(&self) -> bool {
+        matches!(
+            self,
+            Self::Disk(DiskError::Full { .. } | DiskError::InUse { .. } | DiskError::Thread { .. })
+        )
+    }
+}
+
 /// A worker that has found everything it had before and is ready to run.
 pub struct Worker {
     config: WorkerConfig,
@@ -81,6 +86,7 @@ pub struct Worker {
     node: Arc<Node>,
     agent: Agent,
     first: Vec<Action>,
+    lives: OwnLives,
     running: Vec<(Task, Running)>,
     clock: Clock,
     handle: Handle,
@@ -99,6 +105,7 @@ pub struct Handle {
     own: StandaloneContainers,
     plugins: RunningPlugins,
     ledger: Ledger,
+    store: StoreCloser,
     clear: mpsc::Sender<()>,
     over: watch::Receiver<bool>,
 }
@@ -139,10 +146,17 @@ impl Handle {
         self.ledger.check_durable().err().map(|error| error.to_string())
     }
 
-    /// Stops and removes all containers of this node, as when it leaves the cluster; the worker ends then.
+    /// Closes the task store after the worker has ended, so that the next worker can open it while handles remain.
+    pub async fn close(&self) {
+        let store = self.store.clone();
+        blocking(move || store.close()).await;
+    }
+
+    /// Stops and removes the service tasks, with their grace periods, and then ends the worker. Standalone containers keep
+    /// running.
     ///
-    /// Returns when the worker has ended, also if it was told to stop meanwhile, or had failed:
-    /// [`clear_machine`](crate::clear_machine) removes what is left. Containers have their grace periods.
+    /// Also returns if the worker has failed or is stopped meanwhile. [`clear_cluster`](crate::clear_cluster) or
+    /// [`clear_machine`](crate::clear_machine) then removes what is left.
     pub async fn clear(&self) {
         // Fails only if the worker has ended.
         let _ = self.clear.send(()).await;
@@ -163,7 +177,7 @@ impl Worker {
 
     async fn take_over(config: WorkerConfig, facilities: Facilities) -> Result<Self, WorkerError> {
         let node_id: NodeId = config.network.node_id.parse()?;
-        let node_short = NodeShort::of(&config.network.node_id)?.as_str().to_owned();
+        let node_short = NodeShort::of(&config.network.engine_id)?.as_str().to_owned();
         let runtime_config = RuntimeConfig {
             state_dir: config.data_dir.clone(),
             run_dir: config.network.run_dir.clone(),
@@ -172,12 +186,17 @@ impl Worker {
             runtimes: config.runtimes.clone(),
         };
         let (data_dir, data_key) = (config.data_dir.clone(), config.data_key.clone());
-        let (ledger, runtime, recovered) = blocking(move || -> Result<_, WorkerError> {
-            let ledger = open_ledger(&data_dir, &data_key)?;
+        let is_standalone = facilities.connector.is_none();
+        let (ledger, store, runtime, recovered) = blocking(move || -> Result<_, WorkerError> {
+            let (ledger, store) = task_store::open(&data_dir, &data_key)?;
+            if is_standalone {
+                // A full disk may have kept the node from doing this when it left its cluster.
+                task_store::remove_cluster_rows(&ledger)?;
+            }
             let runtime = Runtime::open(runtime_config)?;
             let files = TaskFiles::new(&data_dir);
             let recovered = recover(&ledger, &runtime, &files).map_err(WorkerError::Recover)?;
-            Ok((ledger, runtime, recovered))
+            Ok((ledger, store, runtime, recovered))
         })
         .await?;
         match blocking(apparmor::load_at_start).await {
@@ -196,9 +215,12 @@ impl Worker {
         // As the runtime has it, which makes them there.
         let containers = config.data_dir.join("containers");
         let networks = Networks::recovered(networks);
-        let mut node = Node::new(&config, facilities.images.clone(), network, runtime, ledger, networks);
+        let (images, events) = (facilities.images.clone(), facilities.events.clone());
+        let mut node = Node::new(&config, images, network, runtime, ledger, networks, events);
         node.pull.cluster.clone_from(&facilities.cluster_images);
         let node = Arc::new(node);
+        let this = node.clone();
+        blocking(move || this.networks.restore_local(&this.ledger, &this.description)).await?;
         join_all(strays.into_iter().map(|id| {
             warn!(task = %id, "removing orphaned container");
             remove(&node, id)
@@ -219,7 +241,7 @@ impl Worker {
         reopen_name_servers(&node, &tasks, &running).await;
         let of = |id: TaskId| tasks.iter().find(|task| task.id == id).cloned();
         let running = running.into_iter().filter_map(|(id, running)| Some((of(id)?, running))).collect();
-        let (clock, events) = (Clock::start(), OwnEvents::after(&tasks));
+        let (clock, lives) = (Clock::start(), OwnLives::known(&tasks));
         found.keys().for_each(|task| node.send_log(*task));
         let (agent, first) = Agent::recover(tasks, &own.keys().copied().collect(), found, clock.now());
         write_down(&node, &first).await?;
@@ -229,20 +251,15 @@ impl Worker {
         let containers = Containers::new(node.clone(), board.clone());
         let (sender, wishes) = mpsc::channel(MESSAGES_MAX);
         let uplink = Uplink::default();
-        let own = StandaloneContainers::new(
-            node_id,
-            node.clone(),
-            board.clone(),
-            sender,
-            uplink.clone(),
-            events,
-            &own,
-        );
+        if is_standalone {
+            uplink.set_standalone();
+        }
+        let own = StandaloneContainers::new(node_id, node.clone(), board.clone(), sender, uplink.clone());
         let volumes = node.volumes.plugins().clone();
         let plugins = RunningPlugins::new(&config.data_dir, own.clone(), volumes);
         let ledger = node.ledger.clone();
         let builds = BuildRunner::new(node.clone(), &config.network.run_dir);
-        let handle = Handle { board, builds, containers, own, plugins, ledger, clear, over: is_over };
+        let handle = Handle { board, builds, containers, own, plugins, ledger, store, clear, over: is_over };
         handle.board.show(&agent);
         Ok(Self {
             config,
@@ -250,6 +267,7 @@ impl Worker {
             node,
             agent,
             first,
+            lives,
             running,
             clock,
             handle,
@@ -265,8 +283,8 @@ impl Worker {
         self.handle.clone()
     }
 
-    /// Does what the managers want until told to stop, or until the node is cleared. Containers go on
-    /// after it is stopped, or dropped.
+    /// Runs the node's tasks until `stop` completes or the node is cleared. Containers keep running after the worker is
+    /// stopped or dropped.
     pub fn run(self, stop: BoxFuture<'static, ()>) -> BoxFuture<'static, Result<(), WorkerError>> {
         Box::pin(self.work(stop))
     }
@@ -281,27 +299,30 @@ impl Worker {
         self.node.disks.look().await;
         self.node.devices.look().await;
         let stop_sessions = CancellationToken::new();
-        let sessions = Sessions {
-            connector: self.facilities.connector,
-            description: surrounded(self.config.description, &self.config.network),
-            jitter: self.facilities.jitter,
-            incoming,
-            board: self.handle.board.clone(),
-            checks: NetworkChecks::new(self.node.clone()),
-            containers: self.handle.containers.clone(),
-            own: self.handle.own.clone(),
-            disk: self.node.disks.condition(),
-            volume_plugins: self.node.volumes.plugins().known(),
-            generic: self.node.devices.offered(),
-            node: self.node.clone(),
-            networks: self.node.networks.clone(),
-            payloads: self.node.payloads.clone(),
-            registry_logins: self.node.registry_logins.clone(),
-            uplink: self.uplink,
-        };
-        // Ends with this function, also when that is dropped.
+        // Its tasks end with this function, also if that is dropped.
         let mut keeping = JoinSet::new();
-        keeping.spawn(sessions.run(stop_sessions.clone()));
+        let is_standalone = self.facilities.connector.is_none();
+        if let Some(connector) = self.facilities.connector {
+            let sessions = Sessions {
+                connector,
+                description: surrounded(self.config.description, &self.config.network),
+                jitter: self.facilities.jitter,
+                incoming,
+                board: self.handle.board.clone(),
+                checks: NetworkChecks::new(self.node.clone()),
+                containers: self.handle.containers.clone(),
+                own: self.handle.own.clone(),
+                disk: self.node.disks.condition(),
+                volume_plugins: self.node.volumes.plugins().known(),
+                generic: self.node.devices.offered(),
+                node: self.node.clone(),
+                networks: self.node.networks.clone(),
+                payloads: self.node.payloads.clone(),
+                registry_logins: self.node.registry_logins.clone(),
+                uplink: self.uplink,
+            };
+            keeping.spawn(sessions.run(stop_sessions.clone()));
+        }
         let mut following = JoinSet::new();
         let stop_following = CancellationToken::new();
         let (node, stopped) = (self.node.clone(), stop_following.clone());
@@ -330,15 +351,25 @@ impl Worker {
         following.spawn(async move { stopped.run_until_cancelled(plugins.keep()).await.unwrap_or(()) });
 
         let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
-        following.spawn(async move { stopped.run_until_cancelled(own.clean()).await.unwrap_or(()) });
+        let is_daemon_start = self.config.is_daemon_start;
+        following.spawn(async move {
+            stopped.run_until_cancelled(own.supervise(is_daemon_start)).await.unwrap_or(())
+        });
         let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(own.keep_places()).await.unwrap_or(()) });
+        if is_standalone {
+            let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
+            following.spawn(async move {
+                stopped.run_until_cancelled(own.leave_cluster_networks()).await.unwrap_or(())
+            });
+        }
 
         let driver = Driver {
             agent: self.agent,
             executor,
             ledger: self.node.ledger.clone(),
-            own_events: self.handle.own.events().clone(),
+            own_events: self.node.events.clone(),
+            lives: self.lives,
             board: self.handle.board.clone(),
             clock: self.clock,
             incoming: from_managers,
@@ -382,11 +413,6 @@ async fn reopen_name_servers(node: &Arc<Node>, tasks: &[Task], running: &[(TaskI
     }
 }
 
-/// Where a node with this data folder has its ledger.
-pub fn ledger_dir(data_dir: &Path) -> PathBuf {
-    data_dir.join("ledger.sealed")
-}
-
 /// Has the ledger say what was found of containers before the board does: who sees there that one has ended reads here how.
 async fn write_down(node: &Node, first: &[Action]) -> Result<(), LedgerError> {
     let change = |action: &Action| match action {
@@ -395,33 +421,4 @@ async fn write_down(node: &Node, first: &[Action]) -> Result<(), LedgerError> {
     };
     let (ledger, changes) = (node.ledger.clone(), first.iter().filter_map(change).collect::<Vec<_>>());
     if changes.is_empty() { Ok(()) } else { blocking(move || ledger.apply(&changes)).await }
-}
-
-/// Opens the ledger. What an earlier program kept in clear is encrypted, and removed.
-fn open_ledger(data_dir: &Path, key: &DataKey) -> Result<Ledger, WorkerError> {
-    let (dir, key) = (ledger_dir(data_dir), key.clone());
-    let disk = SledDisk::open(&dir).map_err(WorkerError::Disk)?;
-    let disk = Sealed::open(disk, &key).map_err(WorkerError::Seal)?;
-    let clear = data_dir.join("ledger");
-    if clear.is_dir() {
-        let earlier = SledDisk::open(&clear).map_err(WorkerError::Disk)?;
-        copy_ledger(&earlier, &disk).map_err(WorkerError::Disk)?;
-        drop(earlier);
-        // The next start does the same again if it stays.
-        if let Err(error) = std::fs::remove_dir_all(&clear) {
-            warn!(path = %clear.display(), %error, "task store encrypted; cannot remove the unencrypted copy");
-        }
-    }
-    let reopen = move || -> Result<Arc<dyn Disk>, DiskError> {
-        match Sealed::open(SledDisk::open(&dir)?, &key) {
-            Ok(disk) => Ok(Arc::new(disk)),
-            Err(SealError::Disk(error)) => Err(error),
-            // It was opened with this key before.
-            Err(error) => {
-                warn!(error = %Chain(&error), "cannot decrypt the task store");
-                Err(DiskError::Stopped)
-            }
-        }
-    };
-    Ok(Ledger::open_in(data_dir.to_owned(), Arc::new(disk), reopen)?)
 }

@@ -3,6 +3,7 @@
 use crate::{
     api::{
         docker::{self, DockerError},
+        docker_link::DockerLink,
         local_service::LocalService,
         socket::{self, Access, SocketError, Switch},
     },
@@ -30,7 +31,6 @@ use tokio::{
     net::TcpListener,
     time::{Instant, timeout},
 };
-use tokio_util::sync::CancellationToken;
 use tracing::{error, info, warn};
 use worker_images::{ImageStore, StoreError};
 
@@ -121,6 +121,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         .map_err(|source| DaemonError::Folder { path: path.clone(), source })?;
     let listener = socket::bind(&config.socket, Access::Root).await?;
     let docker_listeners = docker::bind(&config.docker).await?;
+    let docker_link = DockerLink::of(&config);
     config.remount_sockets().await;
     let metrics_listener = match config.metrics_addr {
         Some(addr) => Some(metrics::bind(addr).await?),
@@ -142,7 +143,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     let serving_registry =
         registry_listener.map(|listener| tokio::spawn(registry::server::serve(listener, node.clone())));
     let switch = Switch::new(LocalService { node: node.clone(), store });
-    let stopping = CancellationToken::new();
+    let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
     let serving_docker = join_all(
         docker_listeners
@@ -165,12 +166,17 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
             timeout(ANSWERING_TIME_MAX, serving).await.unwrap_or(Ok(()))
         }
     };
+    drop(docker_link);
     resuming.abort();
     for server in telling.into_iter().chain(serving_registry) {
         server.abort();
     }
     node.stop().await;
-    info!("daemon stopped; containers keep running");
+    if config.live_restore {
+        info!("daemon stopped; containers keep running");
+    } else {
+        info!("daemon stopped; service containers keep running");
+    }
     served.map_err(DaemonError::Serve)
 }
 
@@ -186,7 +192,7 @@ fn tcp_addresses<'a>(
     docker.chain(others).filter_map(|tcp| tcp.local_addr().ok()).collect()
 }
 
-/// Takes up the membership, and takes it up anew whenever the node's address has changed or its agent has failed.
+/// Resumes the node, and restarts it whenever its address has changed or its agent has failed.
 async fn take_part(node: Node) {
     resume(node.clone()).await;
     let (mut resumed, mut pause) = (Instant::now(), PAUSE_MIN);
@@ -202,7 +208,11 @@ async fn take_part(node: Node) {
         } else {
             continue;
         };
-        warn!(reason, "rejoining the cluster; containers keep running");
+        if node.snapshot().is_some() {
+            warn!(reason, "rejoining the cluster; containers keep running");
+        } else {
+            warn!(reason, "restarting the agent; containers keep running");
+        }
         node.pause().await;
         resume(node.clone()).await;
         resumed = Instant::now();

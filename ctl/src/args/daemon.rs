@@ -22,6 +22,10 @@ pub struct DaemonArgs {
     /// Unix socket for the Docker API, or 'none' to disable it [default: RUN_DIR/docker.sock]
     #[arg(long, value_name = "FILE|none")]
     pub docker_socket: Option<PathBuf>,
+    /// Symlink to the Docker API socket, created unless another engine uses that path, or 'none'
+    /// [default: /var/run/docker.sock if the sockets have their default paths, otherwise none]
+    #[arg(long, value_name = "FILE|none")]
+    pub docker_socket_link: Option<PathBuf>,
     /// Additional Docker API listener: unix:///PATH or tcp://ADDRESS:PORT; a port reachable from other hosts
     /// requires the three --docker-tls-* options
     #[arg(long = "docker-host", value_name = "HOST")]
@@ -43,6 +47,10 @@ pub struct DaemonArgs {
     /// access
     #[arg(long)]
     pub docker_without_tls: bool,
+    /// Keep standalone containers running when the daemon stops; service tasks always keep running
+    /// [default: true]
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, require_equals = true, default_missing_value = "true")]
+    pub live_restore: Option<bool>,
     /// Address or interface advertised to other nodes if 'swarm init' or 'swarm join' specifies none; a later
     /// change takes effect at the next daemon start
     #[arg(long, value_name = "ADDRESS")]

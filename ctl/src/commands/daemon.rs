@@ -29,6 +29,10 @@ use tracing_subscriber::{EnvFilter, filter::LevelFilter};
 
 /// Read if no other file is named and it exists.
 const CONFIG_FILE: &str = "/etc/shoal/config.toml";
+/// The default run directory.
+const RUN_DIR: &str = "/run/shoal";
+/// The default socket of Docker clients.
+const DOCKER_SOCKET_LINK: &str = "/var/run/docker.sock";
 /// Threads for the manager, the agent and the socket together; what blocks has threads of its own.
 const THREADS: usize = 2;
 
@@ -41,12 +45,14 @@ pub struct File {
     run_dir: Option<PathBuf>,
     socket: Option<PathBuf>,
     docker_socket: Option<PathBuf>,
+    docker_socket_link: Option<PathBuf>,
     docker_hosts: Vec<String>,
     docker_group: Option<String>,
     docker_tls_ca: Option<PathBuf>,
     docker_tls_cert: Option<PathBuf>,
     docker_tls_key: Option<PathBuf>,
     docker_without_tls: bool,
+    live_restore: Option<bool>,
     advertise_addr: Option<String>,
     manager_addrs: Vec<String>,
     image_dir: Option<PathBuf>,
@@ -120,7 +126,7 @@ pub fn start((config, logged): (DaemonConfig, EnvFilter), notes: &[String]) -> R
 /// The settings: flags before the file, the file before the defaults; and what is to be logged.
 pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter), CliError> {
     let data_dir = args.data_dir.or(file.data_dir).unwrap_or_else(|| "/var/lib/shoal".into());
-    let run_dir = args.run_dir.or(file.run_dir).unwrap_or_else(|| "/run/shoal".into());
+    let run_dir = args.run_dir.or(file.run_dir).unwrap_or_else(|| RUN_DIR.into());
     let mut problems = Problems::default();
     let labels = if args.labels.is_empty() { file.labels } else { args.labels };
     let labels = labels.iter().map(|label| pair(label));
@@ -186,10 +192,15 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
     let hosts = docker_hosts.iter().map(|host| docker_host(host, is_guarded));
     let hosts =
         docker_socket.map(DockerHost::Unix).into_iter().chain(problems.take_all("--docker-host", hosts));
-    let docker = DockerConfig { hosts: hosts.collect(), group: args.docker_group.or(file.docker_group), tls };
+    let hosts: Vec<DockerHost> = hosts.collect();
+    let socket = args.socket.or(file.socket).unwrap_or_else(|| run_dir.join("shoal.sock"));
+    let link = docker_socket_link(args.docker_socket_link.or(file.docker_socket_link), &socket, &hosts);
+    let link = problems.take("--docker-socket-link", link).flatten();
+    let docker = DockerConfig { hosts, group: args.docker_group.or(file.docker_group), tls, link };
     let config = DaemonConfig {
-        socket: args.socket.or(file.socket).unwrap_or_else(|| run_dir.join("shoal.sock")),
+        socket,
         docker,
+        live_restore: args.live_restore.or(file.live_restore).unwrap_or(true),
         advertise_addr: args.advertise_addr.or(file.advertise_addr).unwrap_or_default(),
         manager_addrs,
         image_dir: args.image_dir.or(file.image_dir).unwrap_or_else(|| data_dir.join("images")),
@@ -214,6 +225,24 @@ pub fn settings(args: DaemonArgs, file: File) -> Result<(DaemonConfig, EnvFilter
         run_dir,
     };
     Ok(problems.finish((config, logged.unwrap_or_default()))?)
+}
+
+/// Returns the path of the symlink to the Docker socket. Only the host's main daemon has one by default: development and
+/// test nodes have their sockets elsewhere.
+fn docker_socket_link(
+    given: Option<PathBuf>,
+    socket: &Path,
+    hosts: &[DockerHost],
+) -> Result<Option<PathBuf>, &'static str> {
+    let run_dir = Path::new(RUN_DIR);
+    let has_default_paths = socket == run_dir.join("shoal.sock")
+        && hosts.first() == Some(&DockerHost::Unix(run_dir.join("docker.sock")));
+    match given {
+        None => Ok(has_default_paths.then(|| DOCKER_SOCKET_LINK.into())),
+        Some(path) if path == Path::new("none") => Ok(None),
+        Some(path) if hosts.iter().any(|host| matches!(host, DockerHost::Unix(_))) => Ok(Some(path)),
+        Some(_) => Err("the Docker API has no Unix socket to link to: set --docker-socket"),
+    }
 }
 
 /// Validates `--dns`, `--dns-search` and `--dns-option`. Unlike a container's, the daemon's servers can have a zone.
@@ -392,6 +421,29 @@ mod tests {
         assert_eq!(hosts("docker-socket = \"none\""), []);
         let both = hosts("docker-socket = \"/a\"\ndocker-hosts = [\"unix:///b\"]");
         assert_eq!(both, [unix("/a"), unix("/b")]);
+    }
+
+    #[test]
+    fn only_a_daemon_with_the_default_sockets_links_dockers_path_by_default() {
+        let link = |text: &str| with_file(text, DaemonArgs::default()).map(|(config, _)| config.docker.link);
+        assert_eq!(link("").unwrap(), Some(DOCKER_SOCKET_LINK.into()));
+        for text in
+            ["run-dir = '/run/b'", "socket = '/a'", "docker-socket = 'none'", "docker-socket-link = 'none'"]
+        {
+            assert_eq!(link(text).unwrap(), None, "{text}");
+        }
+        assert_eq!(link("run-dir = '/run/b'\ndocker-socket-link = '/a'").unwrap(), Some("/a".into()));
+        let error = link("docker-socket = 'none'\ndocker-socket-link = '/a'").unwrap_err().to_string();
+        assert!(error.contains("--docker-socket-link: the Docker API has no Unix socket"), "{error}");
+    }
+
+    #[test]
+    fn live_restore_is_on_unless_it_is_turned_off() {
+        let is_on = |text: &str, live_restore| {
+            with_file(text, DaemonArgs { live_restore, ..DaemonArgs::default() }).unwrap().0.live_restore
+        };
+        assert!(is_on("", None) && is_on("live-restore = false", Some(true)));
+        assert!(!is_on("live-restore = false", None) && !is_on("", Some(false)));
     }
 
     #[test]

@@ -99,6 +99,9 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
     let proxies =
         PROXY_OPTIONS.iter().filter_map(|&(name, variable)| Some((variable, last(name)?))).collect();
     let validate = is_on(last("validate"));
+    let live_restore =
+        last("live-restore").map(|value| value.parse::<bool>().map_err(|_| "expected true or false"));
+    let live_restore = problems.take("--live-restore", live_restore.transpose()).flatten();
     let advertise_addr = last("swarm-default-advertise-addr");
     let metrics_addr = last("metrics-addr");
     let userns_remap = last("userns-remap");
@@ -121,6 +124,7 @@ pub fn wanted(flags: Given, file: Given, machine: &Machine) -> Result<Wanted, Pr
         docker_tls_cert,
         docker_tls_key,
         docker_without_tls,
+        live_restore,
         advertise_addr,
         metrics_addr,
         userns_remap,

@@ -184,16 +184,25 @@ fn only_a_switch_that_is_turned_off_by_name_opens_ports() {
 fn what_changes_nothing_is_noted_with_the_reason() {
     let debians = "-H fd:// --containerd=/run/containerd/containerd.sock --live-restore --exec-opt native.cgroupdriver=systemd";
     let notes = asked(debians, r#"{"log-format": "json", "storage-driver": "overlay2"}"#).unwrap().notes;
-    for says in [
-        "--containerd is ignored: containerd is not used",
-        "--live-restore",
-        "--exec-opt",
-        "--log-format",
-        "--storage-driver",
-    ] {
+    for says in
+        ["--containerd is ignored: containerd is not used", "--exec-opt", "--log-format", "--storage-driver"]
+    {
         assert!(notes.iter().any(|note| note.contains(says)), "{says}: {notes:?}");
     }
-    assert_eq!(notes.len(), 5);
+    assert_eq!(notes.len(), 4);
+}
+
+#[test]
+fn live_restore_is_turned_off_only_explicitly() {
+    for (line, json, expected) in [
+        ("", "", None),
+        ("--live-restore", "", Some(true)),
+        ("--live-restore=false", "", Some(false)),
+        ("", r#"{"live-restore": false}"#, Some(false)),
+    ] {
+        assert_eq!(asked(line, json).unwrap().daemon.live_restore, expected, "{line} {json}");
+    }
+    assert!(asked("", r#"{"live-restore": "no"}"#).unwrap_err().to_string().contains("--live-restore"));
 }
 
 /// They are kept as its help has them.

@@ -42,8 +42,9 @@ use tower::{Service, ServiceExt};
 /// How long a call waits for a leader, and how long between two tries to reach the same one.
 const LEADER_WAIT_MAX: Duration = Duration::from_secs(8);
 const LEADER_PAUSE: Duration = Duration::from_millis(50);
-/// Calls that a daemon answers at its own socket.
-const OF_NODES: [&str; 3] = ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodePlugins/"];
+/// The services that a daemon serves only on its Unix socket.
+const OF_NODES: [&str; 4] =
+    ["/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodeEngine/", "/shoal.v1.NodePlugins/"];
 
 /// Where a call that the leader answers went.
 enum LeaderRoute {

@@ -41,11 +41,15 @@ impl NetworkChecks {
         let is_told = |id: NetworkId| told.iter().any(|(table, _)| table.info.id == id);
         let (overlays, macvlans) = (self.node.network.overlays(), self.node.network.macvlans());
         let others = overlays.list().into_iter().chain(macvlans.list());
-        networks.extend(others.filter(|id| is_asked(*id) && !is_told(*id)).map(|id| NetworkFinding {
-            network_id: id.to_string(),
-            differences: vec!["it still exists on the node, which is no longer a member".to_owned()],
-            ..NetworkFinding::default()
-        }));
+        networks.extend(
+            others.filter(|id| is_asked(*id) && !is_told(*id) && !self.node.networks.is_local(*id)).map(
+                |id| NetworkFinding {
+                    network_id: id.to_string(),
+                    differences: vec!["it still exists on the node, which is no longer a member".to_owned()],
+                    ..NetworkFinding::default()
+                },
+            ),
+        );
         NetworkFindings { question_id: question.question_id, networks }
     }
 

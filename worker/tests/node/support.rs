@@ -76,6 +76,7 @@ impl Node {
             log: Default::default(),
             dns: Default::default(),
             sockets: Default::default(),
+            is_daemon_start: true,
             network,
         };
         let images = ImageStore::open(&folder.path().join("images")).await.unwrap();
@@ -91,7 +92,8 @@ impl Node {
                 images: self.images.clone(),
                 cluster_images: None,
                 build_cache: None,
-                connector: Arc::new(self.manager.clone()),
+                events: Default::default(),
+                connector: Some(Arc::new(self.manager.clone())),
                 jitter: Box::new(|| 0),
             };
             match Worker::open(self.config.clone(), facilities).await {

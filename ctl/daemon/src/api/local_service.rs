@@ -7,6 +7,7 @@ use crate::{
     node::{Initialized, Node, NodeError, Snapshot, Standing},
 };
 use docker_api::RemoteClient;
+use futures::StreamExt;
 use manager::{
     StartError,
     recovery::{
@@ -69,7 +70,7 @@ impl node_local_server::NodeLocal for LocalService {
         request: Request<Streaming<ContainerInput>>,
     ) -> Result<Response<Self::OpenContainerStream>, Status> {
         let guest = request.extensions().get().cloned();
-        containers::open(&self.node, guest, request.into_inner()).map(Response::new)
+        containers::open(&self.node, guest, request.into_inner()).await.map(Response::new)
     }
 
     type StartContainerStream = containers::Outputs;
@@ -79,7 +80,11 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<WatchEventsRequest>,
     ) -> Result<Response<Self::WatchContainersStream>, Status> {
-        standalone::watch(&self.node, request.into_inner()).await.map(Response::new)
+        let events = standalone::watch(&self.node, request.into_inner()).await?;
+        // An open stream would delay the shutdown.
+        let events: standalone::Events =
+            Box::pin(events.take_until(self.node.stopping().clone().cancelled_owned()));
+        Ok(Response::new(events))
     }
 
     async fn create_container(
@@ -148,22 +153,36 @@ impl node_local_server::NodeLocal for LocalService {
             images: u32::try_from(images).unwrap_or(u32::MAX),
             cgroup_version: crate::machine::cgroup_version().to_owned(),
             kernel_version: crate::machine::kernel_version(),
+            engine_id: self.node.engine_id().to_string(),
+            live_restore: config.live_restore,
             ..InfoResponse::default()
         };
         let standing = self.node.standing();
+        let agent = match &standing {
+            // The standalone agent may still be starting.
+            Standing::Outside => self.node.existing_engine().await,
+            _ => Ok(self.node.running_engine()),
+        };
+        match agent {
+            Ok(Some(agent)) => {
+                info.containers_running = agent.containers_running();
+                info.warnings.extend(agent.warning());
+            }
+            Ok(None) => {}
+            Err(status) => info.warnings.push(status.message().to_owned()),
+        }
         info.state = state_word(&standing).to_owned();
         if let Standing::Trouble(trouble) | Standing::Locked(trouble) = standing {
             info.error = trouble;
         } else if let Standing::Active(snapshot) = standing {
-            let Snapshot { membership, manager, agent, trouble, left_out } = *snapshot;
+            let Snapshot { membership, manager, trouble, left_out, .. } = *snapshot;
             info.error = trouble.unwrap_or_default();
             // No error: the managers answer calls through it, and what they refuse has other reasons.
-            info.warnings.extend(agent.warning().into_iter().chain(left_out));
+            info.warnings.extend(left_out);
             info.node_id = membership.node.to_string();
             info.cluster_id = membership.cluster.to_string();
             info.role = wire::Role::from(membership.role).into();
             info.advertise_addr.clone_from(&membership.advertise_addr);
-            info.containers_running = agent.containers_running();
             info.leader = manager.as_ref().is_some_and(|manager| manager.leadership().leads());
             info.managers = membership
                 .managers
@@ -213,7 +232,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<Streaming<LoadImageRequest>>,
     ) -> Result<Response<LoadImageResponse>, Status> {
-        let loaded = images::load(&self.store, request.into_inner(), None).await?;
+        let loaded = images::load(&self.node, &self.store, request.into_inner(), None).await?;
         Ok(Response::new(images::load_response(&loaded)))
     }
 
@@ -252,7 +271,7 @@ impl node_local_server::NodeLocal for LocalService {
         request: Request<RemoveImageRequest>,
     ) -> Result<Response<RemoveImageResponse>, Status> {
         let in_use = self.in_use().await?;
-        images::remove(&self.store, request.into_inner(), in_use).await.map(Response::new)
+        images::remove(&self.node, &self.store, request.into_inner(), in_use).await.map(Response::new)
     }
 
     async fn prune_images(
@@ -260,21 +279,21 @@ impl node_local_server::NodeLocal for LocalService {
         request: Request<PruneImagesRequest>,
     ) -> Result<Response<PruneImagesResponse>, Status> {
         let in_use = self.in_use().await?;
-        archives::prune(&self.store, request.into_inner().all, in_use).await.map(Response::new)
+        archives::prune(&self.node, &self.store, request.into_inner(), in_use).await.map(Response::new)
     }
 
     async fn tag_image(
         &self,
         request: Request<TagImageRequest>,
     ) -> Result<Response<TagImageResponse>, Status> {
-        archives::tag(&self.store, request.into_inner()).await.map(Response::new)
+        archives::tag(&self.node, &self.store, request.into_inner()).await.map(Response::new)
     }
 
     async fn save_images(
         &self,
         request: Request<SaveImagesRequest>,
     ) -> Result<Response<Self::SaveImagesStream>, Status> {
-        let pieces = archives::save(&self.store, request.into_inner()).await?;
+        let pieces = archives::save(&self.node, &self.store, request.into_inner()).await?;
         Ok(Response::new(ReceiverStream::new(pieces)))
     }
 
@@ -315,15 +334,21 @@ impl node_local_server::NodeLocal for LocalService {
     ) -> Result<Response<RemoveVolumeResponse>, Status> {
         volumes::remove(&self.node, request.into_inner()).await.map(Response::new)
     }
+
+    async fn prune_volumes(
+        &self,
+        request: Request<wire::PruneVolumesRequest>,
+    ) -> Result<Response<wire::PruneVolumesResponse>, Status> {
+        volumes::prune(&self.node, request.into_inner()).await.map(Response::new)
+    }
 }
 
 impl LocalService {
-    /// Tells what this node's containers do with an image.
+    /// Returns a function that finds a running container of an image. Without an agent, as on a locked node, it finds
+    /// none; the image store's holds still protect the layers.
     pub(crate) async fn in_use(&self) -> Result<impl Fn(ImageId) -> ImageUse + Send + 'static, Status> {
-        let running = match self.node.snapshot() {
-            Some(snapshot) => {
-                snapshot.agent.running_images().await.map_err(|error| images::of_store(&error))?
-            }
+        let running = match self.node.existing_engine().await.ok().flatten() {
+            Some(agent) => agent.running_images().await.map_err(|error| images::of_store(&error))?,
             None => BTreeMap::new(),
         };
         Ok(move |image| running.get(&image).map_or(ImageUse::Unused, |task| ImageUse::Running(task.clone())))
@@ -371,7 +396,6 @@ fn of_node(error: NodeError) -> Status {
         | NodeError::Unresumed(_)
         | NodeError::Inactive
         | NodeError::Stopping
-        | NodeError::HasContainers(_)
         | NodeError::StillJoining(_)
         | NodeError::Needed(_)
         | NodeError::NothingLeft

@@ -50,7 +50,7 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
         let check: LoadCheck = Box::new(move |images: &[Loaded]| {
             runtime.block_on(distribution.authorize_load(actor, images)).map_err(Into::into)
         });
-        let loaded = images::load(store, chunks, Some(check)).await?;
+        let loaded = images::load(&self.0, store, chunks, Some(check)).await?;
         for name in loaded.iter().flat_map(|image| &image.references) {
             if is_internal(&name.name()) && name.digest().is_none() {
                 cluster_push::push(&self.0, store, actor, name).await?;

@@ -1,9 +1,8 @@
 //! Local RPCs that manage this daemon's plugins.
 
 use crate::{
-    api::{local_service::LocalService, standalone::place},
+    api::local_service::LocalService,
     images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, telling},
-    node::Standing,
 };
 use proto::{
     error_chain::full_chain,
@@ -93,10 +92,7 @@ impl node_plugins_server::NodePlugins for LocalService {
             0 => PATIENCE,
             seconds => Duration::from_secs(seconds.into()),
         };
-        match self.running().await? {
-            Some(running) => running.enable(&plugin, patience).await.map_err(refused)?,
-            None => self.with_plugins(move |plugins| plugins.mark(&plugin, true)).await?,
-        }
+        self.node.engine().await?.plugins().enable(&plugin, patience).await.map_err(refused)?;
         Ok(Response::new(EnablePluginResponse {}))
     }
 
@@ -205,18 +201,12 @@ impl LocalService {
     }
 
     async fn disable(&self, plugin: String, force: bool) -> Result<(), Status> {
-        match self.running().await? {
-            Some(running) => running.disable(&plugin, force).await.map_err(refused),
-            None => self.with_plugins(move |plugins| plugins.mark(&plugin, false)).await,
-        }
+        self.node.engine().await?.plugins().disable(&plugin, force).await.map_err(refused)
     }
 
-    /// The plugins that the node runs; `None` while it is in no cluster, and runs nothing.
+    /// Returns the supervisor of the plugins; `None` if the node needs no agent, and so has no enabled plugin.
     async fn running(&self) -> Result<Option<RunningPlugins>, Status> {
-        match self.node.settled().await {
-            Standing::Outside => Ok(None),
-            _ => Ok(Some(place(&self.node).await?.agent.plugins().clone())),
-        }
+        Ok(self.node.existing_engine().await?.map(|agent| agent.plugins().clone()))
     }
 
     /// Refuses to remove a plugin that has volumes: what it keeps in its own folder would go with it.

@@ -15,8 +15,8 @@ use nix::unistd::{Gid, chown};
 use proto::{
     model::Role,
     wire::{
-        node_backups_server::NodeBackupsServer, node_local_server::NodeLocalServer,
-        node_plugins_server::NodePluginsServer,
+        node_backups_server::NodeBackupsServer, node_engine_server::NodeEngineServer,
+        node_local_server::NodeLocalServer, node_plugins_server::NodePluginsServer,
     },
 };
 use std::{
@@ -35,8 +35,13 @@ use tower::Service;
 const MESSAGE_BYTES_MAX: usize = 8 << 20;
 
 /// The services that the node itself answers.
-const OF_NODE: [&str; 4] =
-    ["/shoal.v1.Builds/", "/shoal.v1.NodeLocal/", "/shoal.v1.NodeBackups/", "/shoal.v1.NodePlugins/"];
+const OF_NODE: [&str; 5] = [
+    "/shoal.v1.Builds/",
+    "/shoal.v1.NodeLocal/",
+    "/shoal.v1.NodeBackups/",
+    "/shoal.v1.NodeEngine/",
+    "/shoal.v1.NodePlugins/",
+];
 
 /// Says why the socket can't be used.
 #[derive(Debug, thiserror::Error)]
@@ -117,11 +122,16 @@ impl Switch {
     pub fn new(local: LocalService) -> Self {
         let node = local.node.clone();
         let plugins = NodePluginsServer::new(local.clone());
+        let engine = NodeEngineServer::new(local.clone()).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let service = NodeLocalServer::new(local).max_decoding_message_size(MESSAGE_BYTES_MAX);
         let backups = NodeBackupsServer::new(LocalBackups { node: node.clone() });
         let builds = BuildsService::for_socket(node.clone());
         Switch {
-            local: Routes::new(service).add_service(backups).add_service(plugins).add_service(builds),
+            local: Routes::new(service)
+                .add_service(engine)
+                .add_service(backups)
+                .add_service(plugins)
+                .add_service(builds),
             node,
         }
     }

@@ -40,6 +40,7 @@ impl Publisher<'_> {
             if !image.references.contains(tag) {
                 self.store.tag(&image_id, tag).await.map_err(|error| of_store(&error))?;
             }
+            crate::images::events::tagged(self.node, id, tag);
             references.push(tag.familiar());
         }
         for tag in names.tags.iter().filter(|_| names.push) {

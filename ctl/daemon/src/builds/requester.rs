@@ -1,11 +1,8 @@
 //! The identity behind a request, its entitlements, and its audit record.
 
-use crate::{
-    distribution::catalog::Actor,
-    node::{Node, Snapshot, Standing},
-};
+use crate::{distribution::catalog::Actor, node::Node};
 use docker_api::RemoteClient;
-use manager::caller::Caller;
+use manager::{Manager, caller::Caller};
 use manager_core::{
     builds::{
         access::{self, BuildDenied, NETWORK_HOST},
@@ -14,9 +11,10 @@ use manager_core::{
     state::State,
 };
 use proto::{
-    model::{Name, NodeId, User},
+    model::{Name, NodeId, Permission, User},
     wire::{BuildOptions, RecordBuildRequest},
 };
+use std::{collections::BTreeSet, sync::Arc};
 use tonic::Status;
 use tracing::warn;
 
@@ -35,8 +33,10 @@ pub(super) struct Requester {
     pub actor: Actor,
     /// The certificate of a Docker client.
     certificate: String,
-    /// The receiving node.
-    pub snapshot: Snapshot,
+    /// The receiving node; `None` outside a cluster.
+    receiver: Option<NodeId>,
+    /// The receiving node's manager.
+    pub manager: Option<Arc<Manager>>,
     /// The current state, if the request is for the cluster rather than for the receiving node.
     state: Option<State>,
 }
@@ -51,9 +51,17 @@ impl Requester {
     /// Authorizes the RPC at `path`. A request on the cluster port is always for the cluster, so that users cannot bypass
     /// the build constraints.
     pub(super) async fn authenticate(node: &Node, origin: Origin, path: &str) -> Result<Self, Status> {
-        let snapshot = active(node).await?;
-        let mut this =
-            Self { user: None, actor: Actor::default(), certificate: String::new(), snapshot, state: None };
+        // Waits while the node enters or leaves a cluster, and fails if it is locked.
+        node.existing_engine().await?;
+        let snapshot = node.snapshot();
+        let mut this = Self {
+            user: None,
+            actor: Actor::default(),
+            certificate: String::new(),
+            receiver: snapshot.as_ref().map(|snapshot| snapshot.membership.node),
+            manager: snapshot.and_then(|snapshot| snapshot.manager),
+            state: None,
+        };
         match origin {
             Origin::Socket(None) => {}
             Origin::Socket(Some(client)) => {
@@ -62,7 +70,7 @@ impl Requester {
             }
             Origin::Cluster(caller) => {
                 this.use_cluster(node).await?;
-                let manager = this.snapshot.manager.as_ref().ok_or_else(not_a_manager)?;
+                let manager = this.manager.as_ref().ok_or_else(not_a_manager)?;
                 this.user = manager.gate().authorize(&caller, path)?;
                 this.actor = Actor { user: this.user.as_ref().map(|user| user.id), addr: caller.addr };
             }
@@ -73,7 +81,7 @@ impl Requester {
     /// Makes this a request for the cluster, to which the build constraints apply.
     pub(super) async fn use_cluster(&mut self, node: &Node) -> Result<(), Status> {
         if self.state.is_none() {
-            let manager = self.snapshot.manager.clone().ok_or_else(not_a_manager)?;
+            let manager = self.manager.clone().ok_or_else(not_a_manager)?;
             self.state = Some(node.distribution.current_state(&manager).await?);
         }
         Ok(())
@@ -90,8 +98,7 @@ impl Requester {
 
     /// Returns the node that builds for a stack, or `None` for the receiving node.
     pub(super) fn builder_for(&self, stack: &str) -> Result<Option<RemoteBuilder>, Status> {
-        let Some(state) = &self.state else { return Ok(None) };
-        let receiver = self.snapshot.membership.node;
+        let (Some(state), Some(receiver)) = (&self.state, self.receiver) else { return Ok(None) };
         let id = placement::select(state, receiver, stack)
             .map_err(|error| Status::failed_precondition(error.to_string()))?;
         let other = state.node(id).filter(|_| id != receiver);
@@ -112,11 +119,25 @@ impl Requester {
         if options.entitlements.is_empty() {
             return Ok(());
         }
-        let allowed = node.distribution.allowed_permissions().await?;
+        let allowed = self.allowed_permissions(node).await?;
         for entitlement in &options.entitlements {
             access::check_entitlement(self.user.as_ref(), &allowed, entitlement).map_err(denied)?;
         }
         Ok(())
+    }
+
+    /// Returns the permissions that the cluster allows. Outside a cluster, no policy restricts root.
+    async fn allowed_permissions(&self, node: &Node) -> Result<BTreeSet<Permission>, Status> {
+        if self.receiver.is_none() {
+            return Ok([Permission::HostNamespaces, Permission::Privileged].into());
+        }
+        // Root's request for this node works without a quorum.
+        if let (Some(manager), None) = (&self.manager, &self.state)
+            && let Some(cluster) = manager.store().snapshot().cluster()
+        {
+            return Ok(cluster.spec.allowed.iter().copied().collect());
+        }
+        node.distribution.allowed_permissions().await
     }
 
     /// Records a build or a prune in the audit log. A request for the cluster fails if that fails. Root's request for this
@@ -137,7 +158,7 @@ impl Requester {
         if self.state.is_some() {
             return node.distribution.record_build(request).await;
         }
-        if self.snapshot.manager.is_some() {
+        if self.manager.is_some() {
             let distribution = node.distribution.clone();
             tokio::spawn(async move {
                 if let Err(status) = distribution.record_build(request).await {
@@ -146,23 +167,6 @@ impl Requester {
             });
         }
         Ok(())
-    }
-}
-
-/// Returns the node's current state. Steps run on the agent, which exists only in a cluster.
-pub(super) async fn active(node: &Node) -> Result<Snapshot, Status> {
-    match node.settled().await {
-        Standing::Active(snapshot) => Ok(*snapshot),
-        Standing::Outside => Err(Status::failed_precondition(
-            "this node is not part of a cluster: run `shoal swarm init` to create one, or `shoal swarm join` to join one",
-        )),
-        Standing::Changing => {
-            Err(Status::unavailable("this node is joining or leaving a cluster: try again shortly"))
-        }
-        Standing::Locked(reason) => Err(Status::failed_precondition(reason)),
-        Standing::Trouble(reason) => {
-            Err(Status::unavailable(format!("this node cannot rejoin the cluster: {reason}")))
-        }
     }
 }
 

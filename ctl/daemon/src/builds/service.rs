@@ -18,6 +18,7 @@ use proto::wire::{self, build_request, build_response, builds_server};
 use std::{sync::Arc, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
 use tonic::{Request, Response, Status, Streaming};
+use worker::BuildRunner;
 use worker_images::{ImageId, ImageStore};
 
 /// How long a client may take to send its first request.
@@ -60,7 +61,7 @@ impl BuildsService {
     ) -> Result<(Requester, Option<RemoteBuilder>), Status> {
         let mut requester = Requester::authenticate(&self.node, origin, path).await?;
         *stack = requester.stack(stack)?;
-        if stack.is_empty() || requester.snapshot.manager.is_none() {
+        if stack.is_empty() || requester.manager.is_none() {
             return Ok((requester, None));
         }
         requester.use_cluster(&self.node).await?;
@@ -79,8 +80,9 @@ impl builds_server::Builds for BuildsService {
     ) -> Result<Response<Self::BuildStream>, Status> {
         let (origin, requests) = (self.origin(&request)?, request.into_inner());
         let requester = Requester::authenticate(&self.node, origin, "/shoal.v1.Builds/Build").await?;
+        let runner = self.node.engine().await?.build_runner();
         let (responses, receiver) = mpsc::channel(MESSAGES_BUFFERED);
-        tokio::spawn(serve(self.node.clone(), requester, requests, responses));
+        tokio::spawn(serve(self.node.clone(), requester, runner, requests, responses));
         // Ends after the result, even if the engine still holds a sender.
         let until_result = stream::unfold(Some(receiver), |receiver| async move {
             let mut receiver = receiver?;
@@ -143,6 +145,7 @@ struct Build {
     node: Node,
     store: ImageStore,
     requester: Requester,
+    runner: BuildRunner,
     options: wire::BuildOptions,
     names: Names,
     remote: Option<RemoteBuilder>,
@@ -152,12 +155,13 @@ struct Build {
 async fn serve(
     node: Node,
     requester: Requester,
+    runner: BuildRunner,
     requests: Streaming<wire::BuildRequest>,
     responses: Responses,
 ) {
     let running = node.build_cache.register().await;
     let mut requests: Requests = requests.take_until(running.stop.clone().cancelled_owned()).boxed();
-    let (result, responses) = match Build::authorize(node, requester, &mut requests).await {
+    let (result, responses) = match Build::authorize(node, requester, runner, &mut requests).await {
         Ok(build) => build.run(requests, responses).await,
         Err(status) => (Err(status), responses),
     };
@@ -173,6 +177,7 @@ impl Build {
     async fn authorize(
         node: Node,
         mut requester: Requester,
+        runner: BuildRunner,
         requests: &mut Requests,
     ) -> Result<Self, Status> {
         let first = timeout(START_TIMEOUT, requests.next()).await.ok().flatten().transpose()?;
@@ -187,7 +192,7 @@ impl Build {
         if let Some(repository) = names.cluster_repository() {
             let cannot =
                 |reason| Status::failed_precondition(format!("cannot push to {repository}: {reason}"));
-            let manager = requester.snapshot.manager.as_ref();
+            let manager = requester.manager.as_ref();
             let manager = manager.ok_or_else(|| cannot("this node is not a manager; build on a manager"))?;
             if !access::is_enabled(&manager.store().snapshot()) {
                 return Err(cannot("the cluster cannot store images yet; upgrade all managers first"));
@@ -200,7 +205,7 @@ impl Build {
         objects.extend(options.entitlements.iter().map(|name| format!("entitlement {name}")));
         requester.audit(&node, false, objects).await?;
         let store = node.distribution.images().await?.clone();
-        Ok(Self { node, store, requester, options, names, remote })
+        Ok(Self { node, store, requester, runner, options, names, remote })
     }
 
     /// Builds and publishes. Also returns the sender on which the result follows the last event.
@@ -236,7 +241,7 @@ impl Build {
             options: self.options.clone(),
             client: client.clone(),
             store: self.store.clone(),
-            runner: self.requester.snapshot.agent.build_runner(),
+            runner: self.runner.clone(),
             images: Arc::new(self.resolver(client)),
         };
         let builder = self.node.build_cache.builder().await?;

@@ -19,6 +19,8 @@ pub struct DockerConfig {
     pub group: Option<String>,
     /// What TCP ports speak TLS with.
     pub tls: Option<TlsFiles>,
+    /// The path of a symlink to the first Unix socket, created unless another engine uses that path.
+    pub link: Option<PathBuf>,
 }
 
 /// One place to listen at.

@@ -29,6 +29,8 @@ pub struct DaemonConfig {
     pub socket: PathBuf,
     /// How docker's clients reach the daemon.
     pub docker: DockerConfig,
+    /// Whether standalone containers keep running when the daemon stops. Those of services always do.
+    pub live_restore: bool,
     /// Where images are; daemons on one machine may share it.
     pub image_dir: PathBuf,
     /// The node's name, the machine's host name by default.

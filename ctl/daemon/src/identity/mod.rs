@@ -3,6 +3,7 @@
 pub(crate) mod address;
 pub(crate) mod address_change;
 pub(crate) mod cluster_generation;
+pub(crate) mod engine_id;
 pub(crate) mod enrol;
 pub(crate) mod sealed_pem;
 
@@ -97,6 +98,12 @@ pub enum IdentityError {
         /// Why.
         #[source]
         source: serde_json::Error,
+    },
+    /// The file holds no engine ID.
+    #[error("`{path}` is corrupt: restore it, or run `shoal swarm leave --force` to rewrite it")]
+    EngineId {
+        /// The file.
+        path: PathBuf,
     },
     /// The private key is not what was written, or was encrypted with another key.
     #[error(

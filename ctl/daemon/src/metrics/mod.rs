@@ -129,7 +129,9 @@ async fn all(node: &Node) -> String {
             let leads = manager.leadership().my_term().is_some();
             cluster::tell(&mut figures, &manager.store().snapshot(), leads);
         }
-        containers::tell(&mut figures, snapshot.agent.containers()).await;
+    }
+    if let Some(agent) = node.running_engine() {
+        containers::tell(&mut figures, agent.containers()).await;
     }
     figures.text()
 }

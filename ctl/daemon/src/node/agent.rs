@@ -1,5 +1,6 @@
-//! Runs this node's worker agent for as long as the node is in a cluster.
+//! Runs this node's worker agent, with or without a cluster.
 
+use super::{Node, NodeError};
 use crate::{config::DaemonConfig, managers::Managers};
 use proto::{
     error_chain::full_chain,
@@ -9,18 +10,18 @@ use std::{
     collections::BTreeMap,
     net::SocketAddr,
     path::{Path, PathBuf},
-    sync::Arc,
+    sync::{Arc, atomic::Ordering},
     time::Duration,
 };
 use tokio::{sync::Mutex, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
-    BuildRunner, CacheReclaimer, Containers, DataKey, Facilities, Handle, RemapError, RunningPlugins,
+    BuildRunner, Connector, Containers, Facilities, Handle, NetworkConfig, RemapError, RunningPlugins,
     StandaloneContainers, Worker, WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network,
     users_in,
 };
-use worker_images::{ClusterHandle, Hold, ImageId, ImageStore, StoreError};
+use worker_images::{Hold, ImageId, ImageStore, StoreError};
 
 /// How long the agent may take to say goodbye when the daemon stops.
 const STOP_TIME_MAX: Duration = Duration::from_secs(5);
@@ -34,8 +35,14 @@ pub enum AgentError {
     /// The worker can't be opened.
     #[error("cannot start this node's agent")]
     Worker(#[source] WorkerError),
+    /// The task store cannot be read.
+    #[error(
+        "cannot check this node for standalone containers (if its task store is damaged, `shoal swarm leave --force` \
+         discards it with all containers)"
+    )]
+    Store(#[source] WorkerError),
     /// Its containers can't be removed.
-    #[error("cannot stop all containers on this node: it has not left the cluster; try leaving again")]
+    #[error("cannot stop all containers on this node: its membership is unchanged; try again")]
     Clear(#[source] WorkerError),
     /// The users of containers.
     #[error("cannot determine the user namespace mapping for containers")]
@@ -52,31 +59,32 @@ pub struct Agent {
 }
 
 impl Agent {
-    /// Starts the agent, which takes over what an earlier one has left running. `api_listeners` are the daemon's TCP
-    /// addresses other than the cluster port.
-    pub async fn start(
-        config: &DaemonConfig,
-        api_listeners: &[SocketAddr],
-        data_key: DataKey,
-        managers: Managers,
-        cluster_images: ClusterHandle,
-        build_cache: CacheReclaimer,
-    ) -> Result<Self, AgentError> {
+    /// Starts the agent, which takes over the containers of an earlier one. `managers` is `None` outside a cluster.
+    pub(super) async fn start(
+        node: &Node,
+        engine_id: NodeId,
+        managers: Option<Managers>,
+    ) -> Result<Self, NodeError> {
+        let (config, data_key) = (node.config.as_ref(), node.vault.open()?);
         let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
-        let membership = managers.membership();
+        let membership = managers.as_ref().map(Managers::membership);
+        let data_path_addr = membership.as_ref().and_then(|membership| membership.data_path_addr);
         let mut description =
-            describe(config.labels.clone(), config.generic_resources.clone(), membership.data_path_addr);
+            describe(config.labels.clone(), config.generic_resources.clone(), data_path_addr);
         description.hostname.clone_from(&config.hostname);
         let runtimes = there(&config.runtimes);
         description.runtimes = runtimes.keys().cloned().collect();
         let users = config.userns_remap.as_ref().map(|remapping| users_in(Path::new("/etc"), remapping));
         let users = users.transpose().map_err(AgentError::Users)?;
-        let mut network = own_network(membership.node.to_string(), &config.run_dir);
-        network.node_access.enabled = membership.node_access;
+        let node_id = membership.as_ref().map_or(engine_id, |membership| membership.node);
+        let mut network = network_config(config, node_id, engine_id);
+        // On outside a cluster, as in Docker.
+        network.node_access.enabled = membership.as_ref().is_none_or(|membership| membership.node_access);
         // Also closed on a worker, which serves blobs there.
-        let cluster_listener = membership.listen_addr.parse::<SocketAddr>().ok();
+        let cluster_listener =
+            membership.and_then(|membership| membership.listen_addr.parse::<SocketAddr>().ok());
         network.node_access.daemon_listeners =
-            api_listeners.iter().copied().chain(cluster_listener).collect();
+            node.api_listeners.iter().copied().chain(cluster_listener).collect();
         let worker_config = WorkerConfig {
             data_dir: config.data_dir.clone(),
             data_key,
@@ -92,12 +100,14 @@ impl Agent {
             sockets: config.sockets(),
             network,
             dns: config.dns.clone(),
+            is_daemon_start: !node.engine.has_run.load(Ordering::Relaxed),
         };
         let facilities = Facilities {
             images: images.clone(),
-            cluster_images: Some(cluster_images),
-            build_cache: Some(build_cache),
-            connector: Arc::new(managers),
+            cluster_images: managers.is_some().then(|| node.distribution.handle()),
+            build_cache: Some(node.build_cache.reclaimer()),
+            events: node.events().clone(),
+            connector: managers.map(|managers| Arc::new(managers) as Arc<dyn Connector>),
             jitter: Box::new(|| {
                 let mut bytes = [0; 4];
                 // Without randomness there is no jitter, and the back-off still backs off.
@@ -107,6 +117,8 @@ impl Agent {
         let worker = Worker::open(worker_config, facilities).await.map_err(AgentError::Worker)?;
         // Again, for containers that were still starting when the last daemon ended.
         drop(config.remount_sockets());
+        node.engine.has_run.store(true, Ordering::Relaxed);
+        node.build_cache.recover(images.clone());
         let handle = worker.handle();
         let stop = CancellationToken::new();
         let stopped = stop.clone();
@@ -184,7 +196,7 @@ impl Agent {
         running.is_ok_and(|running| running.as_ref().is_some_and(JoinHandle::is_finished))
     }
 
-    /// Ends the agent. Its containers go on.
+    /// Stops the agent and closes its task store. Containers keep running.
     pub async fn stop(&self) {
         self.stop.cancel();
         if let Some(mut running) = self.running.lock().await.take()
@@ -192,19 +204,19 @@ impl Agent {
         {
             running.abort();
         }
+        self.handle.close().await;
     }
 
-    /// Ends all its containers, which have time to do so by themselves, and then the agent.
+    /// Stops and removes the service tasks, with their grace periods, and then stops the agent.
     pub async fn clear(&self) {
         self.handle.clear().await;
+        self.stop().await;
     }
 }
 
-/// Ends and removes whatever is left of a node's containers. No agent of it may run.
-pub async fn clear_machine(config: &DaemonConfig, node: NodeId) -> Result<(), AgentError> {
-    let images = ImageStore::open(&config.image_dir).await.map_err(AgentError::Images)?;
-    let network = own_network(node.to_string(), &config.run_dir);
-    worker::clear_machine(&config.data_dir, &network, &images).await.map_err(AgentError::Clear)
+/// Returns the settings of the node's network. Outside a cluster, the node ID is the engine ID.
+pub(super) fn network_config(config: &DaemonConfig, node_id: NodeId, engine_id: NodeId) -> NetworkConfig {
+    NetworkConfig { engine_id: engine_id.to_string(), ..own_network(node_id.to_string(), &config.run_dir) }
 }
 
 /// The runtimes whose program is there. Without the others the node runs what does not ask for them.

@@ -35,12 +35,6 @@ pub enum NodeError {
         "the daemon is stopping, and this node has not left its cluster: start the daemon, then run `shoal swarm leave` again"
     )]
     Stopping,
-    /// It runs containers that nobody would start elsewhere.
-    #[error(
-        "leaving would stop the standalone containers on this node ({}): remove them with `shoal rm`, or leave with --force",
-        .0.join(", ")
-    )]
-    HasContainers(Vec<String>),
     /// The managers have let it in, and not taken its manager into their group yet.
     #[error(
         "this node has joined, but its manager is not a Raft member yet ({0}) and is retrying: see `shoal node ls` on \

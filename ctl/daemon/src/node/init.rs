@@ -71,20 +71,16 @@ impl Node {
         let credentials = Credentials::new(material.clone())?;
         node.description = Some(self.first_description(&membership));
 
-        self.identity.unsettle()?;
-        self.clear_manager_dir()?;
-        let manager = self.start_manager(&membership, &credentials, listener).await?;
         let tokens = tokens_of(&cluster);
-        if let Err(error) = self.found(&manager, &membership, &material, cluster, node).await {
-            manager.stop().await;
-            self.forget()?;
-            return Err(error);
-        }
-        // Of no use without its agent, and so that init can be tried again.
-        if let Err(error) = self.activate(membership.clone(), credentials, Some(manager)).await {
-            self.forget()?;
-            return Err(error);
-        }
+        self.enter(async {
+            let manager = self.start_manager(&membership, &credentials, listener).await?;
+            if let Err(error) = self.found(&manager, &membership, &material, cluster, node).await {
+                manager.stop().await;
+                return Err(error);
+            }
+            self.activate(membership.clone(), credentials, Some(manager)).await
+        })
+        .await?;
         info!(cluster = %membership.cluster, node = %membership.node, "cluster created");
         Ok(Initialized { membership, worker_token: tokens.0, manager_token: tokens.1 })
     }

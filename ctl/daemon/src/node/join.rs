@@ -9,7 +9,6 @@ use crate::{
         enrol::{self, Application, EnrolError},
     },
     managers::Managers,
-    node::agent::clear_machine,
 };
 use manager::{Manager, StartError};
 use pki::{Credentials, JoinToken, Material, Peer};
@@ -55,7 +54,7 @@ impl Node {
             node_access: false,
         };
         let credentials = Credentials::new(enrolled.material.clone())?;
-        match self.take_part(&membership, &enrolled.material, &credentials).await {
+        match self.enter(self.take_part(&membership, &enrolled.material, &credentials)).await {
             Ok(None) => {
                 info!(cluster = %membership.cluster, node = %membership.node, role = %membership.role, "joined");
                 Ok(membership)
@@ -67,7 +66,6 @@ impl Node {
                 if let Err(status) = say_goodbye(&managers, true).await {
                     warn!(reason = status.message(), "cannot notify the managers of the aborted join");
                 }
-                self.forget()?;
                 Err(error)
             }
         }
@@ -81,8 +79,6 @@ impl Node {
         material: &Material,
         credentials: &Credentials,
     ) -> Result<Option<String>, NodeError> {
-        self.identity.unsettle()?;
-        self.clear_manager_dir()?;
         let manager = match membership.role {
             Role::Worker => None,
             Role::Manager => {
@@ -100,7 +96,6 @@ impl Node {
                     Ok(pending) => Ok((parts, pending)),
                     Err(error) => {
                         parts.agent.clear().await;
-                        clear_machine(&self.config, membership.node).await?;
                         Err(error)
                     }
                 },

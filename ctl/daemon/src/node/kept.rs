@@ -5,7 +5,7 @@
 
 use super::{Node, NodeError};
 use crate::identity::{KEY_AND_CERTIFICATE, Membership};
-use manager::recovery::autolock::give_database_up;
+use manager::recovery::autolock::{VaultError, give_database_up};
 use pki::Material;
 use proto::model::Role;
 use std::{fs::File, io, path::PathBuf};
@@ -16,6 +16,12 @@ impl Node {
     pub(super) fn recover(&self) -> Result<Option<(Membership, Material)>, NodeError> {
         let Some(membership) = self.membership()? else {
             if self.identity.is_unsettled() {
+                // Forgetting would discard a locked key, which the standalone containers need.
+                if self.engine_id_file.exists()
+                    && let Err(locked @ VaultError::Locked { .. }) = self.vault.open()
+                {
+                    return Err(locked.into());
+                }
                 self.forget()?;
             }
             return Ok(None);
@@ -37,12 +43,11 @@ impl Node {
         }
         let config = &self.config;
         // A crash may leave the folder that it was in, with nothing in it.
-        let rest = [
-            config.identity_dir().join(KEY_AND_CERTIFICATE),
-            config.manager_dir(),
-            worker::ledger_dir(&config.data_dir),
-        ];
-        match rest.into_iter().find(|path| path.exists()) {
+        let rest = [config.identity_dir().join(KEY_AND_CERTIFICATE), config.manager_dir()];
+        // In this order: the standalone agent stores the engine ID before it creates the task store.
+        let is_store_of_cluster = self.has_task_store() && !self.engine_id_file.exists();
+        let store = is_store_of_cluster.then(|| worker::ledger_dir(&config.data_dir));
+        match rest.into_iter().find(|path| path.exists()).or(store) {
             None => Ok(None),
             Some(rest) => Err(NodeError::MembershipGone { dir: config.identity_dir(), rest }),
         }
@@ -56,11 +61,10 @@ impl Node {
         Ok(())
     }
 
-    /// Removes everything of the cluster. None of the node's containers may be left: outside of a cluster volumes are nobody's.
+    /// Removes all cluster state. The containers of services must be gone, because nothing protects their volumes afterwards.
     pub(super) fn forget(&self) -> Result<(), NodeError> {
         self.identity.unsettle()?;
-        // The next cluster could not open it, as its key may go.
-        remove_dir(worker::ledger_dir(&self.config.data_dir))?;
+        self.remove_unused_task_store()?;
         self.clear_manager_dir()?;
         self.distribution.disconnect();
         remove_dir(self.config.replica_dir())?;
@@ -70,6 +74,15 @@ impl Node {
         self.identity.remove()?;
         self.set_trouble(None);
         Ok(())
+    }
+
+    /// Removes the task store unless it has standalone state. The identity must be unsettled, so that the next start
+    /// completes an interrupted removal.
+    pub(super) fn remove_unused_task_store(&self) -> Result<(), NodeError> {
+        if self.engine_id_file.exists() {
+            return Ok(());
+        }
+        remove_dir(worker::ledger_dir(&self.config.data_dir))
     }
 
     /// Removes the log of an earlier membership, for good when this returns. What is written down must not count on it any more.
@@ -154,6 +167,26 @@ mod tests {
         node.vault.open().expect("it needs no key of a cluster that it is not in");
         fs::create_dir(node.config.identity_dir()).unwrap();
         assert!(node.check_outside().is_ok(), "it was cut off just before the end");
+    }
+
+    #[test]
+    fn an_interrupted_leave_keeps_standalone_state_and_waits_for_the_unlock_key() {
+        let dir = tempfile::tempdir().unwrap();
+        write_locked_manager(dir.path(), Role::Manager);
+        let node = restarted(dir.path());
+        fs::create_dir(worker::ledger_dir(dir.path())).unwrap();
+        node.engine_id_file.write(membership().node).unwrap();
+        node.identity.unsettle().unwrap();
+        assert!(matches!(node.recover(), Err(NodeError::Vault(VaultError::Locked { .. }))));
+        node.vault.unlock(&lock()).unwrap();
+        let key = node.vault.open().unwrap();
+        assert!(node.recover().unwrap().is_none());
+
+        let node = restarted(dir.path());
+        assert!(node.check_outside().is_ok() && node.has_task_store());
+        assert_eq!(node.vault.open().unwrap(), key);
+        node.engine_id_file.remove().unwrap();
+        assert!(matches!(node.membership(), Err(NodeError::MembershipGone { .. })));
     }
 
     #[tokio::test]

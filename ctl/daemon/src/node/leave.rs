@@ -1,12 +1,8 @@
 //! Leaving a cluster.
 
-use super::{Active, Node, NodeError, Parts};
-use crate::{identity::enrol, managers::Managers, node::agent::clear_machine};
-use proto::{
-    error_chain::full_chain,
-    model::NodeId,
-    wire::{LeaveRequest, membership_client::MembershipClient},
-};
+use super::{Active, Node, NodeError, transition::IfUnreadable};
+use crate::{identity::enrol, managers::Managers};
+use proto::wire::{LeaveRequest, membership_client::MembershipClient};
 use std::time::Duration;
 use tonic::{Code, Status};
 use tracing::{info, warn};
@@ -17,16 +13,13 @@ const LEAVE_TIME_MAX: Duration = Duration::from_secs(15);
 const PAUSE: Duration = Duration::from_millis(100);
 
 impl Node {
-    /// Takes this node out of its cluster: its tasks end, and it forgets everything of the cluster.
+    /// Takes this node out of its cluster: removes its service tasks and all cluster state. Standalone containers keep
+    /// running, unless `force` is set and the task store is locked or damaged.
     pub async fn leave(&self, force: bool) -> Result<(), NodeError> {
         let _turn = self.turn.lock().await;
-        let parts = self.active().as_ref().map(|active| active.parts.clone());
-        let Some(Parts { managers, agent, .. }) = parts else { return self.leave_unresumed(force).await };
-        // Where that can't be told any more, leaving is what mends it.
-        let running = agent.own().running().await.unwrap_or_default();
-        if !force && !running.is_empty() {
-            return Err(NodeError::HasContainers(running));
-        }
+        let _switch = self.engine.switch.lock().await;
+        let managers = self.active().as_ref().map(|active| active.parts.managers.clone());
+        let Some(managers) = managers else { return self.leave_unresumed(force).await };
         managers.set_leaving(true);
         if let Err(status) = say_goodbye(&managers, force).await {
             // With force the node leaves though nobody hears it.
@@ -44,34 +37,23 @@ impl Node {
         if let Some(manager) = manager {
             manager.stop().await;
         }
-        // With them the ledger is closed.
-        drop((parts, agent));
-        self.clear_and_forget().await?;
+        // Its runtime and network must be released before they are removed.
+        drop(parts);
+        self.exit(if force { IfUnreadable::Discard } else { IfUnreadable::Fail }).await?;
         info!("left the cluster");
         Ok(())
     }
 
-    /// Forgets a cluster in which this node could not take up its place.
+    /// Discards the state of a cluster that this node cannot rejoin.
     async fn leave_unresumed(&self, force: bool) -> Result<(), NodeError> {
         match self.check_outside() {
-            Ok(()) => Err(NodeError::Inactive),
-            Err(_) if force => {
-                info!("discarding the state of a cluster that this node cannot rejoin");
-                self.clear_and_forget().await
-            }
-            Err(error) => Err(error),
+            // The errors for a damaged data key or task store recommend this, also outside a cluster.
+            Ok(()) if force && self.engine.has_failed_to_start() => self.stop_standalone().await,
+            Ok(()) => return Err(NodeError::Inactive),
+            Err(_) if force => info!("discarding the state of a cluster that this node cannot rejoin"),
+            Err(error) => return Err(error),
         }
-    }
-
-    /// Ends the containers that no agent has ended, and only then forgets the cluster.
-    async fn clear_and_forget(&self) -> Result<(), NodeError> {
-        // If that can't be read, what is named by it in the kernel stays, and is in nobody's way.
-        let known = self.identity.membership().ok().flatten();
-        let node = known.map_or(NodeId::from_bits(0), |membership| membership.node);
-        let cleared = clear_machine(&self.config, node).await;
-        cleared.inspect_err(|error| self.set_trouble(Some(full_chain(error))))?;
-        self.build_cache.close().await;
-        self.forget()
+        self.exit(IfUnreadable::Discard).await
     }
 }
 

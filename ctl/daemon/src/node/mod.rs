@@ -9,10 +9,12 @@
 //!                          active (manager)
 //! ```
 //!
-//! A manager that has been started again may be locked: then it is in its cluster and does nothing until it has the key.
+//! A restarted manager may be locked: it is then in its cluster, but does nothing until it has the key. In every other
+//! state the node runs standalone containers.
 
 pub(crate) mod agent;
 pub(crate) mod at_work;
+mod engine;
 mod error;
 mod init;
 mod join;
@@ -24,17 +26,19 @@ mod moved;
 mod refound;
 pub(crate) mod role_reconciler;
 mod roles;
+mod transition;
 
 use crate::{
     api::manager_images::ManagerImagesService,
     builds::{cache::BuildCache, relay, service::BuildsService},
     config::DaemonConfig,
     distribution::Distribution,
-    identity::{IdentityStore, Membership},
+    identity::{IdentityStore, Membership, engine_id::EngineIdFile},
     images::{lookup::ImageLookup, registries::Registries},
     managers::Managers,
 };
 use agent::Agent;
+use engine::Engine;
 pub use error::NodeError;
 pub use init::Initialized;
 use leave::say_goodbye;
@@ -79,6 +83,8 @@ pub struct Node {
     /// The node's builder and its cache.
     pub(crate) build_cache: BuildCache,
     identity: IdentityStore,
+    engine_id_file: EngineIdFile,
+    engine: Arc<Engine>,
     /// Has the key that the node's files are encrypted with.
     vault: Vault,
     /// Held while the node comes into a cluster, leaves it or changes its role, so that these never mix.
@@ -159,6 +165,8 @@ impl Node {
         Self {
             distribution: Distribution::new(&config),
             build_cache: BuildCache::new(&config),
+            engine_id_file: EngineIdFile::new(&config.data_dir),
+            engine: Arc::new(Engine::new()),
             config: Arc::new(config),
             api_listeners: Arc::default(),
             identity,
@@ -174,9 +182,9 @@ impl Node {
         Self { api_listeners: addresses.into(), ..self }
     }
 
-    /// Takes up the membership that the data folder holds, if it holds one.
+    /// Rejoins the cluster that the data directory records. Outside a cluster, recovers the standalone containers.
     pub async fn resume(&self) -> Result<(), NodeError> {
-        let _turn = self.turn.lock().await;
+        let turn = self.turn.lock().await;
         // Somebody may have brought it into a cluster meanwhile, or out of the one it was in.
         if self.active().is_none()
             && let Some((kept, material)) = self.recover()?
@@ -200,6 +208,10 @@ impl Node {
             self.activate(membership, credentials, manager).await?;
         }
         self.set_trouble(None);
+        // Otherwise a node outside a cluster would be reported as pending while its agent starts.
+        drop(turn);
+        let _switch = self.engine.switch.lock().await;
+        self.resume_standalone().await;
         Ok(())
     }
 
@@ -224,10 +236,18 @@ impl Node {
         self.trouble.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Ends the node's work in this process. Its containers go on.
+    /// Stops the node's agent and manager. Containers keep running, except the standalone ones without live restore.
     pub async fn stop(&self) {
-        // Whatever is cut short is taken up again by the next daemon.
-        let _turn = timeout(TURN_TIME_MAX, self.turn.lock()).await;
+        self.stopping().cancel();
+        // The next daemon completes whatever is interrupted.
+        let locks = async { (self.turn.lock().await, self.engine.switch.lock().await) };
+        let _locks = timeout(TURN_TIME_MAX, locks).await;
+        if !self.config.live_restore
+            && let Some(agent) = self.running_engine()
+        {
+            info!("stopping standalone containers: live restore is off");
+            agent.own().stop_all().await;
+        }
         self.end_work().await;
     }
 
@@ -235,10 +255,12 @@ impl Node {
     /// containers otherwise, and come back.
     pub(crate) async fn pause(&self) {
         let _turn = self.turn.lock().await;
+        let _switch = self.engine.switch.lock().await;
         self.end_work().await;
     }
 
     async fn end_work(&self) {
+        self.stop_standalone().await;
         let taken = self.active().take();
         if let Some(Active { parts, manager, follower }) = taken {
             follower.end().await;
@@ -260,11 +282,6 @@ impl Node {
             trouble: self.trouble().or_else(|| active.parts.managers.trouble()),
             left_out: active.parts.managers.left_out(),
         })
-    }
-
-    /// Whether it is in a cluster and its agent has failed.
-    pub(crate) fn has_lost_agent(&self) -> bool {
-        self.active().as_ref().is_some_and(|active| active.parts.agent.has_failed())
     }
 
     /// The settings and credentials with which this node accesses registries.
@@ -393,6 +410,7 @@ impl Node {
         membership: Membership,
         credentials: Credentials,
     ) -> Result<Parts, NodeError> {
+        let engine_id = self.engine_id_file.read()?.unwrap_or(membership.node);
         let managers = Managers::new(
             membership,
             credentials.clone(),
@@ -400,17 +418,7 @@ impl Node {
             self.config.manager_addrs.clone(),
         );
         self.distribution.connect(managers.clone(), credentials.clone());
-        let (data_key, images) = (self.vault.open()?, self.distribution.handle());
-        let agent = Agent::start(
-            &self.config,
-            &self.api_listeners,
-            data_key,
-            managers.clone(),
-            images,
-            self.build_cache.reclaimer(),
-        )
-        .await?;
-        self.build_cache.recover(agent.images().clone());
+        let agent = Agent::start(self, engine_id, Some(managers.clone())).await?;
         Ok(Parts { managers, credentials, agent })
     }
 

@@ -120,8 +120,6 @@ impl Node {
         }
         let mut node = first_node(&membership, Availability::Active);
         node.description = Some(self.first_description(&membership));
-        self.identity.unsettle()?;
-        self.clear_manager_dir()?;
         let config = self.manager_config(&membership, &credentials);
         let begun = async {
             self.distribution.restore_blobs(blobs).await?;
@@ -134,15 +132,9 @@ impl Node {
             self.activate(membership.clone(), credentials, Some(manager)).await?;
             Ok(initialized(membership, &cluster))
         };
-        let begun = begun.await;
-        match &begun {
-            Ok(_) => {
-                info!(cluster = %before.id, backup = header.created_at.0, "cluster restored from a backup")
-            }
-            // So that it can be tried again.
-            Err(_) => self.forget()?,
-        }
-        begun
+        let restored = self.enter(begun).await?;
+        info!(cluster = %before.id, backup = header.created_at.0, "cluster restored from a backup");
+        Ok(restored)
     }
 
     /// Starts the only manager of a group, which then leads.

@@ -27,7 +27,8 @@ fn person(level: UserRole, stacks: &[&str]) -> User {
 
 #[test]
 fn every_rpc_that_managers_serve_has_a_rule() {
-    let of_nodes = ["shoal.v1.NodeLocal", "shoal.v1.NodeBackups", "shoal.v1.NodePlugins"];
+    let of_nodes =
+        ["shoal.v1.NodeLocal", "shoal.v1.NodeBackups", "shoal.v1.NodeEngine", "shoal.v1.NodePlugins"];
     let served: Vec<(String, bool)> = proto::wire::methods()
         .iter()
         .filter(|method| !of_nodes.contains(&method.service))

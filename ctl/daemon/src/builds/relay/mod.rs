@@ -23,6 +23,6 @@ use tonic::Status;
 /// Returns the error of a build that its node has canceled.
 pub(super) fn stopped() -> Status {
     Status::unavailable(
-        "the build was canceled because its node is stopping or leaving the cluster: try again",
+        "the build was canceled because its node is stopping, or joining or leaving a cluster: try again",
     )
 }

@@ -5,7 +5,7 @@ use super::{
     stopped,
 };
 use crate::{
-    builds::{MESSAGE_BYTES_MAX, MESSAGES_BUFFERED, Responses, requester},
+    builds::{MESSAGE_BYTES_MAX, MESSAGES_BUFFERED, Responses},
     images::of_store,
     node::Node,
 };
@@ -108,7 +108,8 @@ async fn build(
     images: RelayedImages,
     client: Client,
 ) -> Result<wire::BuildResult, Status> {
-    let (runner, store) = (requester::active(node).await?.agent.build_runner(), images.store.clone());
+    let runner = node.existing_engine().await?.ok_or_else(super::stopped)?.build_runner();
+    let store = images.store.clone();
     let job = Job { options, client, store: store.clone(), runner, images: Arc::new(images) };
     let builder = node.build_cache.builder().await?;
     let built = builder.build(job).await?;
