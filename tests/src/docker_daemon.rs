@@ -19,7 +19,7 @@ pub struct Machine {
     dir: tempfile::TempDir,
 }
 
-/// A daemon on it, removed from its cluster and stopped when dropped.
+/// A daemon on it. Dropping it removes its containers, takes it out of its cluster and stops it.
 pub struct Daemon<'a> {
     machine: &'a Machine,
     name: String,
@@ -110,13 +110,20 @@ impl Machine {
 
 impl Drop for Machine {
     fn drop(&mut self) {
-        let namespace = self.namespace();
-        if let Err(error) =
-            done(Command::new("umount").arg(&namespace)).and_then(|_| await_gone(self.dir.path()))
-        {
+        if let Err(error) = unmount_below(self.dir.path()).and_then(|()| await_gone(self.dir.path())) {
             eprintln!("the test's machine could not be removed: {error:#}");
         }
     }
+}
+
+/// Unmounts the machine's namespace, and the sandbox that a daemon keeps outside a cluster.
+fn unmount_below(dir: &Path) -> Result<()> {
+    let mounts = fs::read_to_string("/proc/thread-self/mountinfo")?;
+    let targets = mounts.lines().rev().filter_map(|mount| mount.split(' ').nth(4));
+    for target in targets.filter(|target| Path::new(target).starts_with(dir)) {
+        done(Command::new("umount").args(["--lazy", target]))?;
+    }
+    Ok(())
 }
 
 impl Daemon<'_> {
@@ -169,6 +176,11 @@ impl Daemon<'_> {
 impl Drop for Daemon<'_> {
     fn drop(&mut self) {
         if let Ok(None) = self.child.try_wait() {
+            // Standalone containers would outlive both the membership and the daemon.
+            let listed = self.shoal(&["ps", "-aq"]).map(|output| output.stdout).unwrap_or_default();
+            for id in String::from_utf8_lossy(&listed).lines() {
+                let _ = self.shoal(&["rm", "-f", id]);
+            }
             // Outside of a cluster there is nothing to leave.
             let _ = self.shoal(&["swarm", "leave", "--force"]);
             if let Err(error) = self.stop() {

@@ -3,7 +3,10 @@
 use hyper_util::rt::TokioIo;
 use proto::{
     h2_coalesce::CoalescingStream,
-    wire::{ca_client::CaClient, control_client::ControlClient, node_local_client::NodeLocalClient},
+    wire::{
+        ca_client::CaClient, control_client::ControlClient, node_engine_client::NodeEngineClient,
+        node_local_client::NodeLocalClient,
+    },
 };
 use std::{
     path::{Path, PathBuf},
@@ -73,6 +76,11 @@ impl Client {
     /// What a person asks of this daemon.
     pub fn node(&self) -> NodeLocalClient<Channel> {
         NodeLocalClient::new(self.channel.clone())
+    }
+
+    /// Returns a client of the node's container engine.
+    pub fn engine(&self) -> NodeEngineClient<Channel> {
+        NodeEngineClient::new(self.channel.clone())
     }
 
     /// What a person asks of the cluster.

@@ -1,8 +1,14 @@
 //! Taking a development cluster down: every trace of it goes, whatever state a crash left it in.
 
 use crate::{
-    DownOptions, Error, OptionsError, ProcessId, RecordError, Roots, daemon, error::blocking, folders,
-    host_link::HostLink, lock::Lock, members::Scope, mounts, process, record::Record,
+    DownOptions, Error, OptionsError, ProcessId, RecordError, Roots, daemon,
+    error::blocking,
+    folders,
+    host_link::HostLink,
+    lock::Lock,
+    members::{Scope, stored_ids},
+    mounts, process,
+    record::Record,
 };
 use std::{collections::BTreeSet, time::Duration};
 
@@ -47,7 +53,8 @@ pub async fn down(options: DownOptions, progress: &(dyn Fn(&str) + Send + Sync))
         return Ok(Down::Nothing);
     }
     stop_daemons(&roots, &names, progress).await?;
-    let ids = record.map(|record| record.ids.into_values().collect()).unwrap_or_default();
+    let recorded = record.into_iter().flat_map(|record| record.ids.into_values());
+    let ids = recorded.chain(names.iter().flat_map(|name| stored_ids(&roots.node_data(name)))).collect();
     let paths = vec![roots.run().to_owned(), roots.data().to_owned()];
     progress("killing remaining containers");
     let scope = Scope { paths: paths.clone(), ids };

@@ -173,7 +173,7 @@ pub(crate) async fn answering(node: &Node, patience: Patience) -> Result<InfoRes
 }
 
 /// Waits until a daemon answers and knows whether it is part of a cluster.
-async fn settled(node: &Node, patience: Patience) -> Result<InfoResponse, FormationError> {
+pub(crate) async fn settled(node: &Node, patience: Patience) -> Result<InfoResponse, FormationError> {
     let known = async || {
         let Some(info) = info(node).await? else { return Ok(None) };
         match info.state.as_str() {

@@ -31,7 +31,7 @@ const SHORT_CHARS_MIN: usize = 8;
 pub(crate) struct Scope {
     /// Namespaces bound at or below these paths belong to it.
     pub paths: Vec<PathBuf>,
-    /// The ids of its nodes in the cluster, as far as known.
+    /// The node IDs and engine IDs of its nodes, as far as known.
     pub ids: Vec<String>,
 }
 
@@ -84,6 +84,18 @@ impl Scope {
             }
         }
     }
+}
+
+/// Returns the engine ID and the node ID in a daemon's data directory. The cluster's record lacks them for a node that is
+/// outside the cluster or has joined it again.
+pub(crate) fn stored_ids(data_dir: &Path) -> Vec<String> {
+    let engine = fs::read_to_string(data_dir.join("engine-id")).ok().map(|id| id.trim().to_owned());
+    let node = || {
+        let membership = fs::read(data_dir.join("identity/membership.json")).ok()?;
+        let membership: serde_json::Value = serde_json::from_slice(&membership).ok()?;
+        membership.get("node")?.as_str().map(str::to_owned)
+    };
+    engine.into_iter().chain(node()).collect()
 }
 
 /// Whether a cgroup is named `shoal-` and a short form of the node's id.

@@ -7,7 +7,7 @@ use crate::{
     fabric::{Fabric, Plug},
     folders,
     formation::{self, Patience},
-    members::Scope,
+    members::{Scope, stored_ids},
     mounts, process,
     record::Record,
     roots::LOG,
@@ -221,7 +221,7 @@ impl Node {
         let id = Record::load(&self.roots)?.and_then(|record| record.ids.get(&self.name).cloned());
         let run = self.roots.node_run(&self.name);
         let paths = vec![run.clone(), self.data_dir(), self.namespace()];
-        Scope { paths, ids: id.into_iter().collect() }.end()?;
+        Scope { paths, ids: id.into_iter().chain(stored_ids(&self.data_dir())).collect() }.end()?;
         mounts::unmount_below(&[run.clone(), self.data_dir()])?;
         folders::clear(&run, &[LOG])?;
         Ok(())

@@ -30,6 +30,8 @@ pub struct UpOptions {
     pub subnet: Option<Subnet>,
     /// Gives each node of a new cluster its own image store. An existing cluster keeps its setting.
     pub separate_images: bool,
+    /// Only starts the daemons, without creating or joining a cluster.
+    pub standalone: bool,
     /// Further arguments for every daemon.
     pub daemon_args: Vec<String>,
     /// How long the nodes may take to become ready.
@@ -124,6 +126,7 @@ impl UpOptions {
             host_link: true,
             subnet: None,
             separate_images: false,
+            standalone: false,
             daemon_args: Vec::new(),
             patience: Duration::from_secs(60),
         }

@@ -43,13 +43,20 @@ pub async fn up(options: UpOptions, progress: &(dyn Fn(&str) + Send + Sync)) -> 
             changed = true;
         }
     }
-    let formed = formation::form(&nodes, patience, progress).await?;
-    record.ids = formed.ids;
-    record.save(&roots)?;
+    if options.standalone {
+        for node in &nodes {
+            formation::settled(node, patience).await?;
+        }
+    } else {
+        let formed = formation::form(&nodes, patience, progress).await?;
+        changed |= formed.changed;
+        record.ids = formed.ids;
+        record.save(&roots)?;
+    }
     progress(&format!("all {} nodes are ready", nodes.len()));
 
     let notes = notes(&record, &roots).await?;
-    Ok(Up { cluster: Cluster::of(&roots, &record), changed: changed || formed.changed, notes })
+    Ok(Up { cluster: Cluster::of(&roots, &record), changed, notes })
 }
 
 async fn record(options: &UpOptions, roots: &Roots) -> Result<Record, Error> {

@@ -2,11 +2,15 @@
 
 use super::{LOOK, SOON, TestCluster};
 use anyhow::{Context, Result, ensure};
+use proto::wire::{ListLocalNetworksRequest, RemoveLocalNetworkRequest};
 use serde_json::Value;
 use std::{fs, io::ErrorKind, path::Path, process::Command, thread::sleep, time::Instant};
 
 /// The network of published ports, which is always there unless a person removed it.
 const INGRESS: &str = "ingress";
+
+/// The networks that a test need not remove.
+const PREDEFINED: [&str; 4] = [INGRESS, "bridge", "host", "none"];
 
 /// The namespace of a node's own network.
 const SANDBOX: &str = "sandbox";
@@ -35,6 +39,22 @@ impl TestCluster {
         for node in self.names() {
             self.on(self.node(&node).start())?;
         }
+        let is_member = |node: &String| self.node(node).data_dir().join("identity/membership.json").exists();
+        if self.names().iter().any(is_member) {
+            self.remove_services_and_networks()?;
+        }
+        for node in self.names() {
+            self.wait_until(&format!("nothing of a network is left on {node}"), SOON, || {
+                self.remove_local_networks(&node)?;
+                let left = self.left_on(&node)?;
+                ensure!(left.is_empty(), "left on {node}: {left:?}");
+                Ok(true)
+            })?;
+        }
+        self.release()
+    }
+
+    fn remove_services_and_networks(&self) -> Result<()> {
         let via = self.manager()?;
         let list = |noun: &str| self.shoal_on(&via, &[noun, "ls", "--format", "{{.Name}}"]);
         self.wait_until("the services are removed", SOON, || {
@@ -46,18 +66,27 @@ impl TestCluster {
         })?;
         self.wait_until("the networks can be removed", SOON, || {
             let left = list("network")?;
-            let mut own = left.lines().filter(|name| *name != INGRESS);
+            let mut own = left.lines().filter(|name| !PREDEFINED.contains(name));
             Ok(own.try_for_each(|name| self.shoal_on(&via, &["network", "rm", name]).map(drop)).is_ok())
         })?;
-        self.wait_until("no lease of the ingress network is left", SOON, || self.has_no_lease(&via))?;
-        for node in self.names() {
-            self.wait_until(&format!("nothing of a network is left on {node}"), SOON, || {
-                let left = self.left_on(&node)?;
-                ensure!(left.is_empty(), "left on {node}: {left:?}");
-                Ok(true)
-            })?;
-        }
-        self.release()
+        self.wait_until("no lease of the ingress network is left", SOON, || self.has_no_lease(&via))
+    }
+
+    fn remove_local_networks(&self, node: &str) -> Result<()> {
+        let client = self.on(self.node(node).client())?;
+        self.call(async {
+            // A locked node and the released binary cannot list them.
+            let Ok(listed) = client.engine().list_local_networks(ListLocalNetworksRequest {}).await else {
+                return Ok(());
+            };
+            for network in listed.into_inner().networks.into_iter().filter(|network| !network.predefined) {
+                client
+                    .engine()
+                    .remove_local_network(RemoveLocalNetworkRequest { network: network.id })
+                    .await?;
+            }
+            Ok(())
+        })
     }
 
     /// A manager that answers.

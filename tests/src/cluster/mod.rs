@@ -12,6 +12,7 @@ mod load;
 mod pool;
 mod program;
 mod reach;
+mod standalone;
 mod usage;
 mod waiter;
 
@@ -32,7 +33,7 @@ use anyhow::{Context, Result, anyhow, bail, ensure};
 use dev_cluster::{Cluster, DownOptions, Node, Roots, UpOptions};
 use proto::{
     error_chain::full_chain,
-    wire::{DesiredState, InfoRequest, ListTasksRequest, TaskState},
+    wire::{DesiredState, ListTasksRequest, TaskState},
 };
 use serde_json::json;
 use std::{
@@ -70,12 +71,14 @@ struct Layout {
     managers: u8,
     workers: u8,
     separate_images: bool,
+    /// Whether the nodes stay outside any cluster.
+    standalone: bool,
 }
 
 impl Layout {
     /// Returns a layout whose nodes share one image store.
     fn new(managers: u8, workers: u8) -> Self {
-        Self { managers, workers, separate_images: false }
+        Self { managers, workers, separate_images: false, standalone: false }
     }
 }
 
@@ -92,7 +95,7 @@ impl TestCluster {
 
     /// Starts a cluster in which each node has its own image store, in `images` of its data directory.
     pub fn start_with_separate_images(managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
-        let layout = Layout { managers, workers, separate_images: true };
+        let layout = Layout { separate_images: true, ..Layout::new(managers, workers) };
         Self::start_program(layout, &[&ANY_DISK, daemon_args].concat(), |_| program())
     }
 
@@ -127,7 +130,7 @@ impl TestCluster {
         name: &str,
         roots: Roots,
         dir: tempfile::TempDir,
-        Layout { managers, workers, separate_images }: Layout,
+        Layout { managers, workers, separate_images, standalone }: Layout,
         daemon_args: &[&str],
         program: PathBuf,
     ) -> Result<Self> {
@@ -138,6 +141,7 @@ impl TestCluster {
             roots: roots.clone(),
             host_link: false,
             separate_images,
+            standalone,
             daemon_args: daemon_args.iter().map(ToString::to_string).collect(),
             patience: SOON,
             ..UpOptions::new(name, program)
@@ -304,9 +308,7 @@ impl TestCluster {
 
     /// How many containers a node's daemon says it runs.
     pub fn containers_running(&self, node: &str) -> Result<u32> {
-        let client = self.on(self.node(node).client())?;
-        let info = self.runtime.block_on(async { client.node().info(InfoRequest {}).await })?;
-        Ok(info.into_inner().containers_running)
+        Ok(self.node_info(node)?.containers_running)
     }
 
     /// The end of every daemon's log.

@@ -9,7 +9,9 @@ use proto::{model::cluster::FEATURE_LEVEL, wire::GetClusterRequest};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs,
+    io::{self, Write},
     net::SocketAddr,
+    os::unix::net::UnixStream,
     path::{Path, PathBuf},
     process::Command,
 };
@@ -404,5 +406,57 @@ fn a_released_node_runs_tasks_in_a_new_cluster_but_cannot_be_a_manager() -> Resu
     check_managers(&cluster, &["m1", "w1"])?;
     let now = cluster.container("app")?;
     ensure!(now.task == container.task && now.pid == container.pid, "{container:?} became {now:?}");
+    cluster.finish()
+}
+
+#[test]
+fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> Result<()> {
+    let Some(released) = program_before() else { return Ok(()) };
+    let current = program()?;
+    let cluster = TestCluster::start_as(&released, 1, 0, &ANY_DISK)?;
+    cluster.load_busybox()?;
+    for line in [
+        "network create --attachable front",
+        "run -d --name running test:1",
+        "run -d --name attached --network front test:1",
+        "run -d --name exited -v /data test:1",
+        "exec running touch /layer",
+        "exec exited touch /layer /data/volume",
+        "stop exited",
+    ] {
+        cli(&cluster, &released, line)?;
+    }
+    // The released CLI has no `create`.
+    let body = r#"{"Image":"test:1"}"#;
+    let mut docker = UnixStream::connect(cluster.node("m1").docker_socket())?;
+    let head = "POST /containers/create?name=created HTTP/1.1\r\nHost: docker\r\nConnection: close";
+    write!(
+        docker,
+        "{head}\r\nContent-Type: application/json\r\nContent-Length: {}\r\n\r\n{body}",
+        body.len()
+    )?;
+    let response = io::read_to_string(docker)?;
+    ensure!(response.starts_with("HTTP/1.1 201"), "{response}");
+    let pid = || cluster.shoal(&["inspect", "--format", "{{.State.Pid}}", "running"]);
+    let before = cli(&cluster, &released, "inspect --format {{.State.Pid}} running")?;
+
+    restart(&cluster, "m1", &current)?;
+    let listed = cluster.shoal(&["ps", "-a", "--format", "{{.Names}} {{.State}}"])?;
+    let expected = ["attached running", "created created", "exited exited", "running running"];
+    ensure!(listed.lines().collect::<BTreeSet<_>>() == BTreeSet::from(expected), "{listed}");
+    ensure!(pid()? == before, "the running container was restarted");
+    for line in [
+        "start exited created",
+        "exec exited ls /layer /data/volume",
+        "exec created true",
+        "restart attached",
+    ] {
+        cli(&cluster, &current, line)?;
+    }
+    cluster.shoal(&["swarm", "leave", "--force"])?;
+    ensure!(pid()? == before, "leaving restarted the running container");
+    for line in ["restart running", "exec running ls /layer", "rm -f -v running attached exited created"] {
+        cli(&cluster, &current, line)?;
+    }
     cluster.finish()
 }
