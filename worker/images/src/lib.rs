@@ -9,7 +9,7 @@
 //!        layers/          one unpacked folder for each diff id, ready to be an overlayfs lower directory, and
 //!                         a fixup layer for each image whose layers depend on each other
 //!        turns/           flock files: who unpacks a layer that several want at once
-//!        holds/           one file for each container: the layers it needs, until it is released
+//!        holds/           one file for each container: the config and layers it needs, until it is released
 //!        tmp/             one flocked scratch folder for each running load, pull or collection
 //!        partial/         blobs that have come in part, for the next pull to go on with
 //!        reserve/         room for removing images from a full disk
@@ -62,12 +62,13 @@ pub use rules::reference::{Reference, ReferenceError};
 pub use rules::removal::{ImageUse, Refusal};
 pub use rules::retry::RetryPolicy;
 pub use store::catalog::CatalogError;
-pub use store::holds::Hold;
+pub use store::holds::{HeldImage, Hold};
 pub use store::image::{DiskUsage, Image, ImageDetails, ImageSummary};
 pub use store::refreshing::RefreshError;
 pub use store::removing::{Pruned, RemoveError, Removed};
 pub use store::saving::SaveError;
 pub use store::sharing::Exported;
+pub use store::staging::StagingDir;
 pub use store::usage::ImageTotals;
 pub use store::{ImageStore, StoreError};
 pub use unpack::UnpackError;

@@ -1,5 +1,6 @@
 //! The store without any async: the parts, and the lock that binds them.
 
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::sync::atomic::AtomicUsize;
 
@@ -15,7 +16,7 @@ use crate::disk::layers::{LayerError, Layers};
 use crate::disk::partial;
 use crate::disk::reserve;
 use crate::disk::scratch::{Scratch, StoreLock, sweep};
-use crate::rules::config::{self, ParsedConfig};
+use crate::rules::config::{self, ImageConfig, ParsedConfig};
 use crate::rules::digest::{Digest, ImageId};
 use crate::rules::index::{Index, Layer, Needs, Record, TagOrigin};
 use crate::rules::lookup::{self, Ambiguous, Target};
@@ -151,7 +152,7 @@ impl Core {
     }
 
     /// Reads the config of an image, unless another daemon removed the image since the index was read.
-    fn config(&self, id: ImageId) -> Result<Option<(ParsedConfig, Vec<u8>)>, StoreError> {
+    pub(super) fn config(&self, id: ImageId) -> Result<Option<(ParsedConfig, Vec<u8>)>, StoreError> {
         let read = || -> Result<_, StoreError> {
             let bytes = self.blobs.read(id.0)?;
             let parsed = config::parse(&bytes).map_err(|source| StoreError::Config { id, source })?;
@@ -165,12 +166,12 @@ impl Core {
 
     pub(crate) fn list(&self) -> Result<Vec<ImageSummary>, StoreError> {
         let index = self.catalog.read()?;
-        let mut summaries = Vec::new();
+        let (mut summaries, containers) = (Vec::new(), self.container_counts()?);
         for id in index.ids() {
             // What has a name can run as an image, whatever else it says of itself.
             let is_image = |config: &ParsedConfig| !config.is_plugin || !index.names_of(id).is_empty();
             if let Some((parsed, _)) = self.config(id)?.filter(|(parsed, _)| is_image(parsed)) {
-                summaries.push(summary(&index, id, parsed.config.created));
+                summaries.push(summary(&index, id, &parsed.config, &containers));
             }
         }
         Ok(summaries)
@@ -179,10 +180,10 @@ impl Core {
     pub(crate) fn inspect(&self, query: &str) -> Result<Option<ImageDetails>, StoreError> {
         let index = self.catalog.read()?;
         let Some(target) = self.find(&index, query)? else { return Ok(None) };
-        let id = target.id();
+        let (id, containers) = (target.id(), self.container_counts()?);
         let found = index.image(id).zip(self.config(id)?);
         Ok(found.map(|((manifest, record), (parsed, bytes))| ImageDetails {
-            summary: summary(&index, id, parsed.config.created.clone()),
+            summary: summary(&index, id, &parsed.config, &containers),
             diff_ids: record.layers.iter().map(|layer| layer.diff_id).collect(),
             layer_sizes: record.layers.iter().map(|layer| layer.unpacked_size).collect(),
             image: self.to_image(&index, manifest, record, parsed),
@@ -202,8 +203,22 @@ impl Core {
     }
 }
 
-fn summary(index: &Index, id: ImageId, created: Option<String>) -> ImageSummary {
+fn summary(
+    index: &Index,
+    id: ImageId,
+    config: &ImageConfig,
+    containers: &BTreeMap<ImageId, u32>,
+) -> ImageSummary {
     let (tags, digests) = index.names_of(id).into_iter().partition(|name| name.digest().is_none());
     let (size, unique_size) = index.sizes(id);
-    ImageSummary { id, tags, digests, created, size, unique_size }
+    ImageSummary {
+        id,
+        tags,
+        digests,
+        created: config.created.clone(),
+        size,
+        unique_size,
+        labels: config.labels.clone(),
+        containers: containers.get(&id).copied().unwrap_or(0),
+    }
 }

@@ -1,9 +1,10 @@
 //! Holds: which layers the containers on this host need, whoever runs them and however long.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
+use proto::model::TaskId;
 use serde::{Deserialize, Serialize};
 
 use super::StoreError;
@@ -12,7 +13,9 @@ use crate::disk::fs::{
     FsError, create_private_folder, names_in, read_if_there, remove_if_there, replace, sync_parent,
 };
 use crate::disk::scratch::StoreLock;
+use crate::rules::config::{self, ImageConfig};
 use crate::rules::digest::{DiffId, ImageId};
+use crate::rules::index::Needs;
 
 /// The longest name of an owner, in bytes.
 const MAX_OWNER: usize = 128;
@@ -30,6 +33,17 @@ pub struct Hold {
     pub image: ImageId,
     /// The lower directories for overlayfs, the topmost first.
     pub layers: Vec<PathBuf>,
+}
+
+/// The image of a container.
+#[derive(Debug, Clone, PartialEq)]
+pub struct HeldImage {
+    /// The image's ID and layers.
+    pub hold: Hold,
+    /// The defaults for its containers.
+    pub config: ImageConfig,
+    /// The whole config, as JSON.
+    pub raw_config: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -83,9 +97,47 @@ impl Core {
         Ok(holds.into_iter().map(|(owner, on_disk)| self.to_hold(&owner, on_disk)).collect())
     }
 
-    /// Returns the layers that some container needs.
-    pub(crate) fn held_layers(&self, lock: &StoreLock) -> Result<Vec<DiffId>, StoreError> {
-        Ok(self.read_holds(lock)?.into_iter().flat_map(|(_, on_disk)| on_disk.layers).collect())
+    /// Reads one hold. That needs no lock, because holds are replaced atomically.
+    pub(crate) fn held(&self, owner: &str) -> Result<Option<HeldImage>, StoreError> {
+        let path = self.hold_path(owner)?;
+        let Some(bytes) = read_if_there(&path)? else { return Ok(None) };
+        let on_disk: OnDisk =
+            serde_json::from_slice(&bytes).map_err(|source| StoreError::HoldDamaged { path, source })?;
+        let id = on_disk.image;
+        if !self.blobs.has(id.0) {
+            return Ok(None);
+        }
+        let bytes = self.blobs.read(id.0)?;
+        let parsed = config::parse(&bytes).map_err(|source| StoreError::Config { id, source })?;
+        Ok(Some(HeldImage {
+            hold: self.to_hold(owner, on_disk),
+            config: parsed.config,
+            raw_config: String::from_utf8_lossy(&bytes).into_owned(),
+        }))
+    }
+
+    /// Returns the configs and layers that containers need.
+    pub(crate) fn held_content(&self, lock: &StoreLock) -> Result<Needs, StoreError> {
+        let mut needs = Needs::default();
+        for (_, on_disk) in self.read_holds(lock)? {
+            needs.blobs.insert(on_disk.image.0);
+            needs.layers.extend(on_disk.layers);
+        }
+        Ok(needs)
+    }
+
+    /// Counts the containers of each image. It takes no lock, and skips holds that are corrupt or released meanwhile.
+    pub(crate) fn container_counts(&self) -> Result<BTreeMap<ImageId, u32>, StoreError> {
+        let directory = hold_folder(&self.root);
+        let mut counts = BTreeMap::new();
+        // Builds have holds too, under other names.
+        for owner in names_in(&directory)?.iter().filter(|owner| owner.parse::<TaskId>().is_ok()) {
+            let bytes = read_if_there(&directory.join(owner))?.unwrap_or_default();
+            if let Ok(on_disk) = serde_json::from_slice::<OnDisk>(&bytes) {
+                *counts.entry(on_disk.image).or_insert(0) += 1;
+            }
+        }
+        Ok(counts)
     }
 
     /// Returns the images that some container has.

@@ -1,5 +1,6 @@
 //! What the store tells about images.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use crate::rules::config::ImageConfig;
@@ -41,6 +42,10 @@ pub struct ImageSummary {
     pub size: u64,
     /// The part of `size` that no other image shares, in bytes.
     pub unique_size: u64,
+    /// The labels in its config.
+    pub labels: BTreeMap<String, String>,
+    /// The number of containers that use it, running or not.
+    pub containers: u32,
 }
 
 /// Is everything that is known about an image.

@@ -9,6 +9,7 @@ pub mod refreshing;
 pub mod removing;
 pub mod saving;
 pub mod sharing;
+pub mod staging;
 pub(crate) mod usage;
 
 use std::io::{Read, Write};
@@ -18,7 +19,7 @@ use std::time::SystemTime;
 
 use self::catalog::CatalogError;
 use self::core::Core;
-use self::holds::Hold;
+use self::holds::{HeldImage, Hold};
 use self::image::{DiskUsage, Image, ImageDetails, ImageSummary};
 use self::refreshing::TagChecks;
 use self::removing::{Pruned, RemoveError, Removed};
@@ -30,7 +31,7 @@ use crate::pull::flight::Flights;
 use crate::pull::progress::PullProgress;
 use crate::pull::push::{PushStep, Pushed, push};
 use crate::pull::{PullError, PullOptions};
-use crate::rules::config::ConfigError;
+use crate::rules::config::{ConfigError, ImageConfig};
 use crate::rules::digest::{DiffId, ImageId};
 use crate::rules::index::TagOrigin;
 use crate::rules::reference::Reference;
@@ -197,14 +198,23 @@ impl ImageStore {
         self.run(move |core| core.remove(&query, force, &in_use)).await
     }
 
-    /// Removes every image that nothing uses: those without a name, or `all` of them. `in_use` is as in
-    /// [`ImageStore::remove`].
+    /// Removes the unused images that have no tag, or `all` unused images. `in_use` is as in [`ImageStore::remove`].
     pub async fn prune(
         &self,
         all: bool,
         in_use: impl Fn(ImageId) -> ImageUse + Send + 'static,
     ) -> Result<Pruned, StoreError> {
-        self.run(move |core| core.prune(all, &in_use)).await
+        self.prune_matching(all, |_| true, in_use).await
+    }
+
+    /// Prunes like [`ImageStore::prune`], but only the images whose config `matches`.
+    pub async fn prune_matching(
+        &self,
+        all: bool,
+        matches: impl Fn(&ImageConfig) -> bool + Send + 'static,
+        in_use: impl Fn(ImageId) -> ImageUse + Send + 'static,
+    ) -> Result<Pruned, StoreError> {
+        self.run(move |core| core.prune(all, &matches, &in_use)).await
     }
 
     /// Removes what no image needs, and then images that nothing uses until so many bytes are free, those first that were used
@@ -257,6 +267,13 @@ impl ImageStore {
     pub async fn hold(&self, id: ImageId, owner: &str) -> Result<Hold, StoreError> {
         let owner = owner.to_owned();
         self.run(move |core| core.hold(id, &owner)).await
+    }
+
+    /// Returns the image that `owner` holds, even if it has been removed by force. `None` if there is no hold, or if an
+    /// earlier version has collected the config.
+    pub async fn held(&self, owner: &str) -> Result<Option<HeldImage>, StoreError> {
+        let owner = owner.to_owned();
+        self.run(move |core| core.held(&owner)).await
     }
 
     /// Ends a hold, if there is one, and collects what only it kept.

@@ -10,6 +10,7 @@ use crate::disk::fs::size_on_disk;
 use crate::disk::partial;
 use crate::disk::reserve;
 use crate::disk::scratch::{StoreLock, sweep};
+use crate::rules::config::ImageConfig;
 use crate::rules::digest::{DiffId, Digest, ImageId};
 use crate::rules::index::Index;
 use crate::rules::reference::Reference;
@@ -18,6 +19,8 @@ use crate::rules::removal::{self, ImageUse, Refusal};
 /// Tells what a removal took away.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Removed {
+    /// The image that had the names.
+    pub id: ImageId,
     /// The names that are gone.
     pub untagged: Vec<Reference>,
     /// The image, if it is gone as well.
@@ -75,21 +78,27 @@ impl Core {
         self.replace_index(&lock, &index)?;
         let freed = self.collect(lock)?;
         info!(%query, deleted = plan.deleted.is_some(), freed, "image removed");
-        Ok(Removed { untagged: plan.untagged, deleted: plan.deleted, freed })
+        Ok(Removed { id: target.id(), untagged: plan.untagged, deleted: plan.deleted, freed })
     }
 
-    /// Removes the images that nothing uses: those without a name, or all of them.
+    /// Removes the unused images that match: those without a tag, or all of them.
     pub(crate) fn prune(
         &self,
         all: bool,
+        matches: &dyn Fn(&ImageConfig) -> bool,
         in_use: &dyn Fn(ImageId) -> ImageUse,
     ) -> Result<Pruned, StoreError> {
         let lock = self.lock()?;
         let index = Index::clone(&*self.catalog.read()?);
         let mut unused = Vec::new();
         for id in index.ids() {
-            let is_asked_for = all || index.names_of(id).is_empty();
-            if is_asked_for && self.usage(&lock, id, in_use)? == ImageUse::Unused {
+            let is_dangling = index.names_of(id).iter().all(|name| name.digest().is_some());
+            if !all && !is_dangling {
+                continue;
+            }
+            // An image with a corrupt config must stay removable.
+            let config = self.config(id).ok().flatten().map(|(parsed, _)| parsed.config).unwrap_or_default();
+            if matches(&config) && self.usage(&lock, id, in_use)? == ImageUse::Unused {
                 unused.push(id);
             }
         }
@@ -141,7 +150,7 @@ impl Core {
         let mut needs = index.needs();
         needs.layers.extend(index.fixups());
         needs.merge(sweep(&self.root, &lock)?);
-        needs.layers.extend(self.held_layers(&lock)?);
+        needs.merge(self.held_content(&lock)?);
         let (mut blobs, mut layers) = (self.blobs.all()?, self.layers.all()?);
         blobs.retain(|blob| !needs.blobs.contains(blob));
         layers.retain(|layer| !needs.layers.contains(layer));

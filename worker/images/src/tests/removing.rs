@@ -190,3 +190,28 @@ fn room_is_made_of_what_can_be_pulled_again_and_nothing_has() {
     assert_eq!(made.images.iter().map(|(_, id)| *id).collect::<Vec<_>>(), [two]);
     assert!(made.freed > 0 && has_layer(&core, "one") && !has_layer(&core, "two"));
 }
+
+#[test]
+fn a_container_keeps_the_config_of_an_image_that_was_removed_by_force() {
+    let (_folder, core, [one, _]) = store();
+    let container = proto::model::TaskId::from_bits(1).to_string();
+    core.hold(one, &container).unwrap();
+    core.hold(one, "build-1").unwrap();
+    assert_eq!(core.inspect("one:1").unwrap().unwrap().summary.containers, 1);
+    core.remove("one:1", true, &unused).unwrap();
+    let held = core.held(&container).unwrap().unwrap();
+    assert_eq!((held.hold.image, held.config.env), (one, vec!["A=1".to_owned()]));
+    core.release(&container).unwrap();
+    core.release("build-1").unwrap();
+    assert!(core.held(&container).unwrap().is_none() && !core.blobs.has(one.0));
+}
+
+#[test]
+fn an_image_with_only_a_digest_is_dangling_and_is_pruned_if_it_matches() {
+    let (_folder, core, [one, _]) = store();
+    core.tag("one:1", &format!("one@{}", Digest::of(b"one")).parse().unwrap()).unwrap();
+    core.tag("two:1", &"one:1".parse().unwrap()).unwrap();
+    assert!(core.prune(false, &|_| false, &unused).unwrap().images.is_empty());
+    let pruned = core.prune(false, &|_| true, &unused).unwrap();
+    assert_eq!(pruned.images.iter().map(|(_, id)| *id).collect::<Vec<_>>(), [one]);
+}

@@ -88,7 +88,7 @@ fn only_images_that_nothing_uses_are_pruned() {
     core.hold(ids[3], "task-1").unwrap();
     let in_use = |id: ImageId| if id == ids[2] { ImageUse::Running("web".into()) } else { ImageUse::Unused };
     let deleted = |all| {
-        let removed = core.prune(all, &in_use).unwrap();
+        let removed = core.prune(all, &|_| true, &in_use).unwrap();
         removed.images.into_iter().map(|(_, id)| id).collect::<Vec<_>>()
     };
     assert_eq!(deleted(false), [ids[1]]);
