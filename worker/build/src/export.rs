@@ -14,11 +14,24 @@ use build_core::{
 };
 use futures::future::join_all;
 use serde_json::{Map, json};
-use std::{fs, io, os::unix::fs::symlink, path::PathBuf};
+use std::{
+    fs, io,
+    os::unix::fs::symlink,
+    path::{Path, PathBuf},
+};
 use worker_images::{Digest, ImageId};
 
 fn blob_path(lease: &Lease, blob: &Blob) -> PathBuf {
     lease.directory.join(format!("blob-{}", hex::encode(blob.digest)))
+}
+
+/// Completes an OCI layout whose `blobs/sha256` has the new layers of an image.
+pub(crate) fn write_layout(layout: &Path, config: &[u8], manifest: &[u8]) -> io::Result<()> {
+    for document in [config, manifest] {
+        fs::write(layout.join("blobs/sha256").join(Digest::of(document).hex()), document)?;
+    }
+    let entry = json!({ "mediaType": MANIFEST_TYPE, "digest": Digest::of(manifest), "size": manifest.len() });
+    fs::write(layout.join("index.json"), json!({ "schemaVersion": 2, "manifests": [entry] }).to_string())
 }
 
 impl Solver<'_> {
@@ -74,14 +87,7 @@ impl Solver<'_> {
                 links.sort();
                 links.dedup_by(|a, b| a.0 == b.0);
                 links.iter().try_for_each(|(name, path)| symlink(path, blobs.join(name)))?;
-                let entry =
-                    json!({ "mediaType": MANIFEST_TYPE, "digest": built.manifest, "size": manifest.len() });
-                fs::write(blobs.join(id.0.hex()), config)?;
-                fs::write(blobs.join(built.manifest.hex()), manifest)?;
-                fs::write(
-                    layout.join("index.json"),
-                    json!({ "schemaVersion": 2, "manifests": [entry] }).to_string(),
-                )
+                write_layout(&layout, &config, &manifest)
             };
             blocking(move || write().map_err(BuildError::other)).await?;
             store.load_layout(&self.build.scratch.data).await.map_err(BuildError::other)?;

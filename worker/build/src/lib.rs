@@ -1,13 +1,17 @@
 //! The image builder. It executes the plans of `build-core`, with a cache of overlayfs layers.
 //!
 //! `solve` schedules the stages, `steps` performs each instruction, and `export` puts the result into the image store.
+//! [`container`] and [`import`] use the same layer writer for containers and for archives.
 
 mod cache;
 mod client;
+pub mod container;
 mod error;
 mod export;
 pub mod fetch;
 pub mod files;
+pub mod import;
+mod new_image;
 mod planning;
 mod solve;
 mod steps;

@@ -3,6 +3,7 @@
 //! The builder and its clients share this crate. It does no I/O.
 
 pub mod cache;
+pub mod commit;
 pub mod compression;
 pub mod diagnostic;
 pub mod dockerfile;

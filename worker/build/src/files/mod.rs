@@ -1,14 +1,17 @@
 //! File operations of builds: reading layers, `COPY`, `ADD`, `WORKDIR`, and packing a layer. All of them block.
 //!
 //! Nothing is mounted. Links are resolved in user space with the stage as the root directory, so the kernel only gets paths
-//! whose parents are real directories. This requires that no process changes a layer during an operation.
+//! whose parents are real directories. This requires that no process changes a layer during an operation. Only packing and
+//! comparing, which use `walk`, are safe on the files of a running container.
 
 mod archive;
+mod changes;
 mod copying;
 mod gzip;
 mod layered;
 mod owner;
 mod packing;
+mod walk;
 mod writer;
 mod xattrs;
 
@@ -16,14 +19,20 @@ mod xattrs;
 mod tests;
 
 pub use archive::extract;
+pub(crate) use changes::changes;
 pub use copying::{Input, copy, workdir};
 pub use layered::{LayeredTree, read_file};
 pub use packing::{Packed, pack};
+pub(crate) use packing::{compress, pack_root, pack_writable_layer};
 
+use build_core::tree::Entry;
 use build_core::tree_path::display;
 use std::io;
 use tokio_util::sync::CancellationToken;
 use worker_images::Room;
+
+/// Translates the IDs in an entry from those on the node to those in a container.
+pub(crate) type Unmap<'a> = &'a dyn Fn(&mut Entry);
 
 /// A failed file operation. Each message includes its cause, with paths escaped for display.
 #[derive(Debug, thiserror::Error)]

@@ -1,17 +1,18 @@
-//! Packs an overlayfs directory as an OCI layer. The same directory always gives the same bytes.
+//! Packs an overlayfs directory as an OCI layer, or a root file system as a tar archive. The same directory always gives the same bytes.
 
+use super::changes::is_runtime_mount_point;
 use super::gzip::Gzip;
-use super::layered::{is_whiteout, open_file, read_entry};
-use super::{FilesError, check_canceled, failed, reserve, xattrs};
+use super::layered::is_whiteout;
+use super::walk::{Visited, Walk};
+use super::{FilesError, Unmap, check_canceled, failed, reserve, xattrs};
 use build_core::tree::{Entry, FileDigest, Kind};
 use build_core::tree_path::{display, join, split};
 use nix::sys::stat::{major, minor};
 use sha2::{Digest, Sha256};
 use std::collections::HashMap;
-use std::ffi::OsStr;
-use std::fs::{self, File};
+use std::fs::File;
 use std::io::{self, Read, Write};
-use std::os::unix::ffi::{OsStrExt, OsStringExt};
+use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use tar::{EntryType, Header};
 use tokio_util::sync::CancellationToken;
@@ -40,95 +41,158 @@ pub fn pack(
     max_modified_at: Option<i64>,
     cancel: &CancellationToken,
 ) -> Result<Packed, FilesError> {
-    let file = File::create(blob).map_err(failed("pack", b""))?;
-    let mut packer = Packer {
-        layer,
-        tar: Hashed::new(Gzip::new(Hashed::new(BlobFile { file, room: Room::on(layer) }))),
-        max_modified_at: max_modified_at.unwrap_or(i64::MAX),
-        cancel,
-        inodes: HashMap::new(),
-        buffer: vec![0; 128 << 10],
-    };
-    // The directories from the root to the current one, each with its remaining names.
-    let mut stack = vec![(Vec::new(), sorted_names(layer).map_err(failed("pack", b""))?)];
-    while let Some((directory, names)) = stack.last_mut() {
-        let Some(name) = names.next() else {
-            stack.pop();
-            continue;
-        };
-        check_canceled(cancel)?;
-        let path = join(directory, &name);
-        if name.starts_with(WHITEOUT_PREFIX) {
-            return Err(FilesError::Invalid(format!(
-                "cannot store `/{}` in an image: a name that starts with `.wh.` marks a deleted file: rename it",
-                display(&path)
-            )));
-        }
-        let children = packer.add(&path);
-        check_canceled(cancel)?;
-        if let Some(names) = children.map_err(failed("pack", &path))? {
-            stack.push((path, names));
-        }
-    }
-    packer.finish().map_err(failed("pack", b""))
+    write_blob(blob, |tar| {
+        let mut packer = Packer::new(Content::BuildLayer, tar, &|_| {}, cancel);
+        packer.max_modified_at = max_modified_at.unwrap_or(i64::MAX);
+        packer.write(layer)
+    })
 }
 
-type Names = std::vec::IntoIter<Vec<u8>>;
+/// Packs the writable layer of a container like [`pack`], without the runtime's mount points.
+pub(crate) fn pack_writable_layer(
+    upper: &Path,
+    blob: &Path,
+    unmap: Unmap,
+    cancel: &CancellationToken,
+) -> Result<Packed, FilesError> {
+    write_blob(blob, |tar| Packer::new(Content::WritableLayer, tar, unmap, cancel).write(upper))
+}
 
-fn sorted_names(directory: &Path) -> io::Result<Names> {
-    let names = fs::read_dir(directory)?.map(|child| child.map(|child| child.file_name().into_vec()));
-    let mut names = names.collect::<io::Result<Vec<_>>>()?;
-    names.sort_unstable();
-    Ok(names.into_iter())
+/// Writes a mounted root file system as a plain tar archive.
+pub(crate) fn pack_root(root: &Path, tar: &mut dyn Write, unmap: Unmap) -> Result<(), FilesError> {
+    Packer::new(Content::Root, tar, unmap, &CancellationToken::new()).write(root)
+}
+
+/// Writes a plain tar archive to the file `blob`, with gzip.
+pub(crate) fn compress(archive: &mut dyn Read, blob: &Path) -> Result<Packed, FilesError> {
+    write_blob(blob, |tar| match io::copy(archive, tar) {
+        Ok(_) => Ok(()),
+        Err(error) if error.raw_os_error().is_none() && error.kind() != io::ErrorKind::StorageFull => {
+            Err(FilesError::Invalid(format!("cannot read the archive: {error}")))
+        }
+        Err(error) => Err(failed("pack", b"")(error)),
+    })
+}
+
+fn write_blob(
+    blob: &Path,
+    write: impl FnOnce(&mut dyn Write) -> Result<(), FilesError>,
+) -> Result<Packed, FilesError> {
+    let file = File::create(blob).map_err(failed("pack", b""))?;
+    let mut tar = Hashed::new(Gzip::new(Hashed::new(BlobFile { file, room: Room::on(blob) })));
+    write(&mut tar)?;
+    let diff_id = tar.sha256.finalize().into();
+    let blob = tar.output.finish().map_err(failed("pack", b""))?;
+    Ok(Packed { diff_id, digest: blob.sha256.finalize().into(), size: blob.size })
+}
+
+/// The kind of directory that is packed.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Content {
+    BuildLayer,
+    WritableLayer,
+    /// A merged view, which has no whiteouts.
+    Root,
 }
 
 struct Packer<'a> {
-    layer: &'a Path,
-    tar: Hashed<Gzip<Hashed<BlobFile>>>,
+    content: Content,
+    tar: &'a mut dyn Write,
+    unmap: Unmap<'a>,
     max_modified_at: i64,
     cancel: &'a CancellationToken,
-    /// The first path of each file that has several hard links.
-    inodes: HashMap<u64, Vec<u8>>,
+    /// The first path of each file that has several hard links, by device and inode.
+    inodes: HashMap<(u64, u64), Vec<u8>>,
     buffer: Vec<u8>,
 }
 
-impl Packer<'_> {
-    /// Adds an entry, and returns its names if it is a directory.
-    fn add(&mut self, path: &[u8]) -> io::Result<Option<Names>> {
-        let on_disk = self.layer.join(OsStr::from_bytes(path));
-        let metadata = fs::symlink_metadata(&on_disk)?;
-        if is_whiteout(&metadata) {
-            let (directory, name) = split(path);
-            return self.add_marker(&join(directory, &[WHITEOUT_PREFIX, name].concat())).map(|()| None);
+impl<'a> Packer<'a> {
+    fn new(
+        content: Content,
+        tar: &'a mut dyn Write,
+        unmap: Unmap<'a>,
+        cancel: &'a CancellationToken,
+    ) -> Self {
+        Self {
+            content,
+            tar,
+            unmap,
+            max_modified_at: i64::MAX,
+            cancel,
+            inodes: HashMap::new(),
+            buffer: vec![0; 128 << 10],
         }
-        let Some(entry) = read_entry(&on_disk, path, &metadata)? else { return Ok(None) };
-        if let Some(inode) = entry.inode {
+    }
+
+    fn write(mut self, directory: &Path) -> Result<(), FilesError> {
+        let mut walk = Walk::new(directory)?;
+        while let Some(file) = walk.next_file()? {
+            check_canceled(self.cancel)?;
+            if self.content == Content::WritableLayer && is_runtime_mount_point(&file) {
+                continue;
+            }
+            if let Some(reason) = self.obstacle(&file) {
+                let path = display(&file.path);
+                return Err(FilesError::Invalid(format!("cannot store `/{path}` in an image: {reason}")));
+            }
+            let added = self.add(&file);
+            check_canceled(self.cancel)?;
+            if added.map_err(failed("pack", &file.path))? {
+                walk.enter(file)?;
+            }
+        }
+        let end = self.tar.write_all(&[0; 2 * BLOCK as usize]);
+        end.and_then(|()| self.tar.flush()).map_err(failed("pack", b""))
+    }
+
+    /// Returns the reason why a layer cannot hold a file.
+    fn obstacle(&self, file: &Visited) -> Option<&'static str> {
+        if self.content != Content::Root && split(&file.path).1.starts_with(WHITEOUT_PREFIX) {
+            Some("a name that starts with `.wh.` marks a deleted file: rename it")
+        } else if self.content == Content::WritableLayer && xattrs::refers_to_lower_layer(&file.on_disk) {
+            Some("overlayfs keeps its content in a lower layer: export the container and import the archive")
+        } else {
+            None
+        }
+    }
+
+    /// Adds an entry, and returns whether it is a directory.
+    fn add(&mut self, file: &Visited) -> io::Result<bool> {
+        let (path, is_layer) = (file.path.as_slice(), self.content != Content::Root);
+        if is_layer && is_whiteout(&file.metadata) {
+            let (directory, name) = split(path);
+            return self.add_marker(&join(directory, &[WHITEOUT_PREFIX, name].concat())).map(|()| false);
+        }
+        let Some(mut entry) = file.entry()? else { return Ok(false) };
+        (self.unmap)(&mut entry);
+        if let Some(inode) = entry.inode.map(|inode| (file.metadata.dev(), inode)) {
             if let Some(first) = self.inodes.get(&inode).cloned() {
-                return self.add_header(path, &entry, Some(&first)).map(|()| None);
+                return self.add_header(path, &entry, Some(&first)).map(|()| false);
             }
             self.inodes.insert(inode, path.to_vec());
         }
         if entry.kind == Kind::Directory {
             self.add_header(&[path, b"/"].concat(), &entry, None)?;
-            if xattrs::is_opaque(&on_disk)? {
+            if is_layer && xattrs::is_opaque(&file.on_disk)? {
                 self.add_marker(&join(path, OPAQUE_MARKER))?;
             }
-            return sorted_names(&on_disk).map(Some);
+            return Ok(true);
         }
         self.add_header(path, &entry, None)?;
         if let Kind::File(size @ 1..) = entry.kind {
-            let (mut file, mut left) = (open_file(&on_disk)?, size);
+            // A running container may truncate the file. As in GNU tar, zeros make up the size in the header.
+            let (mut content, mut left) = (file.open()?.take(size).chain(io::repeat(0)), size);
             while left > 0 {
                 check_canceled(self.cancel).map_err(io::Error::other)?;
                 let length = left.min(self.buffer.len() as u64);
                 let chunk = &mut self.buffer[..length as usize];
-                file.read_exact(chunk)?;
+                content.read_exact(chunk)?;
                 self.tar.write_all(chunk)?;
                 left -= length;
             }
-            self.pad()?;
+            self.pad(size)?;
         }
-        Ok(None)
+        Ok(false)
     }
 
     fn add_marker(&mut self, name: &[u8]) -> io::Result<()> {
@@ -173,21 +237,15 @@ impl Packer<'_> {
             extended.set_cksum();
             self.tar.write_all(extended.as_bytes())?;
             self.tar.write_all(&records.0)?;
-            self.pad()?;
+            self.pad(records.0.len() as u64)?;
         }
         self.tar.write_all(header.as_bytes())
     }
 
-    fn pad(&mut self) -> io::Result<()> {
-        let length = self.tar.size.next_multiple_of(BLOCK) - self.tar.size;
+    /// Fills the last block after content of `size` bytes.
+    fn pad(&mut self, size: u64) -> io::Result<()> {
+        let length = size.next_multiple_of(BLOCK) - size;
         self.tar.write_all(&[0; BLOCK as usize][..length as usize])
-    }
-
-    fn finish(mut self) -> io::Result<Packed> {
-        self.tar.write_all(&[0; 2 * BLOCK as usize])?;
-        let diff_id = self.tar.sha256.finalize().into();
-        let blob = self.tar.output.finish()?;
-        Ok(Packed { diff_id, digest: blob.sha256.finalize().into(), size: blob.size })
     }
 }
 

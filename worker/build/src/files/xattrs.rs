@@ -50,6 +50,12 @@ pub(super) fn is_opaque(directory: &Path) -> io::Result<bool> {
     }
 }
 
+/// Returns whether overlayfs keeps the content of a file or directory in a lower layer.
+pub(super) fn refers_to_lower_layer(path: &Path) -> bool {
+    let has = |name: &str| xattr::get(path, name).is_ok_and(|value| value.is_some());
+    has("trusted.overlay.redirect") || has("trusted.overlay.metacopy")
+}
+
 pub(super) fn set_opaque(directory: &Path) -> io::Result<()> {
     xattr::set(directory, OPAQUE, b"y")
 }

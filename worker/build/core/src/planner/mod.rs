@@ -1,6 +1,7 @@
 //! Turns a Dockerfile into a [`Plan`]: resolves stages, expands variables and computes the image's config.
 
 mod budget;
+mod changes;
 mod config;
 mod copy;
 mod evaluator;
@@ -28,6 +29,7 @@ use serde_json::{Map, Value};
 use std::collections::BTreeMap;
 
 pub use budget::{MAX_PLAN_BYTES, MAX_VALUE_BYTES};
+pub use changes::apply_changes;
 pub use run::proxy_env;
 
 /// The outcome of one round of planning.

@@ -21,6 +21,14 @@ impl Variables {
         }
     }
 
+    pub(super) fn remove(&mut self, name: &str) {
+        for (other, value) in std::mem::take(self).entries {
+            if other != name {
+                self.set(&other, &value);
+            }
+        }
+    }
+
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
         self.entries.iter().map(|(name, _)| name.as_str())
     }

@@ -91,3 +91,33 @@ fn packing_is_deterministic_and_rejects_whiteout_names() {
     let error = packed(&directory("mkdir d; touch d/.wh.a"), None).unwrap_err().to_string();
     assert!(error.contains("`/d/.wh.a`"), "{error}");
 }
+
+#[test]
+fn changes_follow_whiteouts_and_opaque_directories_and_hide_the_runtimes_mount_points() {
+    let (lower, upper) = lower_and_upper();
+    for (layer, path) in [(&lower, "same"), (&upper, "same"), (&upper, "proc"), (&upper, "etc")] {
+        std::fs::create_dir(layer.path().join(path)).unwrap();
+        let mode = std::os::unix::fs::PermissionsExt::from_mode(0o755);
+        std::fs::set_permissions(layer.path().join(path), mode).unwrap();
+    }
+    std::fs::write(upper.path().join("etc/hosts"), "").unwrap();
+    let found = changes(upper.path(), &tree(&[&lower]), &|_| {}, &CancellationToken::new()).unwrap();
+    let found = Vec::from_iter(found.iter().map(|(path, change)| format!("{change:?} {}", display(path))));
+    let expected = "Modified file, Deleted gone, Modified merged, Added merged/new, Modified opaque, Added opaque/new, \
+                    Deleted opaque/old";
+    assert_eq!(found.join(", "), expected);
+}
+
+#[test]
+fn a_walk_does_not_follow_a_symlink_that_replaces_a_directory() {
+    let outside = directory("mkdir b; echo secret >c");
+    let layer = directory("mkdir -p a/b; echo inside >a/c");
+    let mut walk = super::super::walk::Walk::new(layer.path()).unwrap();
+    for _ in 0..2 {
+        let directory = walk.next_file().unwrap().unwrap();
+        walk.enter(directory).unwrap();
+    }
+    std::fs::rename(layer.path().join("a"), layer.path().join("moved")).unwrap();
+    std::os::unix::fs::symlink(outside.path(), layer.path().join("a")).unwrap();
+    assert!(walk.next_file().unwrap().is_none());
+}
