@@ -8,6 +8,7 @@ mod creator;
 #[cfg(test)]
 mod damage_tests;
 mod error;
+mod lookup;
 mod pack;
 mod pieces;
 mod removal;
@@ -30,7 +31,8 @@ pub use error::FilesError;
 pub use pieces::{Cutter, Pieces};
 pub use removal::remove_tree;
 pub use root::{FileStat, Root};
-pub use usage::{disk_usage, last_change};
+pub use unpack::UnpackOptions;
+pub use usage::{content_size, disk_usage, last_change};
 pub use visit::visit_tree;
 pub use walk::Walk;
 

@@ -1,6 +1,6 @@
 //! What is copied arrives whole, and nothing else does.
 
-use crate::{Cutter, FilesError, Owners, Pieces, Root, disk_usage};
+use crate::{Cutter, FilesError, Owners, Pieces, Root, UnpackOptions, content_size, disk_usage};
 use std::{
     fs,
     os::unix::fs::{MetadataExt, PermissionsExt, symlink},
@@ -157,4 +157,41 @@ fn what_files_take_of_the_disk_is_counted_once_and_nothing_else_is() {
     fs::hard_link(place("folder/file"), place("again")).unwrap();
     let added = usage() - before;
     assert!(before < 100_000 && (100_000..200_000).contains(&added), "{before} and {added} bytes");
+}
+
+#[test]
+fn options_replace_types_and_owners() {
+    let (outside, root) = world();
+    let inside = outside.path().join("in");
+    fs::create_dir_all(inside.join("directory/inner")).unwrap();
+    symlink(outside.path(), inside.join("directory/inner/out")).unwrap();
+    fs::write(inside.join("file"), "").unwrap();
+    let options = UnpackOptions { owners: Owners::Kept, owner: Some((5, 6)), replace_types: true };
+    for (kind, name) in [(EntryType::Regular, "directory"), (EntryType::Directory, "file")] {
+        root.unpack_with("/".as_ref(), options, one(kind, name, "").as_slice()).unwrap();
+        let found = fs::metadata(inside.join(name)).unwrap();
+        assert_eq!((found.is_dir(), found.uid(), found.gid()), (kind == EntryType::Directory, 5, 6));
+    }
+    assert!(outside.path().join("secret").exists());
+}
+
+#[test]
+fn links_are_resolved_and_read_inside_the_root() {
+    let (outside, root) = world();
+    let inside = outside.path().join("in");
+    fs::create_dir_all(inside.join("usr/bin")).unwrap();
+    fs::write(inside.join("usr/file"), "inside").unwrap();
+    for (link, target) in
+        [("bin", "/usr/bin"), ("usr/bin/x", "../file"), ("up", "../secret"), ("loop", "loop")]
+    {
+        symlink(target, inside.join(link)).unwrap();
+    }
+    assert_eq!(root.resolve("/bin/x".as_ref()).unwrap(), Path::new("/usr/file"));
+    assert_eq!(root.resolve("up".as_ref()).unwrap(), Path::new("/secret"));
+    assert!(root.resolve("loop".as_ref()).is_err());
+    assert_eq!(
+        ["/bin/x", "up", "usr"].map(|path| root.read_text(path.as_ref(), 99).unwrap()),
+        ["inside", "", ""]
+    );
+    assert_eq!(content_size(&inside.join("usr")).unwrap(), ("inside".len() + "../file".len()) as u64);
 }

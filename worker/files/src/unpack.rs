@@ -1,7 +1,7 @@
 //! An archive, taken into a folder.
 
 use crate::{
-    FilesError, Owners, Root,
+    FilesError, Owners, Root, disk_usage, remove_tree,
     root::{by_descriptor, is, readable},
 };
 use nix::{
@@ -25,9 +25,30 @@ use worker_core::user_map::{IdMap, UserMap};
 /// Bits that lend a program its owner's rights: a stranger's program must not get those of who copies it.
 const LENDING: u32 = 0o6000;
 
+/// The options of [`Root::unpack_with`].
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct UnpackOptions {
+    /// Whether the archive's owners apply.
+    pub owners: Owners,
+    /// With [`Owners::Kept`], the user and group ID that replace those of every entry.
+    pub owner: Option<(u32, u32)>,
+    /// Whether a file may replace a directory, and a directory a file.
+    pub replace_types: bool,
+}
+
 impl Root {
-    /// Takes what is in an archive into a folder that is there. Files replace files; folders take in what is new.
+    /// Extracts an archive into an existing directory. Files replace files, and directories are merged.
     pub fn unpack(&self, folder: &Path, owners: Owners, from: impl Read) -> Result<(), FilesError> {
+        self.unpack_with(folder, UnpackOptions { owners, owner: None, replace_types: false }, from)
+    }
+
+    /// Extracts an archive like [`Root::unpack`], with more options.
+    pub fn unpack_with(
+        &self,
+        folder: &Path,
+        options: UnpackOptions,
+        from: impl Read,
+    ) -> Result<(), FilesError> {
         match self.find(folder, OFlag::O_DIRECTORY) {
             Ok(_) => {}
             Err(Errno::ENOENT | Errno::ENOTDIR) => {
@@ -35,7 +56,7 @@ impl Root {
             }
             Err(source) => return Err(FilesError::Read { path: folder.to_owned(), source: source.into() }),
         }
-        let mut unpacker = Unpacker { root: self, folder, owners, made: Vec::new() };
+        let mut unpacker = Unpacker { root: self, folder, options, made: Vec::new() };
         let mut archive = Archive::new(from);
         for entry in archive.entries().map_err(FilesError::Archive)? {
             unpacker.take(entry.map_err(FilesError::Archive)?)?;
@@ -49,7 +70,7 @@ impl Root {
 struct Unpacker<'a> {
     root: &'a Root,
     folder: &'a Path,
-    owners: Owners,
+    options: UnpackOptions,
     /// Folders that were made and are being filled, each within the one before.
     made: Vec<(PathBuf, Meta)>,
 }
@@ -63,15 +84,19 @@ struct Meta {
 }
 
 impl Meta {
-    fn of(header: &Header, users: Option<&UserMap>) -> io::Result<Meta> {
+    fn of(header: &Header, owner: Option<(u32, u32)>, users: Option<&UserMap>) -> io::Result<Meta> {
         let number = |id: u64, map: Option<&IdMap>| {
             let id = u32::try_from(id).ok();
             id.and_then(|id| map.map_or(Some(id), |map| map.outside(id))).ok_or(io::ErrorKind::InvalidData)
         };
+        let (user, group) = match owner {
+            Some((user, group)) => (u64::from(user), u64::from(group)),
+            None => (header.uid()?, header.gid()?),
+        };
         Ok(Meta {
             mode: header.mode()?,
-            user: number(header.uid()?, users.map(|map| &map.users))?,
-            group: number(header.gid()?, users.map(|map| &map.groups))?,
+            user: number(user, users.map(|map| &map.users))?,
+            group: number(group, users.map(|map| &map.groups))?,
             modified: header.mtime()?,
         })
     }
@@ -92,12 +117,17 @@ impl Meta {
 
 impl Unpacker<'_> {
     fn take(&mut self, mut entry: Entry<'_, impl Read>) -> Result<(), FilesError> {
+        // `git archive` starts with one, which has only a comment.
+        if entry.header().entry_type() == EntryType::XGlobalHeader {
+            return Ok(());
+        }
         let name = entry.path().map_err(FilesError::Archive)?.into_owned();
         let inner = within(&name)?;
         let Some(last) = inner.file_name() else { return Ok(()) };
         self.finish(&inner)?;
         let path = self.folder.join(&inner);
-        let meta = Meta::of(entry.header(), self.root.users.as_ref()).map_err(FilesError::Archive)?;
+        let meta = Meta::of(entry.header(), self.options.owner, self.root.users.as_ref())
+            .map_err(FilesError::Archive)?;
         let parent = self.parent(inner.parent().unwrap_or(Path::new("")))?;
         let failed = |source: io::Error| FilesError::Write { path: path.clone(), source };
         let kind = entry.header().entry_type();
@@ -117,7 +147,7 @@ impl Unpacker<'_> {
                 let file = openat(&parent, last, flags, Mode::S_IRUSR | Mode::S_IWUSR);
                 let mut file = File::from(file.map_err(|source| failed(source.into()))?);
                 io::copy(&mut entry, &mut file).map_err(failed)?;
-                meta.give(&file, self.owners).map_err(failed)?;
+                meta.give(&file, self.options.owners).map_err(failed)?;
             }
             EntryType::Symlink => {
                 let target = target(&entry)?;
@@ -145,7 +175,7 @@ impl Unpacker<'_> {
         made.map_err(|source| FilesError::Write { path: self.folder.join(inner), source: source.into() })
     }
 
-    /// Removes what is in the way; `false` if a folder is there already that is to be.
+    /// Removes what an entry replaces. Returns `false` if the entry is a directory that already exists.
     fn make_way(
         &self,
         parent: &OwnedFd,
@@ -162,19 +192,26 @@ impl Unpacker<'_> {
             Err(Errno::ENOENT) => return Ok(true),
             Err(source) => return Err(failed(source)),
         };
+        let may_replace = is_folder == by_folder || self.options.replace_types;
         match (is_folder, by_folder) {
-            (true, false) => Err(FilesError::OverFolder { path: path.to_owned() }),
             (true, true) => Ok(false),
-            // A link to a folder is as good as one.
+            // A symlink to a directory counts as one.
             (false, true) if self.root.find(path, OFlag::O_DIRECTORY).is_ok() => Ok(false),
-            (false, true) => Err(FilesError::OverFile { path: path.to_owned() }),
-            // `/dev/null` of the machine, say.
-            (false, false) if !is_plain => Err(FilesError::Kind { path: path.to_owned() }),
-            // Seen from outside of the container it could be removed, and what is mounted there with it.
-            (false, false) if is_mounted(parent, last).map_err(failed)? => {
+            (true, false) if !may_replace => Err(FilesError::OverFolder { path: path.to_owned() }),
+            (false, true) if !may_replace => Err(FilesError::OverFile { path: path.to_owned() }),
+            // Such as the node's `/dev/null`.
+            (false, _) if !is_plain => Err(FilesError::Kind { path: path.to_owned() }),
+            // From another mount namespace, a mount point can be removed, which detaches the mount.
+            _ if is_mounted(parent, last).map_err(failed)? => {
                 Err(FilesError::Mounted { path: path.to_owned() })
             }
-            (false, false) => {
+            (true, false) => {
+                let directory = by_descriptor(parent).join(last);
+                // Measuring fails if there is a mount point below, before anything is removed.
+                let removed = disk_usage(&directory).and_then(|_| remove_tree(&directory));
+                removed.map(|()| true).map_err(|source| FilesError::Write { path: path.to_owned(), source })
+            }
+            (false, _) => {
                 unlinkat(parent, last, UnlinkatFlags::NoRemoveDir).map_err(failed)?;
                 Ok(true)
             }
@@ -183,7 +220,7 @@ impl Unpacker<'_> {
 
     fn link(&self, target: &Path, parent: &OwnedFd, last: &OsStr, meta: &Meta) -> nix::Result<()> {
         symlinkat(target, parent, last)?;
-        if self.owners == Owners::Kept {
+        if self.options.owners == Owners::Kept {
             let (user, group) = (Uid::from_raw(meta.user), Gid::from_raw(meta.group));
             fchownat(parent, last, Some(user), Some(group), AtFlags::AT_SYMLINK_NOFOLLOW)?;
         }
@@ -205,7 +242,7 @@ impl Unpacker<'_> {
             let path = self.folder.join(inner);
             let give = || {
                 let folder = self.root.find(&path, OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW)?;
-                meta.give(&readable(&folder)?, self.owners)
+                meta.give(&readable(&folder)?, self.options.owners)
             };
             give().map_err(|source| FilesError::Write { path: path.clone(), source })?;
         }

@@ -18,6 +18,18 @@ pub fn disk_usage(path: &Path) -> io::Result<u64> {
     Ok(bytes)
 }
 
+/// Adds up the sizes of all files and symlinks in a directory, in bytes, as Docker measures a writable layer. Fails as
+/// [`disk_usage`] does.
+pub fn content_size(path: &Path) -> io::Result<u64> {
+    let mut bytes = 0u64;
+    look_at_all(path, |found| {
+        if !is_folder(found) {
+            bytes = bytes.saturating_add(found.stx_size / u64::from(found.stx_nlink.max(1)));
+        }
+    })?;
+    Ok(bytes)
+}
+
 /// When anything in a folder was last changed, whatever times its files were given: in seconds, by the clock of who keeps them.
 /// Fails as [`disk_usage`] does.
 pub fn last_change(path: &Path) -> io::Result<i64> {

@@ -3,12 +3,15 @@
 
 mod archive;
 mod attach;
+mod files;
 mod forward;
 mod list;
 mod program;
 mod signal;
 mod sizes;
 mod usage;
+
+pub use files::{ContainerFiles, ContainerFilesError};
 
 use crate::{board::Board, executor::Node, logs};
 use futures::{Stream, StreamExt, stream::once};
