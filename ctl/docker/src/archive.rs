@@ -17,6 +17,8 @@ use tokio::{sync::mpsc, time::timeout};
 
 /// Where clients look for what is at the path.
 const PATH_STAT: &str = "x-docker-container-path-stat";
+/// The description of `EROFS`, which nodes of all versions include in their error.
+const READ_ONLY: &str = "Read-only file system";
 /// The largest piece of an archive that is sent on at once.
 const PIECE: usize = 1 << 20;
 /// How long a client may go on sending an archive that was refused.
@@ -61,16 +63,18 @@ pub async fn read(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     with_stat(ApiResponse::stream("application/x-tar", pieces), &path, &file)
 }
 
-/// Takes an archive into a folder.
+/// Extracts an archive into a directory.
 pub async fn write(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let (found, path) = (find_container(backend, &call.name).await?, path(&call)?);
-    // Of a folder only there is such a path.
-    let folder = format!("{path}/.");
-    file(backend, &found, &call.name, &folder).await?;
-    let mut taken = open(backend, &found, Action::CopyIn(CopyInRequest { path: folder })).await?;
+    let mut taken = match start_write(backend, &call).await {
+        Ok(taken) => taken,
+        Err(error) => {
+            call.discard().await;
+            return Err(error);
+        }
+    };
     let (inputs, mut pieces) = (taken.inputs.clone(), pin!(call.into_pieces()));
     let answer = tokio::select! {
-        answer = heard(&mut taken) => answer,
+        answer = conversation::first(&mut taken) => answer.map_err(extraction_error),
         broken = send_on(&mut pieces, inputs) => Err(broken),
     };
     match answer {
@@ -81,6 +85,45 @@ pub async fn write(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
             let _ = timeout(DISCARD_MAX, async { while let Some(Ok(_)) = pieces.next().await {} }).await;
             Err(refusal)
         }
+    }
+}
+
+/// Checks the destination, and opens the stream that takes the archive.
+fn start_write<'a>(
+    backend: &'a Backend,
+    call: &Call,
+) -> impl Future<Output = Result<Conversation, ApiError>> + use<'a> {
+    // A call is not `Sync`, so the future must not borrow it.
+    let (name, path, query) = (call.name.clone(), path(call), call.query.clone());
+    async move {
+        let (found, path) = (find_container(backend, &name).await?, path?);
+        // This path exists only for a directory, or a symlink to one.
+        let directory = format!("{path}/.");
+        if let Err(error) = file(backend, &found, &name, &directory).await {
+            if error.status != StatusCode::NOT_FOUND {
+                return Err(error);
+            }
+            file(backend, &found, &name, &path).await?;
+            return Err(ApiError::bad_request(format!("extraction point {path} is not a directory")));
+        }
+        let request = CopyInRequest {
+            path: directory,
+            as_container_user: query.flag("copyUIDGID"),
+            replace_types: !query.flag("noOverwriteDirNonDir"),
+        };
+        open(backend, &found, Action::CopyIn(request)).await
+    }
+}
+
+/// Gives a failed extraction Docker's status code.
+fn extraction_error(error: ApiError) -> ApiError {
+    match error.status {
+        StatusCode::CONFLICT if error.message.contains(READ_ONLY) => ApiError::new(
+            StatusCode::FORBIDDEN,
+            format!("container rootfs or mounted volume is marked read-only: {}", error.message),
+        ),
+        StatusCode::CONFLICT => ApiError::internal(error.message),
+        _ => error,
     }
 }
 

@@ -9,9 +9,11 @@ use docker_core::{
 };
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use proto::wire::{
-    ListImagesRequest, LoadImageRequest, PullImageRequest, PullProgress, PushImageRequest, SaveImagesRequest,
+    ImportImageRequest, ImportOptions, InspectImageRequest, ListImagesRequest, LoadImageRequest,
+    PullImageRequest, PullProgress, PushImageRequest, SaveImagesRequest,
 };
 use tokio::sync::mpsc;
+use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
 
 /// Pieces of an archive on their way to the store.
@@ -19,11 +21,10 @@ const PIECES_WAITING: usize = 4;
 /// The largest piece that is sent on in one message, in bytes.
 const PIECE_BYTES: usize = 1 << 20;
 
-/// Pulls an image, telling each step.
+/// Pulls an image and streams the progress, or imports one.
 pub async fn pull(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let Some(image) = call.query.get("fromImage") else {
-        let message = "importing a root file system is not supported: use fromImage, or /images/load";
-        return Err(ApiError::bad_request(message));
+        return import(backend, call).await;
     };
     let image = reference(image, call.query.get("tag"));
     if let Some(platform) = call.query.get("platform").filter(|platform| !is_own_platform(platform)) {
@@ -34,22 +35,39 @@ pub async fn pull(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     }
     let registry_login = call.registry_login(&image)?;
     let request = PullImageRequest { reference: image.clone(), registry_login };
-    pulling_in(image, backend.node().pull_image(request).await?.into_inner()).await
+    let local = backend.node().inspect_image(InspectImageRequest { image: image.clone() }).await;
+    let local_id = local.ok().and_then(|local| local.into_inner().summary).map(|summary| summary.id);
+    let steps = backend.node().pull_image(request).await?.into_inner();
+    pull_progress(image, local_id, steps).await
 }
 
-/// Tells the steps of a pull.
-pub async fn pulling_in(image: String, mut steps: Streaming<PullProgress>) -> Result<ApiResponse, ApiError> {
-    // A registry that refuses does so before anything is told.
+/// Streams the progress of a pull.
+pub async fn pulling_in(image: String, steps: Streaming<PullProgress>) -> Result<ApiResponse, ApiError> {
+    pull_progress(image, None, steps).await
+}
+
+/// `local_id` is the image that had the name before the pull.
+async fn pull_progress(
+    image: String,
+    local_id: Option<String>,
+    mut steps: Streaming<PullProgress>,
+) -> Result<ApiResponse, ApiError> {
+    // A registry rejects a pull before any progress, so that can still set the status code.
     let first = steps.message().await.map_err(|status| of_registry(&image, status))?;
     let steps = stream::iter(first.map(Ok)).chain(steps);
-    Ok(ApiResponse::stream("application/json", steps.map(move |step| lines(&image, step))))
+    Ok(ApiResponse::stream(
+        "application/json",
+        steps.map(move |step| lines(&image, local_id.as_deref(), step)),
+    ))
 }
 
-fn lines(image: &str, step: Result<PullProgress, Status>) -> Result<Bytes, BoxError> {
+fn lines(image: &str, local_id: Option<&str>, step: Result<PullProgress, Status>) -> Result<Bytes, BoxError> {
+    let outcome =
+        |id: &str| if local_id == Some(id) { "Image is up to date" } else { "Downloaded newer image" };
     let lines = match step {
         Ok(last) if !last.image_id.is_empty() => vec![
             StreamLine::status(format!("Digest: {}", last.digest)),
-            StreamLine::status(format!("Status: Downloaded newer image for {}", familiar(image))),
+            StreamLine::status(format!("Status: {} for {}", outcome(&last.image_id), familiar(image))),
         ],
         Ok(step) => vec![StreamLine::layer(&step)],
         // The answer has begun, so its status can't tell.
@@ -135,7 +153,8 @@ pub async fn load(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     let loading = async { node.load_image(requests).await.map_err(ApiError::from) };
     // If the client breaks off the sender stays open until the call is given up: closed, it would tell the store that a part
     // is the whole.
-    let ((), loaded) = tokio::try_join!(send_on(call.into_pieces(), sender), loading)?;
+    let ((), loaded) =
+        tokio::try_join!(send_on(call.into_pieces(), sender, |data| LoadImageRequest { data }), loading)?;
     let loaded = loaded.into_inner();
     let named = loaded.references.iter().map(|name| format!("Loaded image: {}\n", familiar(name)));
     let nameless = loaded.ids.iter().map(|id| format!("Loaded image ID: {id}\n"));
@@ -143,16 +162,53 @@ pub async fn load(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     Ok(ApiResponse::stream("application/json", stream::iter([written(&lines)])))
 }
 
-async fn send_on(
+/// Creates an image from the root file system in the request's body, or at a URL.
+async fn import(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
+    let parameter = |name: &str| call.query.get(name).unwrap_or_default().to_owned();
+    let url = match call.query.get("fromSrc") {
+        None => {
+            return Err(ApiError::bad_request(
+                "an image or a source is required: add ?fromImage=NAME or ?fromSrc=-",
+            ));
+        }
+        Some("-") => String::new(),
+        Some(url) if url.contains("://") => url.to_owned(),
+        Some(address) => format!("http://{address}"),
+    };
+    let options = ImportOptions {
+        reference: call
+            .query
+            .get("repo")
+            .map(|name| reference(name, call.query.get("tag")))
+            .unwrap_or_default(),
+        comment: parameter("message"),
+        changes: call.query.all("changes").map(str::to_owned).collect(),
+        platform: parameter("platform"),
+        url,
+    };
+    let first = ImportImageRequest { options: Some(options), data: Vec::new() };
+    let (sender, receiver) = mpsc::channel(PIECES_WAITING);
+    let requests = stream::iter([first]).chain(ReceiverStream::new(receiver));
+    let mut engine = backend.engine();
+    let importing = async { engine.import_image(requests).await.map_err(ApiError::from) };
+    let sending = send_on(call.into_pieces(), sender, |data| ImportImageRequest { options: None, data });
+    let ((), imported) = tokio::try_join!(sending, importing)?;
+    let line = StreamLine::status(imported.into_inner().image_id);
+    Ok(ApiResponse::stream("application/json", stream::iter([written(&[line])])))
+}
+
+/// Forwards an archive in messages of an RPC.
+async fn send_on<T>(
     pieces: impl Stream<Item = Result<Bytes, BoxError>>,
-    sender: mpsc::Sender<LoadImageRequest>,
+    sender: mpsc::Sender<T>,
+    message: fn(Vec<u8>) -> T,
 ) -> Result<(), ApiError> {
     let mut pieces = std::pin::pin!(pieces);
     let broken = |error| ApiError::bad_request(format!("incomplete image archive: {error}"));
     loop {
         let Some(piece) = pieces.try_next().await.map_err(broken)? else { return Ok(()) };
         for part in piece.chunks(PIECE_BYTES) {
-            if sender.send(LoadImageRequest { data: part.to_vec() }).await.is_err() {
+            if sender.send(message(part.to_vec())).await.is_err() {
                 return Ok(()); // the call has ended, and its answer says why
             }
         }

@@ -1,42 +1,28 @@
 //! The images of this node: what there is, and what becomes of it.
 
-use crate::{ApiError, ApiResponse, Backend, Call, absent, conversation::own, volumes};
+use crate::{ApiError, ApiResponse, Backend, Call, absent, system::now_ms};
 use docker_core::{
-    disk_usage::DiskUsage,
-    image::{self, ListedImage},
+    image::{self, FILTERS, ImageFilterError, ListedImage, PRUNE_FILTERS},
     image_inspect::{InspectedImage, history as steps},
 };
 use http::StatusCode;
 use proto::wire::{
-    ImageSummary, InspectImageRequest, InspectImageResponse, ListBuildCacheRequest, ListImagesRequest,
-    PruneImagesRequest, RemoveImageRequest, RemoveImageResponse, TagImageRequest,
+    InspectImageRequest, InspectImageResponse, ListImagesRequest, RemoveImageRequest, RemoveImageResponse,
+    TagImageRequest,
 };
 use serde::Serialize;
 use tonic::{Code, Status};
 
-const FILTERS: &[&str] = &["dangling", "reference"];
-const PRUNE_FILTERS: &[&str] = &["dangling"];
-
-/// The images that match.
+/// Lists the images that match the filters, newest first.
 pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
-    let images = image::matching(all(backend).await?, &filters);
+    let images = backend.node().list_images(ListImagesRequest {}).await?.into_inner().images;
+    let images = image::matching(images, &filters, now_ms()).map_err(|error| match error {
+        ImageFilterError::Filter(error) => ApiError::from(error),
+        ImageFilterError::NoSuchImage(name) => absent::image(&name),
+    })?;
     let listed = |image| ListedImage::new(image, call.version);
     Ok(ApiResponse::ok(&images.into_iter().map(listed).collect::<Vec<_>>()))
-}
-
-/// Reports the disk usage of images, volumes and the build cache.
-pub async fn disk_usage(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let (images, containers, volumes) =
-        (all(backend).await?, own(backend).await?, volumes::all(backend).await?);
-    let mut builds = backend.builder();
-    let cache = builds.list_build_cache(ListBuildCacheRequest::default()).await?.into_inner().records;
-    let is_verbose = call.query.flag("verbose");
-    Ok(ApiResponse::ok(&DiskUsage::new(images, &containers, volumes, cache, call.version, is_verbose)))
-}
-
-async fn all(backend: &Backend) -> Result<Vec<ImageSummary>, ApiError> {
-    Ok(backend.node().list_images(ListImagesRequest {}).await?.into_inner().images)
 }
 
 /// One image.
@@ -85,7 +71,12 @@ fn gone(removed: RemoveImageResponse) -> impl Iterator<Item = Gone> {
 /// Removes a name, and the image with its last one.
 pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let request = RemoveImageRequest { image: call.name.clone(), force: call.query.flag("force") };
-    let removed = backend.node().remove_image(request).await.map_err(|status| about(&call.name, status))?;
+    let removed = backend.node().remove_image(request).await.map_err(|status| match status.code() {
+        Code::FailedPrecondition => {
+            ApiError::conflict(format!("conflict: unable to delete {}: {}", call.name, status.message()))
+        }
+        _ => about(&call.name, status),
+    })?;
     Ok(ApiResponse::ok(&gone(removed.into_inner()).collect::<Vec<_>>()))
 }
 
@@ -96,11 +87,10 @@ struct Pruned {
     space_reclaimed: u64,
 }
 
-/// Removes the images that no container uses: those without a name, unless `dangling=false` asks for all.
+/// Removes the unused images that match the filters.
 pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let filters = call.query.filters(PRUNE_FILTERS)?;
-    let all = filters.values("dangling").iter().any(|word| matches!(word.as_str(), "false" | "0"));
-    let pruned = backend.node().prune_images(PruneImagesRequest { all }).await?.into_inner();
+    let request = image::prune_request(&call.query.filters(PRUNE_FILTERS)?, now_ms())?;
+    let pruned = backend.node().prune_images(request).await?.into_inner();
     let images_deleted = pruned.images.into_iter().flat_map(gone).collect();
     Ok(ApiResponse::ok(&Pruned { images_deleted, space_reclaimed: pruned.freed_bytes }))
 }

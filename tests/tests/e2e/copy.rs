@@ -75,8 +75,9 @@ fn files_are_copied_both_ways_through_every_node() -> Result<()> {
         cluster.shoal_on(node, &["cp", source, &copy])?;
         ensure!(fs::read_to_string(&copy)? == content, "{source}");
     }
-    let refused = cluster.refused_on("w1", &["cp", &copy, "over:/tmp"])?;
-    ensure!(refused.contains("can only be copied out"), "{refused}");
+    cluster.shoal_on("w1", &["cp", &copy, "over:/tmp"])?;
+    let refused = cluster.refused_on("m2", &["cp", &copy, "once:/tmp"])?;
+    ensure!(!refused.is_empty() && !refused.contains("not found"), "a task never runs again: {refused}");
     cluster.shoal_on("w1", &["rm", "over"])?;
     cluster.finish()
 }

@@ -1,50 +1,68 @@
 //! Saves, tags and prunes the node's images.
 
-use crate::images::of_store;
+use crate::{
+    images::{created_at, events, of_store, reference},
+    node::Node,
+};
+use docker_core::image::is_pruned;
 use proto::{
     error_chain::full_chain,
     wire::{
-        PruneImagesResponse, RemoveImageResponse, SaveImagesRequest, SaveImagesResponse, TagImageRequest,
-        TagImageResponse,
+        PruneImagesRequest, PruneImagesResponse, RemoveImageResponse, SaveImagesRequest, SaveImagesResponse,
+        TagImageRequest, TagImageResponse,
     },
 };
-use std::io::{self, Write};
+use std::{
+    collections::BTreeSet,
+    io::{self, Write},
+};
 use tokio::sync::mpsc;
 use tonic::Status;
-use worker_images::{ImageId, ImageStore, ImageUse, Reference, StoreError};
+use worker_images::{ImageConfig, ImageId, ImageStore, ImageUse, Reference, StoreError};
 
 /// Bytes of an archive in one message.
 const PIECE_BYTES: usize = 256 << 10;
 /// Pieces that may wait for the reader.
-const PIECES_WAITING: usize = 4;
+pub(crate) const PIECES_WAITING: usize = 4;
 
 type Pieces = mpsc::Receiver<Result<SaveImagesResponse, Status>>;
 
 /// Writes images to an archive, which is sent while it is written.
-pub async fn save(store: &ImageStore, request: SaveImagesRequest) -> Result<Pieces, Status> {
+pub async fn save(node: &Node, store: &ImageStore, request: SaveImagesRequest) -> Result<Pieces, Status> {
+    let mut ids = BTreeSet::new();
     for image in &request.images {
-        if store.resolve(image).await.map_err(|error| of_store(&error))?.is_none() {
-            return Err(Status::not_found(format!("no such image: {image}")));
-        }
+        let found = store.resolve(image).await.map_err(|error| of_store(&error))?;
+        ids.insert(found.ok_or_else(|| Status::not_found(format!("no such image: {image}")))?.id);
     }
     let (pieces, receiver) = mpsc::channel(PIECES_WAITING);
-    let store = store.clone();
+    let (node, store) = (node.clone(), store.clone());
     tokio::spawn(async move {
-        let leaving = Leaving { pieces: pieces.clone(), piece: Vec::new() };
+        let leaving = Leaving::new(pieces.clone(), |data| SaveImagesResponse { data });
         if let Err(error) = store.save(request.images, leaving).await {
             let _ = pieces.send(Err(Status::internal(full_chain(&error)))).await;
+            return;
+        }
+        for id in ids {
+            events::emit(&node, &store, "save", id, None).await;
         }
     });
     Ok(receiver)
 }
 
-/// An archive that leaves in pieces, written by the thread that reads the store.
-struct Leaving {
-    pieces: mpsc::Sender<Result<SaveImagesResponse, Status>>,
+/// A blocking writer that sends an archive as the messages of a response stream.
+pub(crate) struct Leaving<T> {
+    pieces: mpsc::Sender<Result<T, Status>>,
+    message: fn(Vec<u8>) -> T,
     piece: Vec<u8>,
 }
 
-impl Write for Leaving {
+impl<T> Leaving<T> {
+    pub(crate) fn new(pieces: mpsc::Sender<Result<T, Status>>, message: fn(Vec<u8>) -> T) -> Self {
+        Self { pieces, message, piece: Vec::new() }
+    }
+}
+
+impl<T> Write for Leaving<T> {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         let count = bytes.len().min(PIECE_BYTES - self.piece.len());
         self.piece.extend_from_slice(&bytes[..count]);
@@ -60,35 +78,54 @@ impl Write for Leaving {
         if data.is_empty() {
             Ok(())
         } else {
-            self.pieces.blocking_send(Ok(SaveImagesResponse { data })).map_err(gone)
+            self.pieces.blocking_send(Ok((self.message)(data))).map_err(gone)
         }
     }
 }
 
-/// Gives an image a further name.
-pub async fn tag(store: &ImageStore, request: TagImageRequest) -> Result<TagImageResponse, Status> {
-    let name: Reference = request
-        .reference
-        .parse()
-        .map_err(|error: worker_images::ReferenceError| Status::invalid_argument(full_chain(&error)))?;
-    if name.digest().is_some() {
-        let message = format!("cannot use `{}` as a tag: remove the digest", request.reference);
-        return Err(Status::invalid_argument(message));
-    }
+/// Adds a name to an image.
+pub async fn tag(
+    node: &Node,
+    store: &ImageStore,
+    request: TagImageRequest,
+) -> Result<TagImageResponse, Status> {
+    let name = parse_tag(&request.reference)?;
+    let image = store.resolve(&request.image).await.map_err(|error| of_store(&error))?;
+    let missing = || Status::not_found(format!("no such image: {}", request.image));
+    let id = image.ok_or_else(missing)?.id;
+    // By name, which selects the manifest if the image has several.
     store.tag(&request.image, &name).await.map_err(|error| match error {
-        StoreError::NotFound { .. } => Status::not_found(format!("no such image: {}", request.image)),
+        StoreError::NotFound { .. } => missing(),
         error => of_store(&error),
     })?;
+    events::emit(node, store, "tag", id, Some(&name)).await;
     Ok(TagImageResponse {})
 }
 
-/// Removes the images that nothing uses; `in_use` says what this node's containers do with them.
+/// Parses a name that is to be given to an image.
+pub(crate) fn parse_tag(name: &str) -> Result<Reference, Status> {
+    let tag = reference(name)?;
+    match tag.digest() {
+        Some(_) => Err(Status::invalid_argument(format!("cannot use `{name}` as a tag: remove the digest"))),
+        None => Ok(tag),
+    }
+}
+
+/// Removes the unused images that match. `in_use` reports the containers of this node that use an image.
 pub async fn prune(
+    node: &Node,
     store: &ImageStore,
-    all: bool,
+    request: PruneImagesRequest,
     in_use: impl Fn(ImageId) -> ImageUse + Send + 'static,
 ) -> Result<PruneImagesResponse, Status> {
-    let pruned = store.prune(all, in_use).await.map_err(|error| of_store(&error))?;
+    let all = request.all;
+    let matches =
+        move |image: &ImageConfig| is_pruned(&request, created_at(image.created.as_deref()), &image.labels);
+    let pruned = store.prune_matching(all, matches, in_use).await.map_err(|error| of_store(&error))?;
+    for (names, id) in &pruned.images {
+        events::removed(node, *id, names, true);
+    }
+    events::pruned(node, pruned.freed);
     let image = |(names, id): (Vec<Reference>, ImageId)| RemoveImageResponse {
         untagged: names.iter().map(Reference::familiar).collect(),
         deleted: vec![id.to_string()],

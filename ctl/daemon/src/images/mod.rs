@@ -3,6 +3,7 @@
 pub(crate) mod archives;
 pub(crate) mod catalog_lookup;
 pub(crate) mod cluster_push;
+pub(crate) mod events;
 pub(crate) mod lookup;
 pub(crate) mod push;
 pub(crate) mod registries;
@@ -11,7 +12,7 @@ pub(crate) mod withdraw;
 
 use crate::{distribution::catalog::Actor, node::Node};
 use bytes::{Buf, Bytes};
-use futures::StreamExt;
+use futures::{Stream, StreamExt, TryStreamExt};
 use proto::{
     error_chain::full_chain,
     wire::{
@@ -19,7 +20,10 @@ use proto::{
         LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
     },
 };
-use std::io::{self, Read};
+use std::{
+    io::{self, Read},
+    pin::pin,
+};
 use tokio::sync::mpsc;
 use tonic::{Status, Streaming};
 use worker_images::{
@@ -34,32 +38,47 @@ pub const STEPS_WAITING: usize = 64;
 
 /// Loads an archive while it arrives. A `check` that fails must return a [`Status`].
 pub async fn load(
+    node: &Node,
     store: &ImageStore,
-    mut pieces: Streaming<LoadImageRequest>,
+    pieces: Streaming<LoadImageRequest>,
     check: Option<LoadCheck>,
 ) -> Result<Vec<Loaded>, Status> {
+    let load = move |archive: Arriving| async move {
+        match check {
+            Some(check) => store.load_checked(archive, check).await,
+            None => store.load(archive).await,
+        }
+    };
+    let loaded = receive(pieces.map_ok(|piece| piece.data), load).await.map_err(of_load)?;
+    for image in &loaded {
+        events::emit(node, store, "load", image.id, None).await;
+    }
+    Ok(loaded)
+}
+
+/// Runs `consume` with a blocking reader of the chunks of an upload.
+pub(crate) async fn receive<F: Future>(
+    chunks: impl Stream<Item = Result<Vec<u8>, Status>>,
+    consume: impl FnOnce(Arriving) -> F,
+) -> F::Output {
     let (sender, receiver) = mpsc::channel(PIECES_WAITING);
-    let loading = tokio::spawn({
-        let store = store.clone();
-        let archive = Arriving { pieces: receiver, piece: Bytes::new() };
-        async move {
-            match check {
-                Some(check) => store.load_checked(archive, check).await,
-                None => store.load(archive).await,
+    let forward = async move {
+        let mut chunks = pin!(chunks);
+        while let Some(chunk) = chunks.next().await {
+            // Without the end marker, the reader fails.
+            let Ok(chunk) = chunk else { return };
+            if sender.send(Some(Bytes::from(chunk))).await.is_err() {
+                return;
             }
         }
-    });
-    while let Some(piece) = pieces.next().await {
-        let piece = piece
-            .map_err(|status| io::Error::other(format!("the upload was interrupted: {}", status.message())));
-        let broken = piece.is_err();
-        // The receiver is gone when the archive was refused before its end; the result says why.
-        if sender.send(piece.map(|piece| Bytes::from(piece.data))).await.is_err() || broken {
-            break;
-        }
+        let _ = sender.send(None).await;
+    };
+    let mut consumed = pin!(consume(Arriving { chunks: receiver, chunk: Some(Bytes::new()) }));
+    tokio::select! {
+        // The archive can be rejected before its end.
+        result = &mut consumed => result,
+        () = forward => consumed.await,
     }
-    drop(sender);
-    loading.await.map_err(|_| Status::cancelled("the daemon is stopping"))?.map_err(of_load)
 }
 
 /// Lists the names of loaded images, and the IDs of those that have none.
@@ -74,22 +93,23 @@ pub fn load_response(loaded: &[Loaded]) -> LoadImageResponse {
     answer
 }
 
-/// An archive that arrives in pieces, read by the thread that unpacks it.
-struct Arriving {
-    pieces: mpsc::Receiver<io::Result<Bytes>>,
-    piece: Bytes,
+/// An archive that is being uploaded. Reading blocks, and fails if the upload is interrupted.
+pub(crate) struct Arriving {
+    /// `None` marks the end.
+    chunks: mpsc::Receiver<Option<Bytes>>,
+    /// The unread part of the current chunk; `None` after the end.
+    chunk: Option<Bytes>,
 }
 
 impl Read for Arriving {
     fn read(&mut self, buf: &mut [u8]) -> io::Result<usize> {
-        while self.piece.is_empty() {
-            match self.pieces.blocking_recv() {
-                Some(piece) => self.piece = piece?,
-                None => return Ok(0),
-            }
+        while self.chunk.as_ref().is_some_and(Bytes::is_empty) {
+            self.chunk =
+                self.chunks.blocking_recv().ok_or_else(|| io::Error::other("the upload was interrupted"))?;
         }
-        let count = buf.len().min(self.piece.len());
-        self.piece.copy_to_slice(&mut buf[..count]);
+        let Some(chunk) = &mut self.chunk else { return Ok(0) };
+        let count = buf.len().min(chunk.len());
+        chunk.copy_to_slice(&mut buf[..count]);
         Ok(count)
     }
 }
@@ -109,6 +129,9 @@ pub fn pull(
         let replaces = store.resolve(&reference.to_string()).await.is_ok_and(|image| image.is_some());
         let pulled = store.pull(&reference, &options, telling(steps.clone())).await;
         let mut last = pulled.map(|image| pulled_as(&image, &reference)).map_err(|error| of_pull(&error));
+        if last.is_ok() {
+            events::transferred(&node, &store, "pull", &reference).await;
+        }
         if replaces && last.is_ok() {
             last = withdraw::withdraw(&node, actor, &reference).await.and(last);
         }
@@ -180,14 +203,23 @@ pub async fn list(store: &ImageStore) -> Result<ListImagesResponse, Status> {
 }
 
 fn summary(image: &worker_images::ImageSummary) -> ImageSummary {
-    let created = image.created.as_deref().and_then(|created| created.parse::<jiff::Timestamp>().ok());
     ImageSummary {
         id: image.id.to_string(),
         references: image.tags.iter().map(Reference::familiar).collect(),
         digests: image.digests.iter().map(Reference::familiar).collect(),
-        created_at: created.map_or(0, |created| created.as_millisecond()),
+        created_at: created_at(image.created.as_deref()),
         size_bytes: image.size,
+        labels: image.labels.clone().into_iter().collect(),
+        containers: image.containers,
+        shared_size_bytes: image.size.saturating_sub(image.unique_size),
     }
+}
+
+/// Converts the creation time in an image's config to milliseconds; 0 if it is missing or invalid.
+fn created_at(created: Option<&str>) -> i64 {
+    created
+        .and_then(|created| created.parse::<jiff::Timestamp>().ok())
+        .map_or(0, |created| created.as_millisecond())
 }
 
 /// Tells everything about one image.
@@ -209,6 +241,7 @@ pub async fn inspect(
 
 /// Removes a name or an image; `in_use` says what this node's containers do with it.
 pub async fn remove(
+    node: &Node,
     store: &ImageStore,
     request: RemoveImageRequest,
     in_use: impl Fn(worker_images::ImageId) -> ImageUse + Send + 'static,
@@ -218,6 +251,7 @@ pub async fn remove(
         RemoveError::NotFound { .. } => Status::not_found(format!("no such image: {}", request.image)),
         RemoveError::Store(error) => of_store(&error),
     })?;
+    events::removed(node, removed.id, &removed.untagged, removed.deleted.is_some());
     Ok(RemoveImageResponse {
         untagged: removed.untagged.iter().map(Reference::familiar).collect(),
         deleted: removed.deleted.iter().map(ToString::to_string).collect(),

@@ -2,7 +2,7 @@
 
 use crate::{
     distribution::catalog::Actor,
-    images::{cluster_push, withdraw::withdraw},
+    images::{cluster_push, events, withdraw::withdraw},
     node::Node,
 };
 use proto::{
@@ -32,7 +32,10 @@ pub fn push(
     if reference.registry() == CLUSTER_REGISTRY {
         tokio::spawn(async move {
             let results = match cluster_push::push(&node, &store, actor, &reference).await {
-                Ok(progress) => progress.into_iter().map(Ok).collect(),
+                Ok(progress) => {
+                    events::transferred(&node, &store, "push", &reference).await;
+                    progress.into_iter().map(Ok).collect()
+                }
                 Err(status) => vec![Err(status)],
             };
             for result in results {
@@ -52,6 +55,9 @@ pub fn push(
             // Nobody waits for it any more.
             () = steps.closed() => return,
         };
+        if last.is_ok() {
+            events::transferred(&node, &store, "push", &reference).await;
+        }
         let last = last.map(|image| PullProgress {
             image_id: image.id.to_string(),
             digest: image.manifest.to_string(),

@@ -22,9 +22,15 @@ pub struct InspectedImage {
     repo_digests: Vec<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
     parent: Option<&'static str>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    comment: Option<String>,
     created: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    author: Option<String>,
     config: Value,
     architecture: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    variant: Option<String>,
     os: String,
     size: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -45,7 +51,15 @@ impl InspectedImage {
     pub fn new(image: InspectImageResponse, version: ApiVersion) -> Result<Self, serde_json::Error> {
         let whole: Value = serde_json::from_str(&image.config_json)?;
         let summary = image.summary.unwrap_or_default();
+        let string = |value: &Value| value.as_str().filter(|string| !string.is_empty()).map(str::to_owned);
+        let last_comment =
+            whole["history"].as_array().and_then(|history| string(&history.last()?["comment"]));
+        // Older versions have these fields even if they are empty.
+        let empty = (version < NO_PARENT_SINCE).then(String::new);
         Ok(InspectedImage {
+            comment: string(&whole["comment"]).or(last_comment).or_else(|| empty.clone()),
+            author: string(&whole["author"]).or(empty),
+            variant: string(&whole["variant"]),
             repo_tags: names(&summary.references),
             repo_digests: names(&summary.digests),
             parent: (version < NO_PARENT_SINCE).then_some(""),
@@ -145,6 +159,7 @@ mod tests {
             digests: vec!["docker.io/library/nginx@sha256:abc".into()],
             created_at: 1_700_000_000_000,
             size_bytes: 142_300_000,
+            ..Default::default()
         };
         let answer = InspectImageResponse {
             summary: Some(summary),
@@ -168,7 +183,9 @@ mod tests {
             "RootFS": {"Type": "layers", "Layers": ["sha256:l1"]},
         });
         assert_eq!(told(ApiVersion::NEWEST), expected);
-        expected["Parent"] = "".into();
+        for field in ["Parent", "Comment", "Author"] {
+            expected[field] = "".into();
+        }
         assert_eq!(told(ApiVersion(1, 44)), expected);
         expected["VirtualSize"] = 142_300_000.into();
         assert_eq!(told(ApiVersion(1, 43)), expected);

@@ -37,7 +37,8 @@ pub fn path_stat(name: &str, file: &FoundFile) -> String {
         size: file.size,
         mode: special.fold(kind | (file.mode & 0o777), |mode, bit| mode | bit),
         mtime: rfc3339(file.modified_at),
-        link_target: &file.link_target,
+        // Nodes of earlier versions do not resolve it.
+        link_target: if file.resolved_target.is_empty() { &file.link_target } else { &file.resolved_target },
     };
     // Texts and numbers can always be written.
     STANDARD.encode(serde_json::to_vec(&stat).unwrap_or_default())
