@@ -1,6 +1,43 @@
-//! Who needs a volume of the node, and who has to have it to itself.
+//! The users of a node's volumes, exclusive writers, and the names of anonymous volumes.
 
-use proto::model::{ContainerSpec, Mount, MountKind, NodeDescription, Task, Template, TemplateField};
+use proto::model::{
+    ContainerSpec, Mount, MountKind, NodeDescription, Task, TaskId, Template, TemplateField,
+    mount_options::ANONYMOUS_LABEL,
+};
+
+/// An odd number whose multiples differ in all digits, so that the names of a container's volumes are easy to tell apart.
+const INDEX_FACTOR: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
+
+/// Returns the name of the anonymous volume at an index of a standalone container's mounts: 64 hex digits, as in Docker.
+/// The first half is the container's ID, so the name alone identifies its owner. Volumes on disk depend on this format.
+pub fn anonymous_name(task: TaskId, index: usize) -> String {
+    let suffix = (index as u128 + 1).wrapping_mul(INDEX_FACTOR) ^ task.bits().rotate_left(64);
+    format!("{:032x}{suffix:032x}", task.bits())
+}
+
+/// Gives each anonymous volume of a standalone container its name and Docker's label. `mounts` are those of the spec, followed
+/// by those that the image declares.
+pub fn with_anonymous_names(task: TaskId, mounts: impl IntoIterator<Item = Mount>) -> Vec<Mount> {
+    let mut mounts: Vec<Mount> = mounts.into_iter().collect();
+    for (index, mount) in mounts.iter_mut().enumerate() {
+        if let MountKind::Volume { name, options } = &mut mount.kind
+            && name.is_none()
+        {
+            *name = Some(anonymous_name(task, index));
+            options.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
+            // No plugin can have this name already, so none is asked.
+            options.is_local = options.plugin.is_none();
+        }
+    }
+    mounts
+}
+
+/// Whether a task mounts a volume or may do so, counting the anonymous volumes of a standalone container.
+pub fn uses_volume(task: &Task, volume: &str) -> bool {
+    let owner = volume.get(..32).filter(|_| volume.len() == 64);
+    owner.is_some_and(|owner| u128::from_str_radix(owner, 16) == Ok(task.id.bits()))
+        || needs_volume(&task.spec.task.container, volume)
+}
 
 /// Whether a container mounts a volume, or may do so: expressions in a name are different in each task, so they stand for any
 /// text.
@@ -86,6 +123,20 @@ mod tests {
             options.labels.insert(SHARED_LABEL.into(), "true".into());
         });
         assert_eq!((writes(&shared), contested(&db("data", 1), &shared)), (false, None));
+    }
+
+    #[test]
+    fn anonymous_volumes_get_stable_names_that_identify_their_container() {
+        let mut task = with("data", 1, |_| {});
+        task.id = TaskId::from_bits(1);
+        let named = task.spec.task.container.mounts[0].clone();
+        let kind = MountKind::Volume { name: None, options: VolumeOptions::default() };
+        let mounts = with_anonymous_names(task.id, [named.clone(), Mount { kind, ..named.clone() }]);
+        let name = "000000000000000000000000000000013c6ef372fe94f82ae73980c0b9db906a";
+        assert_eq!((&mounts[0], mounts[1].exclusive_volume()), (&named, Some(name)));
+        assert_eq!(with_anonymous_names(TaskId::from_bits(2), mounts.clone()), mounts);
+        assert!(uses_volume(&task, name) && uses_volume(&task, "data"));
+        assert!(!uses_volume(&task, &anonymous_name(TaskId::from_bits(2), 1)));
     }
 
     #[test]

@@ -22,7 +22,7 @@ pub async fn measure(LocalService { node, store }: &LocalService) -> Result<GetD
         worker::container_sizes(&data_dir)
             .map_err(|error| Status::internal(format!("cannot measure containers: {}", full_chain(&error))))
     });
-    let (containers, agent) = (containers.await?, node.snapshot().map(|snapshot| snapshot.agent));
+    let (containers, agent) = (containers.await?, node.running_engine());
     // Without an agent it is unknown which of them run, so none is reported as reclaimable.
     let containers = containers
         .into_iter()

@@ -1,57 +1,65 @@
 //! Local API for this node's volumes.
 
-use crate::node::{Node, Snapshot, Standing};
-use manager::Manager;
+mod users;
+
+use crate::node::Node;
+use docker_core::volume::is_pruned_by;
 use proto::{
     error_chain::full_chain,
     model::{
-        DesiredState, Service, Task, VolumeDevice, VolumeOptions, VolumePlugin,
+        VolumeDevice, VolumeOptions, VolumePlugin,
         mount_options::{LOCAL_DRIVER, MountOptionError},
     },
     wire::{
-        CreateVolumeRequest, ListVolumesResponse, LocalVolume, RemoveVolumeRequest, RemoveVolumeResponse,
+        CreateVolumeRequest, ListVolumesResponse, LocalVolume, MeasureVolumesRequest, MeasureVolumesResponse,
+        PruneVolumesRequest, PruneVolumesResponse, RemoveVolumeRequest, RemoveVolumeResponse,
     },
 };
 use std::{
-    collections::BTreeSet,
-    sync::Arc,
+    collections::{BTreeMap, BTreeSet},
     time::{Duration, UNIX_EPOCH},
 };
 use tokio::time::{Instant, sleep};
 use tonic::Status;
-use worker::{NamedVolume, NamedVolumeError, NamedVolumes, needs_volume};
+use users::Users;
+use worker::{NamedVolume, NamedVolumeError, NamedVolumes, uses_volume};
 
 /// How long the removal of a volume waits for tasks that are being removed.
 const LEAVING_MAX: Duration = Duration::from_secs(10);
-/// How often it looks whether they are gone.
+/// The interval at which it checks whether they are gone.
 const LEAVING_POLL: Duration = Duration::from_millis(50);
 
-/// Lists the volumes, with who needs them.
+/// Lists the volumes with their users.
 pub async fn list(node: &Node) -> Result<ListVolumesResponse, Status> {
-    let (volumes, needs) = (of(node), Needs::of(node.standing()));
+    let (volumes, users) = (of(node), Users::of(node).await);
+    blocking(move || Ok(ListVolumesResponse { volumes: describe_all(&volumes, &users)? })).await
+}
+
+/// Returns the size of each volume in bytes, and whether a container or a service uses it.
+pub async fn sizes(node: &Node) -> Result<Vec<(u64, bool)>, Status> {
+    let (volumes, users) = (of(node), Users::of(node).await);
     blocking(move || {
-        let tasks = needs.tasks()?;
-        let describe = |volume: NamedVolume| {
-            let users = needs.users(&volume.name, &tasks);
-            describe(volume, users)
+        let tasks = users.tasks()?;
+        let measure = |volume: &NamedVolume| {
+            size(volume).map(|size| (size, !users.names(&volume.name, &tasks).is_empty()))
         };
-        Ok(ListVolumesResponse {
-            volumes: volumes.list().map_err(of_volume)?.into_iter().map(describe).collect(),
-        })
+        volumes.list().map_err(of_volume)?.iter().map(measure).collect()
     })
     .await
 }
 
-/// Returns the size of each volume in bytes, and whether a task or a service needs it.
-pub async fn sizes(node: &Node) -> Result<Vec<(u64, bool)>, Status> {
-    let (volumes, needs) = (of(node), Needs::of(node.standing()));
+/// Measures the volumes whose content is in the data directory.
+pub async fn measure(node: &Node, _: MeasureVolumesRequest) -> Result<MeasureVolumesResponse, Status> {
+    let volumes = of(node);
     blocking(move || {
-        let tasks = needs.tasks()?;
-        let measure = |volume: &NamedVolume| match worker::volume_size(volume) {
-            Ok(size) => Ok((size, !needs.users(&volume.name, &tasks).is_empty())),
-            Err(error) => Err(Status::internal(format!("cannot measure volume {}: {error}", volume.name))),
-        };
-        volumes.list().map_err(of_volume)?.iter().map(measure).collect()
+        let mut response = MeasureVolumesResponse::default();
+        for volume in volumes.list().map_err(of_volume)? {
+            if volume.plugin.is_none() && volume.device.is_none() {
+                let bytes = size(&volume)?;
+                response.size_bytes.insert(volume.name, bytes);
+            }
+        }
+        Ok(response)
     })
     .await
 }
@@ -75,134 +83,90 @@ pub async fn create(node: &Node, request: CreateVolumeRequest) -> Result<LocalVo
     let options = VolumeOptions { labels, device, plugin, is_local, ..Default::default() };
     let volumes = of(node);
     blocking(move || {
-        volumes.create(&request.name, &options).map(|volume| describe(volume, Vec::new())).map_err(of_volume)
+        volumes
+            .create(&request.name, &options)
+            .map(|volume| describe(volume, Vec::new(), 0))
+            .map_err(of_volume)
     })
     .await
 }
 
-/// Removes a volume that no task has or may come to have. Waits a while for tasks that are being removed, so that a
-/// volume can go right after its service.
+/// Removes a volume that no container or service uses. Waits for tasks that are being removed, so that a volume can be removed
+/// right after its service.
 pub async fn remove(node: &Node, request: RemoveVolumeRequest) -> Result<RemoveVolumeResponse, Status> {
     let deadline = Instant::now() + LEAVING_MAX;
     loop {
-        let (needs, name) = (Needs::of(node.settled().await), request.name.clone());
-        if !blocking(move || needs.are_leaving(&name)).await? || Instant::now() >= deadline {
+        let (users, name) = (Users::of(node).await, request.name.clone());
+        if !blocking(move || users.are_leaving(&name)).await? || Instant::now() >= deadline {
             break;
         }
         sleep(LEAVING_POLL).await;
     }
-    let (volumes, needs) = (of(node), Needs::of(node.settled().await));
+    let (volumes, users) = (of(node), Users::of(node).await);
     blocking(move || {
-        let why_not = || needs.why_not(&request.name, request.force);
-        let freed_bytes = volumes.remove(&request.name, &why_not).map_err(of_volume)?;
+        let freed_bytes = remove_unused(&volumes, &users, &request.name, request.force).map_err(of_volume)?;
         Ok(RemoveVolumeResponse { freed_bytes })
     })
     .await
 }
 
+/// Removes the unused local volumes that match.
+pub async fn prune(node: &Node, request: PruneVolumesRequest) -> Result<PruneVolumesResponse, Status> {
+    let (volumes, users) = (of(node), Users::of(node).await);
+    let pruned = blocking(move || {
+        let mut pruned = PruneVolumesResponse::default();
+        let all = describe_all(&volumes, &users)?;
+        for LocalVolume { name, .. } in all.into_iter().filter(|volume| is_pruned_by(volume, &request)) {
+            match remove_unused(&volumes, &users, &name, false) {
+                Ok(bytes) => {
+                    pruned.freed_bytes += bytes;
+                    pruned.names.push(name);
+                }
+                Err(
+                    NamedVolumeError::NotFound(_)
+                    | NamedVolumeError::Needed { .. }
+                    | NamedVolumeError::Mounted { .. },
+                ) => {}
+                Err(error) => return Err(of_volume(error)),
+            }
+        }
+        Ok(pruned)
+    })
+    .await?;
+    let attributes = BTreeMap::from([("reclaimed".to_owned(), pruned.freed_bytes.to_string())]);
+    node.events().emit("volume", "prune", "", attributes);
+    Ok(pruned)
+}
+
 fn of(node: &Node) -> NamedVolumes {
-    NamedVolumes::new(&node.config.data_dir)
+    NamedVolumes::new(&node.config.data_dir).with_events(node.events().clone())
 }
 
-/// Why nothing is removed from a node that is in a cluster and has no place there.
-const UNKNOWN: &str = "this node has not rejoined its cluster, so it cannot check which containers use the volume: see \
-    `shoal info`";
-
-/// Who may need volumes of a node.
-enum Needs {
-    /// Nobody: it is in no cluster.
-    Nobody,
-    /// Nobody can tell before the node has taken up its place.
-    Unknown,
-    /// Its tasks, and on a manager the services of the cluster.
-    Cluster(Box<Snapshot>),
+fn remove_unused(
+    volumes: &NamedVolumes,
+    users: &Users,
+    name: &str,
+    force: bool,
+) -> Result<u64, NamedVolumeError> {
+    volumes.remove(name, &|| users.obstacle(name, force || volumes.is_only_standalone(name)))
 }
 
-impl Needs {
-    fn of(standing: Standing) -> Self {
-        match standing {
-            Standing::Outside => Needs::Nobody,
-            Standing::Changing | Standing::Locked(_) | Standing::Trouble(_) => Needs::Unknown,
-            Standing::Active(snapshot) => Needs::Cluster(snapshot),
-        }
-    }
-
-    /// The node's tasks; those that have ended tell what may come after them.
-    fn tasks(&self) -> Result<Vec<Task>, Status> {
-        match self {
-            Needs::Nobody | Needs::Unknown => Ok(Vec::new()),
-            Needs::Cluster(snapshot) => {
-                snapshot.agent.tasks().map_err(|error| Status::internal(full_chain(&error)))
-            }
-        }
-    }
-
-    fn users(&self, volume: &str, tasks: &[Task]) -> Vec<String> {
-        let tasks = tasks.iter().filter(|task| needs_volume(&task.spec.task.container, volume));
-        let tasks = tasks.map(|task| format!("task {}", task.name()));
-        match self {
-            Needs::Cluster(snapshot) => {
-                let services = snapshot.manager.iter().flat_map(|manager| services(manager, volume));
-                tasks.chain(services).collect()
-            }
-            Needs::Nobody | Needs::Unknown => tasks.collect(),
-        }
-    }
-
-    /// Whether only tasks that are being removed need a volume.
-    fn are_leaving(&self, volume: &str) -> Result<bool, Status> {
-        let Needs::Cluster(snapshot) = self else { return Ok(false) };
-        let manager = snapshot.manager.as_deref();
-        let state = manager.map(|manager| manager.store().snapshot());
-        // A manager knows it before the node is told.
-        let is_leaving = |task: &Task| {
-            let at_managers = state.as_ref().map(|state| state.task(task.id));
-            task.desired == DesiredState::Remove
-                || at_managers
-                    .is_some_and(|known| known.is_none_or(|known| known.desired == DesiredState::Remove))
-        };
-        let mut tasks = self.tasks()?;
-        tasks.retain(|task| needs_volume(&task.spec.task.container, volume));
-        let is_in_a_service = manager.is_some_and(|manager| !services(manager, volume).is_empty());
-        Ok(!tasks.is_empty() && !is_in_a_service && tasks.iter().all(is_leaving))
-    }
-
-    /// Why a volume must stay, if it must.
-    fn why_not(&self, volume: &str, force: bool) -> Option<String> {
-        let users = match self.tasks() {
-            Ok(tasks) => self.users(volume, &tasks),
-            Err(status) => return Some(status.message().to_owned()),
-        };
-        let knows_services = match self {
-            Needs::Nobody => true,
-            // Not by force either: it may have containers that run with it.
-            Needs::Unknown => return Some(UNKNOWN.to_owned()),
-            Needs::Cluster(snapshot) => snapshot.manager.is_some(),
-        };
-        why_not(&users, knows_services, force)
-    }
+fn size(volume: &NamedVolume) -> Result<u64, Status> {
+    worker::volume_size(volume)
+        .map_err(|error| Status::internal(format!("cannot measure volume {}: {error}", volume.name)))
 }
 
-fn why_not(users: &[String], knows_services: bool, force: bool) -> Option<String> {
-    if !users.is_empty() {
-        return Some(format!("it is in use by {}", users.join(", ")));
-    }
-    let unknown = "only a manager can check whether a service still needs it on this node; if none does, use `volume rm --force`";
-    (!knows_services && !force).then(|| unknown.to_owned())
-}
-
-/// The services that have a volume in their spec, or in the one that they may go back to.
-fn services(manager: &Manager, volume: &str) -> Vec<String> {
-    let needs = |service: &&Arc<Service>| {
-        let previous = service.previous.iter().map(|previous| &previous.spec);
-        previous.chain([&service.spec]).any(|spec| needs_volume(&spec.task.container, volume))
+fn describe_all(volumes: &NamedVolumes, users: &Users) -> Result<Vec<LocalVolume>, Status> {
+    let tasks = users.tasks()?;
+    let with_users = |volume: NamedVolume| {
+        let containers = tasks.iter().filter(|task| uses_volume(task, &volume.name)).count();
+        let names = users.names(&volume.name, &tasks);
+        describe(volume, names, containers)
     };
-    let state = manager.store().snapshot();
-    let services = state.services().filter(|service| !service.removing).filter(needs);
-    services.map(|service| format!("service {}", service.spec.name)).collect()
+    Ok(volumes.list().map_err(of_volume)?.into_iter().map(with_users).collect())
 }
 
-fn describe(volume: NamedVolume, users: Vec<String>) -> LocalVolume {
+fn describe(volume: NamedVolume, users: Vec<String>, containers: usize) -> LocalVolume {
     let created = volume.created.duration_since(UNIX_EPOCH).unwrap_or_default();
     let options = |device: VolumeDevice| {
         [("type", device.kind), ("device", device.source), ("o", device.options)]
@@ -227,6 +191,7 @@ fn describe(volume: NamedVolume, users: Vec<String>) -> LocalVolume {
         driver,
         created_at: i64::try_from(created.as_millis()).unwrap_or(i64::MAX),
         users,
+        containers: u32::try_from(containers).unwrap_or(u32::MAX),
     }
 }
 
@@ -250,22 +215,4 @@ pub async fn blocking<T: Send + 'static>(
     tokio::task::spawn_blocking(work)
         .await
         .unwrap_or_else(|_| Err(Status::cancelled("the daemon is stopping")))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_volume_stays_while_anybody_needs_it_or_may_do_so_for_all_that_is_known() {
-        let users = ["task web.1.x".to_owned()];
-        for force in [false, true] {
-            assert_eq!(why_not(&users, true, force).unwrap(), "it is in use by task web.1.x");
-            assert_eq!(why_not(&[], true, force), None);
-        }
-        assert!(why_not(&[], false, false).unwrap().contains("--force"));
-        assert_eq!(why_not(&[], false, true), None);
-        assert_eq!(Needs::Nobody.why_not("db", false), None);
-        assert!(Needs::Unknown.why_not("db", true).is_some(), "the node's containers run on");
-    }
 }

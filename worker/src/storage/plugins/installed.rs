@@ -126,16 +126,6 @@ impl InstalledPlugins {
         self.write(&plugin)
     }
 
-    /// Notes whether one is to run, on a node that runs nothing yet.
-    pub fn mark(&self, wanted: &str, enabled: bool) -> Result<(), PluginsError> {
-        let plugin = self.find(wanted)?;
-        match (plugin.enabled, enabled) {
-            (true, true) => Err(PluginsError::Enabled(plugin.name)),
-            (false, false) => Err(PluginsError::Disabled(plugin.name)),
-            _ => self.write(&InstalledPlugin { enabled, ..plugin }),
-        }
-    }
-
     /// Writes down what is known of one, in the place of what was.
     pub fn write(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
         let folder = self.0.join(&plugin.id);

@@ -6,24 +6,30 @@
 //! <data>/volumes/<name>/.making        an incomplete copy of the image's content; becomes `_data` or `.moving`
 //! <data>/volumes/<name>/.moving        a complete copy whose entries are being moved into an existing `_data`
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
-//! <data>/task-volumes/<task>/<n>/_data a volume of a task's own, removed with the task or moved to the named ones
+//! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
+//! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
 //! ```
 
 mod abandoned;
+mod anonymous;
 mod copy;
 mod device;
+mod events;
 mod filling;
 mod image_root;
-mod kept;
 mod local;
 mod named;
 mod record;
 mod shared;
+mod standalone_mark;
 
-pub use kept::KeepError;
+pub use anonymous::KeepError;
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
 
-use crate::storage::volume_plugins::{PluginError, VolumePlugins};
+use crate::{
+    OwnEvents,
+    storage::volume_plugins::{PluginError, VolumePlugins},
+};
 use copy::CopyError;
 use device::AddressError;
 use filling::{Unfilled, fill, fill_existing, fill_shared};
@@ -107,6 +113,8 @@ pub(crate) enum VolumeError {
     Several { name: String, plugins: String },
     #[error(transparent)]
     Plugin(#[from] PluginError),
+    #[error(transparent)]
+    Keep(#[from] KeepError),
     #[error("cannot remove the task's anonymous volumes in `{path}`")]
     Remove {
         path: PathBuf,
@@ -141,6 +149,14 @@ pub(crate) struct Volumes {
     named: PathBuf,
     of_tasks: PathBuf,
     plugins: VolumePlugins,
+    events: Option<OwnEvents>,
+}
+
+/// The kind of container that a volume is created for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Consumer {
+    ServiceTask,
+    Standalone,
 }
 
 impl Volumes {
@@ -150,7 +166,13 @@ impl Volumes {
             named: data_dir.join("volumes"),
             of_tasks: data_dir.join("task-volumes"),
             plugins: VolumePlugins::new(data_dir),
+            events: None,
         }
+    }
+
+    /// Emits the events of the volumes to a log.
+    pub(crate) fn with_events(self, events: OwnEvents) -> Self {
+        Self { events: Some(events), ..self }
     }
 
     /// Returns the directory of a task's anonymous volumes, which may not exist.
@@ -168,15 +190,43 @@ impl Volumes {
         self.named.join(name).is_dir()
     }
 
-    /// Returns a named volume, creating it if needed, and populates it if it is empty and not a plugin's. Blocking.
+    /// Returns a named volume for a service task, creating it if needed, and populates it if it is empty and not a plugin's.
+    /// Blocking.
     pub(crate) fn named(
         &self,
         name: &str,
         origin: Origin,
         options: &VolumeOptions,
     ) -> Result<Volume, VolumeError> {
+        self.open(name, origin, options, Consumer::ServiceTask)
+    }
+
+    /// Like [`Volumes::named`], for a standalone container.
+    pub(crate) fn of_standalone(
+        &self,
+        name: &str,
+        origin: Origin,
+        options: &VolumeOptions,
+    ) -> Result<Volume, VolumeError> {
+        self.open(name, origin, options, Consumer::Standalone)
+    }
+
+    fn open(
+        &self,
+        name: &str,
+        origin: Origin,
+        options: &VolumeOptions,
+        consumer: Consumer,
+    ) -> Result<Volume, VolumeError> {
         let dir = self.named.join(name);
-        let volume = make(&dir, name, origin, options, &self.plugins)?;
+        let (volume, is_new) = make((&dir, name), origin, options, &self.plugins, consumer)?;
+        if is_new {
+            self.emit("create", name, volume.plugin.as_deref(), Vec::new());
+        }
+        if consumer == Consumer::ServiceTask {
+            let failed = |source| VolumeError::Make { name: name.into(), path: dir.clone(), source };
+            standalone_mark::clear(&dir).map_err(failed)?;
+        }
         if volume.plugin.is_none() && !options.no_copy {
             fill_existing((&dir, name), &volume, options.subpath.as_deref(), origin)?;
         }
@@ -209,7 +259,8 @@ impl Volumes {
         let folder = self.anonymous_dir(task).join(number.to_string());
         // No plugin has it.
         let options = VolumeOptions { is_local: true, ..options.clone() };
-        make(&folder, &format!("{task}/{number}"), origin, &options, &self.plugins)
+        let name = format!("{task}/{number}");
+        Ok(make((&folder, &name), origin, &options, &self.plugins, Consumer::ServiceTask)?.0)
     }
 
     /// Removes the volumes of a task's own. Waits for the disk.
@@ -219,25 +270,25 @@ impl Volumes {
     }
 }
 
-/// Makes a volume whole or not at all; what a crash left half-filled is begun anew.
+/// Creates a volume atomically unless it exists, and returns whether it did. A copy that a crash left incomplete is restarted.
 fn make(
-    folder: &Path,
-    name: &str,
+    (folder, name): (&Path, &str),
     origin: Origin,
     options: &VolumeOptions,
     plugins: &VolumePlugins,
-) -> Result<Volume, VolumeError> {
+    consumer: Consumer,
+) -> Result<(Volume, bool), VolumeError> {
     let failed = |source| VolumeError::Make { name: name.into(), path: folder.into(), source };
     let data = folder.join(DATA);
     if data.is_dir() {
-        return there(folder, name, options);
+        return Ok((there(folder, name, options)?, false));
     }
     fs::DirBuilder::new().recursive(true).mode(0o711).create(folder).map_err(failed)?;
     // Another task that uses the volume for the first time at this moment waits here.
     let lock = locked(folder).map_err(failed)?;
     put_back(folder).map_err(failed)?;
     if data.is_dir() {
-        return there(folder, name, options);
+        return Ok((there(folder, name, options)?, false));
     }
     let record = Record { plugin: owner(name, options, plugins)?, ..Record::of(options) };
     let making = folder.join(MAKING);
@@ -246,6 +297,9 @@ fn make(
     fs::create_dir(&making).map_err(failed)?;
     fs::set_permissions(&making, fs::Permissions::from_mode(0o755)).map_err(failed)?;
     record.write(folder).map_err(failed)?;
+    if consumer == Consumer::Standalone {
+        standalone_mark::set(folder).map_err(failed)?;
+    }
     let device = addressed(record.device, name)?;
     if let Some(plugin) = &record.plugin {
         plugins.create(plugin, name)?;
@@ -257,7 +311,7 @@ fn make(
     }
     // So that after a power cut the volume is not there empty.
     sync(&making).and_then(|()| fs::rename(&making, &data)).and_then(|()| sync(folder)).map_err(failed)?;
-    Ok(Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) })
+    Ok((Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) }, true))
 }
 
 /// Removes the copies of an image's content that a crash left next to a volume.

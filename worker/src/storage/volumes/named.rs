@@ -1,7 +1,13 @@
 //! The named volumes of a node, as people see, make and remove them.
 
-use super::{DATA, Origin, REMOVING, Volumes, locked, put_back, record::Record, remove_copies};
-use proto::model::{Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, mount::MountError};
+use super::{
+    DATA, Origin, REMOVING, Volumes, locked, put_back, record::Record, remove_copies, standalone_mark,
+};
+use crate::OwnEvents;
+use proto::model::{
+    Mount, MountKind, VolumeDevice, VolumeOptions, VolumePlugin, mount::MountError,
+    mount_options::ANONYMOUS_LABEL,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     fs, io,
@@ -25,6 +31,8 @@ pub struct NamedVolume {
     pub plugin: Option<VolumePlugin>,
     /// When it was made.
     pub created: SystemTime,
+    /// Whether it was created by a user or for a standalone container, and no service task on this node has mounted it.
+    pub is_standalone: bool,
 }
 
 /// Says why a volume can't be seen, made or removed.
@@ -87,12 +95,17 @@ fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> NamedVol
 
 /// The named volumes in a daemon's data folder. Every function waits for the disk.
 #[derive(Debug, Clone)]
-pub struct NamedVolumes(Volumes);
+pub struct NamedVolumes(pub(super) Volumes);
 
 impl NamedVolumes {
     /// Those of a daemon, whether it is in a cluster or not.
     pub fn new(data_dir: &Path) -> Self {
         Self(Volumes::new(data_dir))
+    }
+
+    /// Emits the events of the volumes to a log.
+    pub fn with_events(self, events: OwnEvents) -> Self {
+        Self(self.0.with_events(events))
     }
 
     /// Names the plugins beside the daemon that have volumes. Waits for them.
@@ -112,6 +125,7 @@ impl NamedVolumes {
             device: None,
             plugin: Some(VolumePlugin { name: plugin, options: BTreeMap::new() }),
             created: SystemTime::UNIX_EPOCH,
+            is_standalone: false,
         }));
         volumes.sort_by(|one, other| one.name.cmp(&other.name));
         Ok(volumes)
@@ -136,7 +150,9 @@ impl NamedVolumes {
         check(name, options)?;
         let origin = Origin { layers: &[], target: "/" };
         let options = VolumeOptions { no_copy: true, ..options.clone() };
-        self.0.named(name, origin, &options).map_err(|error| NamedVolumeError::Make(Box::new(error)))?;
+        self.0
+            .of_standalone(name, origin, &options)
+            .map_err(|error| NamedVolumeError::Make(Box::new(error)))?;
         self.find(name)?.ok_or_else(|| NamedVolumeError::NotFound(name.to_owned()))
     }
 
@@ -156,7 +172,9 @@ impl NamedVolumes {
         }
         if let Some(plugin) = others {
             let removed = self.0.plugins.remove(&plugin, name);
-            return removed.map(|()| 0).map_err(|error| NamedVolumeError::Make(Box::new(error)));
+            removed.map_err(|error| NamedVolumeError::Make(Box::new(error)))?;
+            self.0.emit("destroy", name, Some(plugin.as_str()), Vec::new());
+            return Ok(0);
         }
         let _lock = locked(&folder).map_err(failed("lock", &folder))?;
         put_back(&folder).map_err(failed("restore", &data))?;
@@ -192,10 +210,22 @@ impl NamedVolumes {
             restored.map_err(failed("restore", &data))?;
             return Err(NamedVolumeError::Make(Box::new(error)));
         }
-        // The folder itself stays with its lock, on which a task may be waiting.
         remove_copies(&folder).map_err(failed("remove", &folder))?;
-        remove_tree(&removing).map_err(failed("remove", &removing))?;
+        // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes are not
+        // reused, so theirs would accumulate.
+        let rest = if record.labels.contains_key(ANONYMOUS_LABEL) { &folder } else { &removing };
+        remove_tree(rest).map_err(failed("remove", rest))?;
+        self.0.emit("destroy", name, record.plugin.as_ref().map(|plugin| plugin.name.as_str()), Vec::new());
         Ok(bytes)
+    }
+
+    /// Whether a volume exists in the data directory, and only standalone containers can have used it. A named volume of a
+    /// plugin never qualifies, since services on other nodes may share it.
+    pub fn is_only_standalone(&self, name: &str) -> bool {
+        let found = check(name, &VolumeOptions::default()).ok().and_then(|()| self.find(name).ok()?);
+        found.is_some_and(|volume| {
+            volume.is_standalone && (volume.plugin.is_none() || volume.labels.contains_key(ANONYMOUS_LABEL))
+        })
     }
 
     /// The one plugin that has a volume which was not made here.
@@ -207,6 +237,7 @@ impl NamedVolumes {
         }
     }
 
+    /// Returns a volume in the data directory, without contacting plugins. `name` must be a valid name.
     fn find(&self, name: &str) -> Result<Option<NamedVolume>, NamedVolumeError> {
         let folder = self.0.named.join(name);
         let data = folder.join(DATA);
@@ -222,6 +253,7 @@ impl NamedVolumes {
             device: record.device,
             plugin: record.plugin,
             created: created.unwrap_or(SystemTime::UNIX_EPOCH),
+            is_standalone: standalone_mark::is_set(&folder),
         }))
     }
 }
@@ -266,6 +298,27 @@ mod tests {
         assert!(matches!(volumes.remove("db", &|| None), Err(NamedVolumeError::NotFound(_))));
         let anew = volumes.create("db", &VolumeOptions::default()).unwrap();
         assert!(anew.labels.is_empty() && !anew.data.join("mine").exists());
+    }
+
+    #[test]
+    fn a_volume_is_standalone_until_a_service_task_mounts_it() {
+        let (_folder, volumes) = volumes();
+        let (origin, options) = (Origin { layers: &[], target: "/data" }, VolumeOptions::default());
+        volumes.create("db", &options).unwrap();
+        volumes.0.of_standalone("db", origin, &options).unwrap();
+        assert!(volumes.is_only_standalone("db"));
+        volumes.0.named("db", origin, &options).unwrap();
+        volumes.0.of_standalone("db", origin, &options).unwrap();
+        assert!(!volumes.is_only_standalone("db") && !volumes.is_only_standalone("../db"));
+    }
+
+    #[test]
+    fn an_anonymous_volume_leaves_no_directory() {
+        let (folder, volumes) = volumes();
+        let labels = BTreeMap::from([(ANONYMOUS_LABEL.to_owned(), String::new())]);
+        volumes.create("0f3a", &VolumeOptions { labels, ..Default::default() }).unwrap();
+        volumes.remove("0f3a", &|| None).unwrap();
+        assert_eq!(fs::read_dir(folder.path().join("volumes")).unwrap().count(), 0);
     }
 
     #[test]

@@ -107,7 +107,7 @@ fn a_tasks_own_volumes_end_with_it() {
 }
 
 #[test]
-fn a_tasks_own_volumes_that_are_kept_outlive_it_by_names_of_their_own() {
+fn anonymous_volumes_of_an_older_version_become_named_volumes_with_their_data() {
     let fixture = Fixture::new();
     let layers = fixture.layers();
     let (task, origin) = (TaskId::from_bits(5), Origin { layers: &layers, target: "/srv/data" });
@@ -117,11 +117,14 @@ fn a_tasks_own_volumes_that_are_kept_outlive_it_by_names_of_their_own() {
     let half = fixture.dir.path().join("task-volumes").join(task.to_string()).join("1").join(MAKING);
     fs::create_dir_all(half).unwrap();
     fixture.volumes.keep_of_task(task).unwrap();
+    fixture.volumes.keep_of_task(task).unwrap();
+    assert!(data.join("mine").exists(), "the old path leads to the volume");
     fixture.volumes.remove_of_task(task).unwrap();
     let kept = NamedVolumes::new(fixture.dir.path()).list().unwrap();
     let [volume] = &kept[..] else { panic!("{kept:?}") };
     assert_eq!(fs::read_to_string(volume.data.join("mine")).unwrap(), "mine");
-    assert!(volume.name.len() == 64 && volume.labels.contains_key(ANONYMOUS_LABEL), "{volume:?}");
+    assert!(volume.is_standalone && volume.labels.contains_key(ANONYMOUS_LABEL), "{volume:?}");
+    assert_eq!(volume.name, worker_core::volumes::anonymous_name(task, 0));
     assert!(!data.exists());
 }
 
