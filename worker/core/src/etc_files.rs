@@ -20,9 +20,10 @@ ff02::1\tip6-allnodes
 ff02::2\tip6-allrouters
 ";
 
-/// Writes the `hosts` file of a container that has its own addresses; it finds its own name there.
-pub fn hosts(hostname: &str, addresses: &[IpAddr]) -> String {
-    let own = addresses.iter().map(|address| format!("{address}\t{hostname}\n"));
+/// Returns the `hosts` file of a container with its own network namespace. `domainname` may be empty.
+pub fn hosts(hostname: &str, domainname: &str, addresses: &[IpAddr]) -> String {
+    let qualified = if domainname.is_empty() { String::new() } else { format!("{hostname}.{domainname} ") };
+    let own = addresses.iter().map(|address| format!("{address}\t{qualified}{hostname}\n"));
     std::iter::once(FIXED_HOSTS.to_owned()).chain(own).collect()
 }
 
@@ -160,9 +161,11 @@ mod tests {
 
     #[test]
     fn a_container_finds_its_own_name() {
-        let text = hosts("web-1", &["10.1.0.2".parse().unwrap(), "fd00::2".parse().unwrap()]);
+        let text = hosts("web-1", "", &["10.1.0.2".parse().unwrap(), "fd00::2".parse().unwrap()]);
         assert!(text.starts_with("127.0.0.1\tlocalhost\n"), "{text}");
         assert!(text.ends_with("\n10.1.0.2\tweb-1\nfd00::2\tweb-1\n"), "{text}");
+        let text = hosts("web", "example.org", &["10.1.0.2".parse().unwrap()]);
+        assert!(text.ends_with("\n10.1.0.2\tweb.example.org web\n"), "{text}");
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Texts of a service in which its tasks differ, filled in for one task on one node.
 
+use crate::own_task::is_own;
 use proto::{
     model::{MountKind, NodeDescription, Problems, ServiceSpec, Task, Template, template::TemplateError},
     wire,
@@ -22,8 +23,8 @@ pub enum FillError {
     Filled(Problems),
 }
 
-/// Fills in a task's variables, host name and mounts, and tells it by variables which of the node's generic resources are its
-/// own; `None` if there is nothing to fill in. What they become is checked as if it had been written so.
+/// Expands the templates in a task's variables, host name and mounts, adds variables for its generic resources, and validates
+/// the result; `None` if nothing changes. In a standalone container, text that is not a valid template stays as it is.
 pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, FillError> {
     let mut spec = ServiceSpec::clone(&task.spec);
     let container = &mut spec.task.container;
@@ -44,6 +45,9 @@ pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, 
     for text in container.env.iter_mut().chain(&mut container.hostname).chain(paths) {
         if Template::is_in(text) {
             let read = text.parse::<Template>();
+            if read.is_err() && is_own(task) {
+                continue;
+            }
             let template = read.map_err(|source| FillError::Template { text: text.clone(), source })?;
             *text = template.fill(|field| field.value(task, node));
             is_changed = true;
@@ -59,8 +63,14 @@ pub fn fill(task: &Task, node: &NodeDescription) -> Result<Option<ServiceSpec>, 
     };
     let own = task.generic.iter().map(|(kind, of)| format!("DOCKER_RESOURCE_{}={of}", variable(kind)));
     container.env.extend(own);
-    // By the way that everything of people's takes.
-    ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map(Some).map_err(FillError::Filled)
+    if !is_own(task) {
+        return ServiceSpec::try_from(wire::ServiceSpec::from(&spec)).map(Some).map_err(FillError::Filled);
+    }
+    // A standalone container may have what is invalid for a service. Its host name is checked with its OCI spec.
+    let mut problems = Problems::default();
+    let mounts = std::mem::take(&mut container.mounts).into_iter();
+    container.mounts = mounts.filter_map(|mount| problems.take("--mount", mount.check())).collect();
+    problems.finish(Some(spec)).map_err(FillError::Filled)
 }
 
 #[cfg(test)]
@@ -138,6 +148,16 @@ mod tests {
     fn a_service_without_templates_is_left_as_it_is() {
         let task = with(|spec| spec.task.container.env = vec!["A=}} b".into()]);
         assert_eq!(fill(&task, &node()), Ok(None));
+    }
+
+    #[test]
+    fn a_standalone_container_keeps_text_that_is_no_template() {
+        let env = vec!["FORMAT={{range .}}".to_owned(), "NODE={{.Node.Hostname}}".to_owned()];
+        let mut task = with(|spec| spec.task.container.env = env);
+        assert!(fill(&task, &node()).is_err());
+        task.service = ServiceId::from_bits(task.id.bits());
+        let filled = fill(&task, &node()).unwrap().unwrap().task.container;
+        assert_eq!(filled.env, ["FORMAT={{range .}}", "NODE=host-7"]);
     }
 
     #[test]

@@ -24,7 +24,7 @@ fn wish(controller: &'static str, file: &'static str, value: impl ToString) -> S
     Setting { is_wish: true, ..limit(controller, file, value) }
 }
 
-/// Lists the settings of a new cgroup, in the order in which they are made.
+/// Lists the settings of a cgroup, in the order in which a new one needs them.
 pub fn settings(resources: &LinuxResources, version: CgroupVersion) -> Vec<Setting> {
     let mut all = Vec::new();
     if version == CgroupVersion::V1 {
@@ -37,8 +37,12 @@ pub fn settings(resources: &LinuxResources, version: CgroupVersion) -> Vec<Setti
     }
     all.extend(resources.cpu().iter().flat_map(|cpu| processors(cpu, version)));
     all.extend(resources.cpu().as_ref().and_then(LinuxCpu::shares).map(|shares| cpu_weight(shares, version)));
+    all.extend(resources.cpu().iter().flat_map(cpuset_and_realtime));
     all.extend(resources.memory().iter().flat_map(|memory| memory_and_swap(memory, version)));
-    all.extend(resources.pids().iter().map(|pids| limit("pids", "pids.max", pids.limit())));
+    all.extend(resources.pids().iter().map(|pids| match pids.limit() {
+        ..0 => wish("pids", "pids.max", "max"),
+        count => limit("pids", "pids.max", count),
+    }));
     all.extend(resources.block_io().iter().flat_map(|disks| disks_of(disks, version)));
     all
 }
@@ -49,8 +53,20 @@ fn processors(cpu: &LinuxCpu, version: CgroupVersion) -> Vec<Setting> {
         CgroupVersion::V1 => {
             vec![limit("cpu", "cpu.cfs_period_us", period), limit("cpu", "cpu.cfs_quota_us", quota)]
         }
+        CgroupVersion::V2 if quota < 0 => vec![limit("cpu", "cpu.max", format!("max {period}"))],
         CgroupVersion::V2 => vec![limit("cpu", "cpu.max", format!("{quota} {period}"))],
     }
+}
+
+/// The cpuset files are the same in both versions. Only version 1 has real-time budgets.
+fn cpuset_and_realtime(cpu: &LinuxCpu) -> Vec<Setting> {
+    let settings = [
+        cpu.cpus().as_ref().map(|list| limit("cpuset", "cpuset.cpus", list)),
+        cpu.mems().as_ref().map(|list| limit("cpuset", "cpuset.mems", list)),
+        cpu.realtime_period().map(|period| limit("cpu", "cpu.rt_period_us", period)),
+        cpu.realtime_runtime().map(|runtime| limit("cpu", "cpu.rt_runtime_us", runtime)),
+    ];
+    settings.into_iter().flatten().collect()
 }
 
 /// The default weight is 1,024 in version 1 and 100 in version 2.
@@ -70,6 +86,9 @@ fn memory_and_swap(memory: &LinuxMemory, version: CgroupVersion) -> Vec<Setting>
             all.extend(both.map(|both| limit("memory", "memory.memsw.limit_in_bytes", both)));
             all.extend(memory.swappiness().map(|value| wish("memory", "memory.swappiness", value)));
             all.extend(memory.reservation().map(|size| wish("memory", "memory.soft_limit_in_bytes", size)));
+            if memory.disable_oom_killer() == Some(true) {
+                all.push(limit("memory", "memory.oom_control", 1));
+            }
         }
         CgroupVersion::V2 => {
             all.extend(size.map(|size| limit("memory", "memory.max", size)));
@@ -109,7 +128,14 @@ fn disks_of(disks: &LinuxBlockIo, version: CgroupVersion) -> Vec<Setting> {
             [wish("io", "io.bfq.weight", weight), wish("io", "io.weight", scaled)]
         }
     });
-    rates.chain(weights).collect()
+    let device_weights = disks.weight_device().iter().flatten().filter_map(|disk| {
+        let value = format!("{}:{} {}", disk.major(), disk.minor(), disk.weight()?);
+        Some(match version {
+            CgroupVersion::V1 => limit("blkio", "blkio.bfq.weight_device", value),
+            CgroupVersion::V2 => limit("io", "io.bfq.weight", value),
+        })
+    });
+    rates.chain(weights).chain(device_weights).collect()
 }
 
 #[cfg(test)]

@@ -7,7 +7,7 @@ use proto::model::signal::SignalError;
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum SpecError {
     /// Neither the spec nor the image names a program.
-    #[error("image `{image}` has neither an entrypoint nor a command; specify a command for the service")]
+    #[error("image `{image}` has neither an entrypoint nor a command; specify a command")]
     NoCommand {
         /// The image.
         image: String,
@@ -87,6 +87,14 @@ pub enum SpecError {
     WithinDev {
         /// Where it was to be.
         target: String,
+    },
+    /// An option of a standalone container is out of range, or unsupported on this node.
+    #[error("invalid {option}: {reason}")]
+    InvalidOption {
+        /// The option's name.
+        option: &'static str,
+        /// The cause and the valid values.
+        reason: String,
     },
     /// The image's stop signal is not one.
     #[error("invalid stop signal in the image; specify one for the service")]

@@ -6,16 +6,19 @@
 mod capabilities;
 pub mod cdi;
 pub mod cgroup_files;
+pub mod cgroup_options;
 pub mod devices;
 mod error;
 pub mod exec;
 mod image_config;
+pub mod links;
 mod mounts;
 mod of_node;
 mod places;
 mod process;
 mod resources;
 mod seccomp;
+pub mod standalone;
 pub mod users;
 
 #[cfg(test)]
@@ -24,9 +27,9 @@ mod golden_tests;
 pub use capabilities::{DEFAULT as DEFAULT_CAPABILITIES, from_mask as capabilities_from_mask};
 pub use error::SpecError;
 pub use image_config::ImageConfig;
-pub use of_node::{DiskRate, HostDevice, OfNode};
+pub use mounts::task_mounts;
+pub use of_node::{DiskRate, DiskWeight, HostDevice, OfNode};
 pub use process::DEFAULT_PATH;
-pub use resources::reserve_memory;
 pub use seccomp::Architecture;
 pub use users::{Identity, UserError};
 
@@ -150,6 +153,8 @@ pub enum NetworkNamespace {
     Host,
     /// A namespace that was made before, by the path it is mounted at.
     Path(PathBuf),
+    /// Another container's, whose sysctls are left as they are.
+    Joined(PathBuf),
     /// A new one with nothing but loopback.
     Isolated,
 }
@@ -231,7 +236,10 @@ pub fn build(input: &SpecInput) -> Result<Spec, SpecError> {
 
 /// The kernel's settings for the container: those of its own network as Docker has them, and over them what was asked for.
 fn settings(input: &SpecInput) -> Vec<(String, String)> {
-    let of_network: &[_] = if *input.network == NetworkNamespace::Host { &[] } else { &OF_OWN_NETWORK };
+    let of_network: &[_] = match input.network {
+        NetworkNamespace::Host | NetworkNamespace::Joined(_) => &[],
+        NetworkNamespace::Path(_) | NetworkNamespace::Isolated => &OF_OWN_NETWORK,
+    };
     let asked = input.container.sysctls.iter().map(|setting| (setting.name(), setting.value()));
     let all = of_network.iter().copied().chain(asked);
     all.map(|(name, value)| (name.to_owned(), value.to_owned())).collect()
@@ -253,7 +261,7 @@ fn check_dev(mounts: &[ResolvedMount]) -> Result<(), SpecError> {
     }
 }
 
-/// Returns the host name of a container that sets none.
+/// Returns the host name of a service's task that sets none.
 pub(crate) fn default_hostname(task: TaskId) -> String {
     task.short(12)
 }
@@ -288,7 +296,9 @@ fn namespaces(input: &SpecInput) -> Vec<LinuxNamespace> {
         own.into_iter().filter(|(_, is_own)| *is_own).map(|(kind, _)| new(kind)).collect();
     match input.network {
         NetworkNamespace::Host => {}
-        NetworkNamespace::Path(path) => namespaces.push(new(Network).path(path)),
+        NetworkNamespace::Path(path) | NetworkNamespace::Joined(path) => {
+            namespaces.push(new(Network).path(path))
+        }
         NetworkNamespace::Isolated => namespaces.push(new(Network)),
     }
     // With version 1 much the same is done by mounting only the container's own part of each hierarchy.

@@ -27,6 +27,9 @@ const MASKED: [&str; 12] = [
 /// Parts of `/proc` that change the host when written.
 const READ_ONLY: [&str; 5] = ["/proc/bus", "/proc/fs", "/proc/irq", "/proc/sys", "/proc/sysrq-trigger"];
 
+/// Where a container has its cgroups.
+pub(super) const CGROUP_MOUNT: &str = "/sys/fs/cgroup";
+
 /// Names a version 1 hierarchy may be mounted by.
 const V1_HIERARCHIES: [&str; 17] = [
     "blkio",
@@ -66,8 +69,8 @@ pub(super) fn read_only_paths(cgroups: CgroupVersion, confinement: &Confinement)
     if cgroups == CgroupVersion::V1 {
         // The runtime mounts these writable whatever its cgroup mount says, and root in the container
         // could lift its own limits there.
-        paths.push("/sys/fs/cgroup".into());
-        paths.extend(V1_HIERARCHIES.iter().map(|name| format!("/sys/fs/cgroup/{name}")));
+        paths.push(CGROUP_MOUNT.into());
+        paths.extend(V1_HIERARCHIES.iter().map(|name| format!("{CGROUP_MOUNT}/{name}")));
     }
     paths
 }
@@ -93,10 +96,15 @@ pub(super) fn mounts(
         let mut others = asked.iter().filter(|other| !other.covers_dev());
         !others.any(|other| parts(Path::new(&other.target)) == parts(mount.destination()))
     });
-    let mut asked: Vec<&ResolvedMount> = asked.iter().collect();
-    asked.sort_by_key(|mount| parts(Path::new(&mount.target)).len());
-    mounts.extend(asked.into_iter().map(task_mount));
+    mounts.extend(task_mounts(asked));
     mounts
+}
+
+/// Converts a task's mounts to OCI mounts, outer ones first.
+pub fn task_mounts(requested: &[ResolvedMount]) -> Vec<Mount> {
+    let mut sorted: Vec<&ResolvedMount> = requested.iter().collect();
+    sorted.sort_by_key(|mount| parts(Path::new(&mount.target)).len());
+    sorted.into_iter().map(task_mount).collect()
 }
 
 fn parts(path: &Path) -> Vec<Component<'_>> {
@@ -115,7 +123,7 @@ fn system(confinement: &Confinement) -> Vec<Mount> {
             &["nosuid", "noexec", "newinstance", "ptmxmode=0666", "mode=0620", "gid=5"],
         ),
         special("/sys", "sysfs", &["nosuid", "noexec", "nodev", control]),
-        special("/sys/fs/cgroup", "cgroup", &["nosuid", "noexec", "nodev", "relatime", control]),
+        special(CGROUP_MOUNT, "cgroup", &["nosuid", "noexec", "nodev", "relatime", control]),
     ];
     let queues = special("/dev/mqueue", "mqueue", &["nosuid", "noexec", "nodev"]);
     match confinement.ipc {

@@ -19,6 +19,19 @@ pub struct OfNode {
     pub io_weight: Option<u16>,
     /// How fast it may use single disks.
     pub disk_rates: Vec<DiskRate>,
+    /// Its I/O weights on single disks.
+    pub disk_weights: Vec<DiskWeight>,
+}
+
+/// The I/O weight of a container on a disk.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct DiskWeight {
+    /// The disk's major number.
+    pub major: u32,
+    /// The disk's minor number.
+    pub minor: u32,
+    /// From 10 to 1000.
+    pub weight: u16,
 }
 
 /// How fast a container may use a disk.

@@ -106,7 +106,7 @@ fn rlimit(limit: &Ulimit) -> Option<PosixRlimit> {
     Some(built(limit.build()))
 }
 
-fn args(container: &ContainerSpec, image: &ImageConfig) -> Result<Vec<String>, SpecError> {
+pub(super) fn args(container: &ContainerSpec, image: &ImageConfig) -> Result<Vec<String>, SpecError> {
     let args = if container.entrypoint == [""] {
         if container.args.is_empty() { image.cmd.clone() } else { container.args.clone() }
     } else if !container.entrypoint.is_empty() {

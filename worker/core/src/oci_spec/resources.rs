@@ -1,19 +1,18 @@
 //! What a container may use: processor time, memory, swap, processes, disks, devices.
 
 use super::{CgroupVersion, NodeCgroups, OfNode, SpecError, built};
-use crate::own_task::is_own;
 use oci_spec::runtime::{
     LinuxBlockIo, LinuxCpuBuilder, LinuxDeviceCgroup, LinuxMemory, LinuxPidsBuilder, LinuxResources,
-    LinuxResourcesBuilder, LinuxThrottleDevice, LinuxThrottleDeviceBuilder, Spec,
+    LinuxResourcesBuilder, LinuxThrottleDevice, LinuxThrottleDeviceBuilder, LinuxWeightDeviceBuilder,
 };
-use proto::model::{Limits, RateKind, SwapLimit, Task};
+use proto::model::{Limits, RateKind, SwapLimit};
 
 /// The usual accounting period, in microseconds.
-const PERIOD_US: u64 = 100_000;
+pub(super) const PERIOD_US: u64 = 100_000;
 /// The longest the kernel accepts, in microseconds.
-const PERIOD_MAX_US: u64 = 1_000_000;
+pub(super) const PERIOD_MAX_US: u64 = 1_000_000;
 /// The shortest running time per period the kernel accepts, in microseconds.
-const QUOTA_MIN_US: u64 = 1_000;
+pub(super) const QUOTA_MIN_US: u64 = 1_000;
 const NANOS_PER_CPU: u128 = 1_000_000_000;
 
 pub(super) fn resources(
@@ -39,16 +38,6 @@ pub(super) fn resources(
         resources = resources.pids(built(LinuxPidsBuilder::default().limit(at_most_i64(pids)).build()));
     }
     Ok(built(resources.build()))
-}
-
-/// Has the kernel take memory from others first while a container of the node's own has less than it reserves, as
-/// `docker run --memory-reservation` does. What a service reserves only counts where its tasks are placed.
-pub fn reserve_memory(spec: &mut Spec, task: &Task) {
-    let bytes = task.spec.task.reservations.memory_bytes;
-    let resources = spec.linux_mut().as_mut().and_then(|linux| linux.resources_mut().as_mut());
-    if let Some(resources) = resources.filter(|_| bytes > 0 && is_own(task)) {
-        resources.memory_mut().get_or_insert_default().set_reservation(Some(at_most_i64(bytes)));
-    }
 }
 
 fn memory(limits: &Limits, cgroups: NodeCgroups) -> Result<LinuxMemory, SpecError> {
@@ -85,6 +74,16 @@ fn disks(of_node: &OfNode) -> LinuxBlockIo {
     };
     let mut disks = LinuxBlockIo::default();
     disks.set_weight(of_node.io_weight);
+    let weights = of_node.disk_weights.iter().map(|disk| {
+        built(
+            LinuxWeightDeviceBuilder::default()
+                .major(disk.major)
+                .minor(disk.minor)
+                .weight(disk.weight)
+                .build(),
+        )
+    });
+    disks.set_weight_device(Some(weights.collect::<Vec<_>>()).filter(|weights| !weights.is_empty()));
     disks.set_throttle_read_bps_device(rates(RateKind::ReadBytes));
     disks.set_throttle_write_bps_device(rates(RateKind::WriteBytes));
     disks.set_throttle_read_iops_device(rates(RateKind::ReadOperations));
@@ -100,7 +99,7 @@ fn quota_and_period_us(nano_cpus: u64) -> (i64, u64) {
     (i64::try_from(quota).unwrap_or(i64::MAX), period)
 }
 
-fn at_most_i64(value: u64) -> i64 {
+pub(super) fn at_most_i64(value: u64) -> i64 {
     i64::try_from(value).unwrap_or(i64::MAX)
 }
 
@@ -108,8 +107,6 @@ fn at_most_i64(value: u64) -> i64 {
 mod tests {
     use super::*;
     use proptest::prelude::*;
-    use proto::model::Id;
-    use std::sync::Arc;
 
     #[test]
     fn swap_is_limited_where_that_is_possible() {
@@ -126,19 +123,6 @@ mod tests {
         );
         let unlimited = SwapLimit::Unlimited;
         assert_eq!((swap(unlimited, true), swap(unlimited, false)), (Ok(Some(-1)), Ok(None)));
-    }
-
-    #[test]
-    fn the_kernel_is_told_of_reserved_memory_only_for_the_nodes_own_containers() {
-        let told = |service: u128, bytes: u64| {
-            let mut task = proto::testing::sample(proto::testing::task());
-            (task.id, task.service) = (Id::from_bits(1), Id::from_bits(service));
-            Arc::make_mut(&mut task.spec).task.reservations.memory_bytes = bytes;
-            let mut spec = Spec::default();
-            reserve_memory(&mut spec, &task);
-            spec.linux().as_ref()?.resources().as_ref()?.memory().as_ref()?.reservation()
-        };
-        assert_eq!([told(1, 4096), told(1, 0), told(2, 4096)], [Some(4096), None, None]);
     }
 
     #[test]
