@@ -89,10 +89,8 @@ pub(crate) struct Sender {
     pub lost_files: Arc<AtomicU64>,
 }
 
-/// Keeps what is to be sent of a container.
+/// Stores a container's forwarding settings. The checkpoint of an earlier run stays, because the log is appended to.
 pub(crate) fn write_order(folder: &Path, order: &Order) -> Result<(), SenderError> {
-    // Of a container that had this name before.
-    let _ = fs::remove_file(place_file(folder));
     let text = serde_json::to_vec(order).expect("it has no maps with keys other than text");
     replace(&order_file(folder), &text)
 }

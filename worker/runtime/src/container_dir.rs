@@ -4,6 +4,7 @@
 //! <state>/containers/<task id>/
 //!     config.json   the OCI spec            shim.json   layers, log limits, stop signal
 //!     labels.json   its labels              calls.bpf   the filter of its system calls
+//!     root.json     its layers and mounts, if it can run again
 //!     upper/ work/  what the container changed (overlayfs)
 //!     rootfs/       where its root is mounted, visible to the shim only
 //!     mounts/       what is mounted in it, where that takes the shim's help; visible to the shim only
@@ -14,7 +15,7 @@
 //!     shim.sock     commands to the shim    shim.pid    the shim's process, and when it began
 //!     shim.log      what went wrong in the shim
 //!     runtime-*     what another runtime than libcontainer said last, and the process it made
-//!     exit.json     how it ended; written once, as the last thing
+//!     exit.json     how it ended; written last in each run
 //! ```
 //!
 //! The spec has the container's variables, which often hold passwords, and some runtimes keep a copy of it. So `config.json` and
@@ -22,10 +23,18 @@
 
 use proto::model::TaskId;
 use std::{
-    fs, io,
+    fs::{self, File, TryLockError},
+    io,
     os::unix::fs::{DirBuilderExt, PermissionsExt, symlink},
     path::{Path, PathBuf},
+    thread,
+    time::{Duration, Instant},
 };
+use worker_files::remove_tree;
+
+/// How long to wait for a directory's lock, which a start or a copy holds.
+const LOCK_TIMEOUT: Duration = Duration::from_secs(120);
+const LOCK_RETRY_DELAY: Duration = Duration::from_millis(5);
 
 /// The folder of one container.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -42,16 +51,80 @@ impl ContainerDir {
         Self(path.into())
     }
 
-    /// Makes the folder and those in it, readable by nobody else. It must not be there yet.
+    /// Creates the directory, accessible to root only, and its subdirectories. Fails if it exists.
     pub fn create(&self) -> io::Result<()> {
-        let private = |path: &Path| fs::DirBuilder::new().mode(0o700).create(path);
-        private(&self.0)?;
-        for folder in [self.work(), self.rootfs(), self.logs()] {
-            private(&folder)?;
+        fs::DirBuilder::new().mode(0o700).create(&self.0)?;
+        self.create_missing()
+    }
+
+    /// Like [`create`](Self::create), but keeps what exists.
+    pub(crate) fn create_missing(&self) -> io::Result<()> {
+        for directory in [self.work(), self.rootfs(), self.logs()] {
+            fs::DirBuilder::new().recursive(true).mode(0o700).create(directory)?;
         }
-        // The root of the upper layer lends its permissions to the container's `/`.
-        fs::create_dir(self.upper())?;
-        fs::set_permissions(self.upper(), fs::Permissions::from_mode(0o755))
+        match fs::create_dir(self.upper()) {
+            Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(()),
+            // The container's `/` has the permissions of the upper directory.
+            created => {
+                created.and_then(|()| fs::set_permissions(self.upper(), fs::Permissions::from_mode(0o755)))
+            }
+        }
+    }
+
+    /// Locks the directory until the file is dropped. The holder alone may mount the writable layer of a stopped container.
+    pub(crate) fn lock(&self) -> io::Result<File> {
+        let (directory, deadline) = (File::open(&self.0)?, Instant::now() + LOCK_TIMEOUT);
+        loop {
+            match directory.try_lock() {
+                Ok(()) => return Ok(directory),
+                Err(TryLockError::Error(error)) => return Err(error),
+                Err(TryLockError::WouldBlock) if Instant::now() > deadline => {
+                    let reason =
+                        "a copy into the container or its start is still in progress; try again later";
+                    return Err(io::Error::new(io::ErrorKind::TimedOut, reason));
+                }
+                Err(TryLockError::WouldBlock) => thread::sleep(LOCK_RETRY_DELAY),
+            }
+        }
+    }
+
+    /// Whether the container was provisioned or reset, and not started since.
+    pub(crate) fn awaits_start(&self) -> bool {
+        !self.shim_config().exists() && self.root_layout().exists()
+    }
+
+    /// Whether the container has exited or awaits its start.
+    pub(crate) fn is_stopped(&self) -> bool {
+        self.exit_record().exists() || self.awaits_start()
+    }
+
+    /// Removes everything that belongs to a single run.
+    pub(crate) fn remove_run_state(&self) -> io::Result<()> {
+        let remove_file = |path: &Path| match fs::remove_file(path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+            removed => removed,
+        };
+        // First, so that the container awaits its start even if a crash leaves the rest.
+        remove_file(&self.shim_config())?;
+        let kept = [self.upper(), self.work(), self.rootfs(), self.logs(), self.root_layout()];
+        for entry in fs::read_dir(&self.0)? {
+            let entry = entry?;
+            let path = entry.path();
+            if kept.contains(&path) {
+                continue;
+            }
+            if entry.file_type()?.is_dir() {
+                remove_tree(&path)?;
+            } else {
+                remove_file(&path)?;
+            }
+        }
+        self.remove_volatile_marker()
+    }
+
+    /// Removes the marker of a `volatile` mount, with which overlayfs rejects the next mount.
+    pub(crate) fn remove_volatile_marker(&self) -> io::Result<()> {
+        remove_tree(&self.work().join("work/incompat"))
     }
 
     /// Has what no disk is to have lie in a folder in memory, which is made too.
@@ -85,6 +158,11 @@ impl ContainerDir {
     /// What the shim needs beside the spec.
     pub fn shim_config(&self) -> PathBuf {
         self.0.join("shim.json")
+    }
+
+    /// The stored [`RootLayout`](crate::RootLayout).
+    pub(crate) fn root_layout(&self) -> PathBuf {
+        self.0.join("root.json")
     }
 
     /// What the container changed.

@@ -38,6 +38,9 @@ pub enum ExecError {
     /// The container does not run.
     #[error("the container is no longer running")]
     Ended,
+    /// The container is frozen.
+    #[error("the container is paused; unpause it first")]
+    Paused,
     /// It does not answer.
     #[error("cannot enter the container")]
     Container(#[source] RunningError),

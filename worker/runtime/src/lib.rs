@@ -31,6 +31,7 @@ mod process_id;
 pub mod processes;
 mod protocol;
 mod recovery;
+mod root_layout;
 mod rootfs;
 pub mod running;
 pub mod runtime;
@@ -55,8 +56,11 @@ pub use overlay::{OverlayError, mount_read_only};
 pub use preflight::{Check, preflight};
 pub use probe::Executed;
 pub use processes::ContainerProcess;
+pub use root_layout::RootLayout;
 pub use running::{Running, RunningError};
-pub use runtime::{ContainerPresence, ContainerStart, Runtime, RuntimeConfig, RuntimeError};
+pub use runtime::{
+    ContainerLayers, ContainerPresence, ContainerStart, Persistence, Runtime, RuntimeConfig, RuntimeError,
+};
 pub use spawn::StartError;
 pub use staged::{Beneath, StagedMount, StagedOrigin};
 pub use user_namespace::{Namespaces, UserNamespaceError};

@@ -67,6 +67,8 @@ pub(crate) struct Changes<'a> {
     pub work: &'a Path,
     /// Whether `upper` must be a complete diff, which can serve as a layer.
     pub is_layer: bool,
+    /// Whether syncs are skipped. Otherwise the unmount syncs the whole backing file system.
+    pub is_volatile: bool,
 }
 
 /// The open directories of [`Changes`].
@@ -74,6 +76,7 @@ struct Writable {
     upper: OwnedFd,
     work: OwnedFd,
     is_layer: bool,
+    is_volatile: bool,
 }
 
 /// Opens the folders of layers.
@@ -109,11 +112,11 @@ pub(crate) fn mount_opened(
     }
     let failed = |source| OverlayError::Mount { layers: layers.len(), target: target.into(), source };
     let writable = match changes {
-        Some(Changes { upper, work, is_layer }) => {
+        Some(Changes { upper, work, is_layer, is_volatile }) => {
             let opened = |path: &Path| {
                 open_folder(path).map_err(|source| OverlayError::Upper { path: path.into(), source })
             };
-            Some(Writable { upper: opened(upper)?, work: opened(work)?, is_layer })
+            Some(Writable { upper: opened(upper)?, work: opened(work)?, is_layer, is_volatile })
         }
         None => None,
     };
@@ -152,11 +155,10 @@ fn options(prefix: &str, layers: &[&OwnedFd], writable: Option<&Writable>) -> St
     // The kernel expects the topmost layer first.
     let lower = layers.iter().rev().map(|layer| path(layer)).collect::<Vec<_>>().join(":");
     match writable {
-        // Without `volatile`, the kernel syncs the whole file system when a container exits. No container survives a
-        // power failure, so its changes need not either.
-        Some(Writable { upper, work, is_layer }) => {
+        Some(Writable { upper, work, is_layer, is_volatile }) => {
+            let volatile = if *is_volatile { ",volatile" } else { "" };
             let features = if *is_layer { COMPLETE_DIFF } else { "" };
-            format!("lowerdir={lower},upperdir={},workdir={},volatile{features}", path(upper), path(work))
+            format!("lowerdir={lower},upperdir={},workdir={}{volatile}{features}", path(upper), path(work))
         }
         None => format!("lowerdir={lower}"),
     }
@@ -190,7 +192,12 @@ mod tests {
                 ["upper", "work", "root"].map(|name| directory(format!("{name}{count}")));
             let inspect = || {
                 let before = env::current_dir().unwrap();
-                let changes = is_writable.then_some(Changes { upper: &upper, work: &work, is_layer: false });
+                let changes = is_writable.then_some(Changes {
+                    upper: &upper,
+                    work: &work,
+                    is_layer: false,
+                    is_volatile: true,
+                });
                 mount_layers(&layers[..count], changes, &target).unwrap();
                 assert_eq!(env::current_dir().unwrap(), before);
                 assert_eq!(fs::read_dir(&target).unwrap().count(), count + 1);

@@ -95,7 +95,7 @@ fn try_overlay(scratch: &Path) -> Result<(), String> {
         folders.iter().try_for_each(fs::create_dir_all).map_err(|error| error.to_string()).and_then(|()| {
             overlay::mount_layers(
                 std::slice::from_ref(lower),
-                Some(Changes { upper, work, is_layer: false }),
+                Some(Changes { upper, work, is_layer: false, is_volatile: true }),
                 merged,
             )
             .map_err(|error| {

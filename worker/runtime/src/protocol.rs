@@ -51,6 +51,12 @@ pub(crate) struct ShimConfig {
     /// See [`crate::ContainerStart::is_build`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_build: bool,
+    /// Whether the writable layer must survive a power failure.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_durable: bool,
+    /// See [`crate::RootLayout::is_complete_diff`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_complete_diff: bool,
 }
 
 impl ShimConfig {

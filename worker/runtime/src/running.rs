@@ -1,6 +1,7 @@
 //! A container that was started and, as far as is known, runs.
 
 use crate::{
+    cgroup::CgroupError,
     container_dir::{ContainerDir, SOCKET},
     descriptors,
     exit_record::{ExitRecord, RecordError},
@@ -12,6 +13,7 @@ use nix::{
     fcntl::{OFlag, open},
     sys::stat::Mode,
 };
+use oci_spec::runtime::LinuxResources;
 use proto::model::Signal;
 use std::{
     io,
@@ -58,6 +60,9 @@ pub enum RunningError {
         /// Why, in its words.
         reason: String,
     },
+    /// Its cgroup cannot be changed.
+    #[error(transparent)]
+    Cgroup(#[from] CgroupError),
     /// The record can't be read.
     #[error(transparent)]
     Record(#[from] RecordError),
@@ -92,19 +97,49 @@ impl Running {
         self.recovery.cgroups.oom_kills(&self.recovery.cgroup)
     }
 
-    /// Sends a signal to the main process.
+    /// Sends a signal to the main process. A paused container stays paused, unless the signal is `SIGKILL`.
     pub fn signal(&self, signal: Signal) -> Result<(), RunningError> {
+        if signal == Signal::KILL {
+            self.resume()?;
+        }
         self.command(&Command::Signal { signal })
     }
 
-    /// Asks the main process to end, by the stop signal it was started with.
+    /// Resumes the container and sends the stop signal that it was started with.
     pub fn stop(&self) -> Result<(), RunningError> {
+        self.resume()?;
         self.command(&Command::Stop)
     }
 
-    /// Ends the main process, and everything else in the container with it.
+    /// Like [`stop`](Self::stop), with another signal.
+    pub fn stop_with(&self, signal: Signal) -> Result<(), RunningError> {
+        self.resume()?;
+        self.command(&Command::Signal { signal })
+    }
+
+    /// Kills the main process, and with it all others in the container.
     pub fn kill(&self) -> Result<(), RunningError> {
         self.signal(Signal::KILL)
+    }
+
+    /// Freezes all processes, and waits until they have stopped. Idempotent.
+    pub fn pause(&self) -> Result<(), RunningError> {
+        Ok(self.recovery.cgroups.freeze(&self.recovery.cgroup)?)
+    }
+
+    /// Thaws all processes. Idempotent.
+    pub fn resume(&self) -> Result<(), RunningError> {
+        Ok(self.recovery.cgroups.thaw(&self.recovery.cgroup)?)
+    }
+
+    /// Whether the container's cgroup is frozen.
+    pub fn is_paused(&self) -> bool {
+        self.recovery.cgroups.is_frozen(&self.recovery.cgroup)
+    }
+
+    /// Applies the limits that `resources` sets, and keeps the others. After an error, some may have changed.
+    pub fn update(&self, resources: &LinuxResources) -> Result<(), RunningError> {
+        Ok(self.recovery.cgroups.update(&self.recovery.cgroup, resources)?)
     }
 
     /// Waits until the container has ended and is cleaned up. May be dropped and called again.

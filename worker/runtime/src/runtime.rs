@@ -1,27 +1,27 @@
 //! The containers of a node.
 
+mod files;
+mod start;
+
+pub use files::ContainerLayers;
+pub use start::{ContainerStart, Persistence};
+
 use crate::{
-    attach::StartStreams,
     cgroup::{CgroupError, CgroupUsage, Hierarchies},
     container_dir::ContainerDir,
     exec::{self, ExecError, Program},
     exit_record::{ExitRecord, RecordError},
     fork_server::ForkServer,
     interfaces::{self, InterfaceUsage},
-    left_files::{self, LeftFilesError},
     probe::{self, Executed},
     processes::{self, ContainerProcess},
-    protocol::{self, OciRuntime, ShimConfig},
+    protocol,
     recovery::{PATIENCE, Recovery, State},
     running::{Running, RunningError},
     seccomp_cache::SeccompCache,
-    shim::mounts,
-    spawn::{self, StartError},
-    staged::StagedMount,
-    user_namespace::{self, Namespaces, UserNamespace, UserNamespaceError},
+    user_namespace::{Namespaces, UserNamespaceError},
 };
-use oci_spec::runtime::Spec;
-use proto::model::{self, TaskId, log::LogConfig};
+use proto::model::TaskId;
 use std::{
     collections::BTreeMap,
     fs, io,
@@ -32,9 +32,8 @@ use std::{
     time::Duration,
 };
 use tokio::task::spawn_blocking;
-use tracing::{debug, warn};
 use worker_core::{
-    oci_spec::{NodeCgroups, exec::ExecSpec},
+    oci_spec::{NodeCgroups, cgroup_options::CgroupSupport, exec::ExecSpec},
     user_map::UserMap,
 };
 
@@ -52,38 +51,6 @@ pub struct RuntimeConfig {
     pub shim_program: PathBuf,
     /// Further programs that run containers, by the names that services ask for.
     pub runtimes: BTreeMap<String, PathBuf>,
-}
-
-/// What a container is started from.
-#[derive(Debug, Clone)]
-pub struct ContainerStart {
-    /// The task; also the container's id.
-    pub task: TaskId,
-    /// What to run; its cgroup must be [`Runtime::cgroup_path`].
-    pub spec: Spec,
-    /// Its labels, which are kept for whoever looks at the node's containers.
-    pub labels: BTreeMap<String, String>,
-    /// Folders of the image's layers, the lowest first.
-    pub lower_dirs: Vec<PathBuf>,
-    /// How much output is kept.
-    pub log: LogConfig,
-    /// A JSON object that every line of the output has with it, as docker's `attrs`.
-    pub log_attributes: Option<String>,
-    /// What [`Running::stop`] sends.
-    pub stop_signal: model::Signal,
-    /// Mounts of the spec that the shim is to make first.
-    pub staged: Vec<StagedMount>,
-    /// Whether its first process is a small init, which runs the spec's program, forwards signals to it and collects what has
-    /// ended.
-    pub init: bool,
-    /// The program that runs it, one of [`RuntimeConfig::runtimes`]; else libcontainer does.
-    pub runtime: Option<String>,
-    /// Who its users are on the node, if they are others there. Its network namespace belongs to them then:
-    /// [`Runtime::namespaces`].
-    pub users: Option<UserMap>,
-    /// Whether it runs a step of an image build. Its upper directory is then a complete layer without mount points, it may have
-    /// no lower directories, and it is killed when its listeners close their pipes.
-    pub is_build: bool,
 }
 
 /// What became of a task's container.
@@ -117,6 +84,12 @@ pub enum RuntimeError {
         /// Why.
         #[source]
         source: io::Error,
+    },
+    /// The container cannot be reset.
+    #[error("container `{path}` is running; stop it first")]
+    Running {
+        /// Its directory.
+        path: PathBuf,
     },
     /// Cgroups.
     #[error(transparent)]
@@ -171,6 +144,11 @@ impl Runtime {
         NodeCgroups { version: self.cgroups.version(), limits_swap: self.cgroups.limit_swap() }
     }
 
+    /// Returns the cgroup features that the options of standalone containers depend on.
+    pub fn cgroup_support(&self) -> CgroupSupport {
+        self.cgroups.support()
+    }
+
     /// The folder of a task's container, whether it is there or not.
     pub fn dir(&self, task: TaskId) -> ContainerDir {
         ContainerDir::new(&self.containers(), task)
@@ -181,73 +159,10 @@ impl Runtime {
         Namespaces::make(&self.config.shim_program, users)
     }
 
-    /// Starts a container under a shim of its own. If that fails, nothing of it is left.
-    pub fn start(&self, start: &ContainerStart) -> Result<Running, StartError> {
-        self.start_with(start, StartStreams::default())
-    }
-
-    /// The same for one that somebody hears from its start on, or that has something to read.
-    pub fn start_with(&self, start: &ContainerStart, streams: StartStreams) -> Result<Running, StartError> {
-        let dir = self.dir(start.task);
-        let expected = PathBuf::from(self.cgroup_path(start.task));
-        let named =
-            start.spec.linux().as_ref().and_then(|linux| linux.cgroups_path().clone()).unwrap_or_default();
-        if !self.is_cgroup_of(&named, start.task) {
-            return Err(StartError::Cgroup { named, expected });
-        }
-        let (mut spec, mut staged) = (start.spec.clone(), start.staged.clone());
-        let users = match start.users.clone() {
-            None => None,
-            Some(map) => {
-                let network = user_namespace::describe(&mut spec, &mut staged, &dir);
-                Some(UserNamespace { map, network: network.ok_or(StartError::NetworkOfNode)? })
-            }
-        };
-        let (mounts, filtered) = match start.runtime {
-            None => (mounts::take_out(&mut spec), self.filters.take_out(&spec)),
-            // Other programs mount and load filters themselves. gVisor would keep to itself what is written to volumes that it
-            // finds in the root already.
-            Some(_) => (Vec::new(), None),
-        };
-        let (spec, filter) = filtered.map_or((spec, None), |(spec, program)| (spec, Some(program)));
-        let config = ShimConfig {
-            id: start.task.to_string(),
-            lower_dirs: start.lower_dirs.clone(),
-            log: start.log.clone(),
-            log_attributes: start.log_attributes.clone(),
-            stop_signal: start.stop_signal,
-            staged,
-            mounts,
-            init: start.init,
-            runtime: start.runtime.as_deref().map(|name| self.runtime_called(name)).transpose()?,
-            stdin: streams.stdin,
-            is_heard: !streams.listeners.is_empty(),
-            users,
-            is_filtered: filter.is_some(),
-            is_build: start.is_build,
-        };
-        let started = {
-            let _starting = self.starting.read().unwrap_or_else(PoisonError::into_inner);
-            let memory = self.memory(start.task);
-            match spawn::lay_out(&dir, &memory, &spec, filter.as_ref(), &start.labels, &config) {
-                // Somebody else's container is left alone.
-                Err(error @ StartError::Exists { .. }) => return Err(error),
-                Err(error) => Err(error),
-                Ok(()) => spawn::run_shim(&self.shims, &dir, streams.listeners),
-            }
-        };
-        match started {
-            Ok(pid) => {
-                debug!(task = %start.task, pid, "container started");
-                Ok(Running::new(dir, pid, Recovery { cgroups: self.cgroups.clone(), cgroup: named }))
-            }
-            Err(error) => {
-                if let Err(left) = self.remove(start.task) {
-                    warn!(task = %start.task, error = %left, "cannot remove container that failed to start");
-                }
-                Err(error)
-            }
-        }
+    /// Creates a network namespace in the user namespace of a process, for a container that shares that process's PID or IPC
+    /// namespace.
+    pub fn namespaces_with(&self, pid: u32) -> Result<Namespaces, UserNamespaceError> {
+        Namespaces::join(&self.config.shim_program, pid)
     }
 
     /// Runs one more program in a task's container, which runs, with the rights and the environment of
@@ -265,8 +180,16 @@ impl Runtime {
     /// Starts one more program in a task's container, which runs. One that `is_tied` is ended when nobody holds its remote
     /// any more; others go on until they end, or the container does.
     pub async fn exec(&self, task: TaskId, spec: ExecSpec, is_tied: bool) -> Result<Program, ExecError> {
-        let (shims, dir) = (self.shims.clone(), self.dir(task));
-        let started = spawn_blocking(move || exec::start(&shims, &dir, spec, is_tied)).await;
+        let (shims, dir, default) = (self.shims.clone(), self.dir(task), self.cgroup_path(task));
+        let cgroups = self.cgroups.clone();
+        let start = move || {
+            // The process would freeze as soon as it joins the cgroup.
+            if cgroups.is_frozen(&protocol::cgroup_of(&dir).unwrap_or_else(|| default.into())) {
+                return Err(ExecError::Paused);
+            }
+            exec::start(&shims, &dir, spec, is_tied)
+        };
+        let started = spawn_blocking(start).await;
         // Never aborted: it can only have panicked.
         started.unwrap_or_else(|failed| panic::resume_unwind(failed.into_panic()))
     }
@@ -295,32 +218,21 @@ impl Runtime {
     /// A task's container, if it runs. Waits for a start that is under way.
     pub fn running(&self, task: TaskId) -> Result<Option<Running>, RuntimeError> {
         let (dir, recovery) = (self.dir(task), self.recovery(task));
+        if dir.awaits_start() {
+            return Ok(None);
+        }
         Ok(match recovery.look(&dir)? {
             Some(State::Running(pid)) => Some(Running::new(dir, pid, recovery)),
             _ => None,
         })
     }
 
-    /// Looks at the files of a task's container that has ended, with what was mounted in it from the node; `None` if none has.
-    /// They are there only meanwhile, and only to be read. Who the container's users are there is told if they are others.
-    pub fn files_left<T: Send>(
-        &self,
-        task: TaskId,
-        look: impl FnOnce(&Path, Option<UserMap>) -> T + Send,
-    ) -> Result<Option<T>, LeftFilesError> {
-        let dir = self.dir(task);
-        match dir.exit_record().exists() {
-            true => left_files::within(&dir, look).map(Some),
-            false => Ok(None),
-        }
-    }
-
-    /// Finds out what became of a task's container, as after a restart of the daemon; `None` if there
-    /// is none. Waits for a start that is under way, and ends one whose supervisor has not begun: only who starts the
-    /// node's containers may ask.
+    /// Recovers the state of a task's container; `None` if it does not exist, or was not started since it was provisioned or
+    /// reset. Waits for a start in progress, and aborts one whose shim has not started, so only the caller of
+    /// [`start`](Self::start) may use it.
     pub fn find(&self, task: TaskId) -> Result<Option<ContainerPresence>, RuntimeError> {
         let dir = self.dir(task);
-        if !dir.path().exists() {
+        if !dir.path().exists() || dir.awaits_start() {
             return Ok(None);
         }
         let recovery = self.recovery(task);
@@ -372,12 +284,6 @@ impl Runtime {
         Ok(self.cgroups.clear(&cgroup, PATIENCE, || {})?)
     }
 
-    fn runtime_called(&self, name: &str) -> Result<OciRuntime, StartError> {
-        let path = self.config.runtimes.get(name).cloned();
-        let path = path.ok_or_else(|| StartError::Runtime { name: name.to_owned() })?;
-        Ok(OciRuntime { name: name.to_owned(), path })
-    }
-
     fn node_cgroup(&self) -> String {
         format!("/shoal-{}", self.config.node_short)
     }
@@ -398,11 +304,6 @@ impl Runtime {
         let cgroup = protocol::cgroup_of(&self.dir(task)).filter(is_its);
         let cgroup = cgroup.unwrap_or_else(|| self.cgroup_path(task).into());
         Recovery { cgroups: self.cgroups.clone(), cgroup }
-    }
-
-    fn is_cgroup_of(&self, cgroup: &Path, task: TaskId) -> bool {
-        let own = self.cgroup_path(task);
-        cgroup.is_absolute() && cgroup.ends_with(own.trim_start_matches('/'))
     }
 }
 

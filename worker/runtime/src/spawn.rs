@@ -6,6 +6,7 @@ use crate::{
     exit_record::{ExitRecord, Outcome},
     fork_server::{Errand, ForkServer},
     protocol::{Event, ShimConfig},
+    runtime::RuntimeError,
     seccomp_cache::Program,
     shim::exit_code,
 };
@@ -36,6 +37,14 @@ pub enum StartError {
         /// Its folder.
         path: PathBuf,
     },
+    /// The state of its previous run cannot be removed.
+    #[error("cannot reset the container after its previous run")]
+    Reset(#[source] Box<RuntimeError>),
+    /// The owners in its writable layer belong to another ID mapping.
+    #[error(
+        "the container was created with another --userns-remap setting: restore that setting, or recreate the container"
+    )]
+    UsersChanged,
     /// The spec puts it elsewhere than the runtime looks for it.
     #[error("the spec names cgroup `{named}` but must name `{expected}`")]
     Cgroup {
@@ -100,8 +109,7 @@ impl StartError {
     }
 }
 
-/// Writes what describes the container into its folder, which must not be there yet, and into the one that it has in memory. A
-/// filter of system calls may lie beside the description instead of in it.
+/// Writes the run state into a container's directory, and its spec into `memory`. `filter` replaces the spec's seccomp section.
 pub(crate) fn lay_out(
     dir: &ContainerDir,
     memory: &Path,
@@ -110,10 +118,6 @@ pub(crate) fn lay_out(
     labels: &BTreeMap<String, String>,
     config: &ShimConfig,
 ) -> Result<(), StartError> {
-    dir.create().map_err(|source| match source.kind() {
-        io::ErrorKind::AlreadyExists => StartError::Exists { path: dir.path().into() },
-        _ => StartError::Folder { path: dir.path().into(), source },
-    })?;
     let describe = || {
         dir.link_into(memory)?;
         fs::write(dir.config(), serde_json::to_vec(spec)?)

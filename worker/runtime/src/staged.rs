@@ -48,6 +48,13 @@ pub enum StagedOrigin {
         /// The path in the overlay. Symlinks are resolved with the overlay as the root.
         path: PathBuf,
     },
+    /// A directory in the mount namespace of another container.
+    Container {
+        /// That container's main process.
+        pid: u32,
+        /// The absolute path there, without symlinks.
+        path: PathBuf,
+    },
 }
 
 /// A file or folder in one whose content a container can change: no link there leads out of it.

@@ -62,6 +62,12 @@ pub enum UserNamespaceError {
         "cannot create a user namespace: the kernel limit is reached or zero (/proc/sys/user/max_user_namespaces)"
     )]
     Unshare,
+    /// Another container's user namespace cannot be entered.
+    #[error("cannot join the user namespace of process {pid}: check that its container is still running")]
+    Join {
+        /// The main process of that container.
+        pid: u32,
+    },
     /// The kernel does not take its users.
     #[error(
         "the kernel rejected the ID mapping in `{path}`: check the ranges in /etc/subuid and /etc/subgid"
@@ -80,26 +86,34 @@ pub enum UserNamespaceError {
 pub struct Namespaces(Child);
 
 impl Namespaces {
-    /// Makes them, with these users.
+    /// Creates both, with an ID mapping.
     pub(crate) fn make(program: &Path, users: &UserMap) -> Result<Self, UserNamespaceError> {
+        let namespaces = Self::spawn(program, None)?.ok_or(UserNamespaceError::Unshare)?;
+        for (file, ids) in [("uid_map", &users.users), ("gid_map", &users.groups)] {
+            let path = PathBuf::from(format!("/proc/{}/{file}", namespaces.process()));
+            fs::write(&path, ids.to_string()).map_err(|source| UserNamespaceError::Map { path, source })?;
+        }
+        Ok(namespaces)
+    }
+
+    /// Creates the network namespace in the user namespace of a process.
+    pub(crate) fn join(program: &Path, pid: u32) -> Result<Self, UserNamespaceError> {
+        Self::spawn(program, Some(format!("/proc/{pid}/ns/user")))?.ok_or(UserNamespaceError::Join { pid })
+    }
+
+    /// Starts the process that holds them. Returns `None` if it fails to enter them.
+    fn spawn(program: &Path, joined: Option<String>) -> Result<Option<Self>, UserNamespaceError> {
         let spawned = Command::new(program)
             .args([SUBCOMMAND, shim::NAMESPACES])
+            .args(joined)
             .env_clear()
             .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn();
         let failed = |source| UserNamespaceError::Spawn { program: program.to_owned(), source };
         let mut namespaces = Self(spawned.map_err(failed)?);
-        let mut word = [0];
-        let stdout = namespaces.0.stdout.as_mut();
-        if stdout.is_none_or(|stdout| stdout.read_exact(&mut word).is_err()) {
-            return Err(UserNamespaceError::Unshare);
-        }
-        for (file, ids) in [("uid_map", &users.users), ("gid_map", &users.groups)] {
-            let path = PathBuf::from(format!("/proc/{}/{file}", namespaces.process()));
-            fs::write(&path, ids.to_string()).map_err(|source| UserNamespaceError::Map { path, source })?;
-        }
-        Ok(namespaces)
+        let is_ready = namespaces.0.stdout.as_mut().is_some_and(|stdout| stdout.read_exact(&mut [0]).is_ok());
+        Ok(is_ready.then_some(namespaces))
     }
 
     /// A process that is in both.

@@ -32,8 +32,8 @@ use tracing::warn;
 use worker_core::oci_spec::{Identity, NetworkNamespace};
 use worker_images::{FsError, Room};
 use worker_runtime::{
-    ContainerStart, ExitRecord, Heard, Outcome, Output, OutputPipes, Running, StartStreams, Stdin,
-    attach::output_pipes, identify_uncached,
+    ContainerStart, ExitRecord, Heard, Outcome, Output, OutputPipes, Persistence, Running, StartStreams,
+    Stdin, attach::output_pipes, identify_uncached,
 };
 
 /// The largest chunk of output, in bytes.
@@ -185,6 +185,7 @@ impl Execution {
             runtime: None,
             users: node.users.clone(),
             is_build: true,
+            persistence: Persistence::SingleRun,
         };
         let streams = StartStreams { stdin: Stdin::None, listeners: vec![pipes] };
         let running = node.runtime.start_with(&start, streams).map_err(BuildRunError::start)?;

@@ -17,6 +17,7 @@ mod unmap;
 
 pub use command::{BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildSettings};
 pub use error::BuildRunError;
+pub(crate) use unmap::unmap_xattr;
 
 use crate::executor::Node;
 use execution::Execution;

@@ -67,6 +67,7 @@ async fn attach(
     };
     let content = Content {
         hostname: HOSTNAME.to_owned(),
+        domainname: String::new(),
         network,
         names,
         addresses: Vec::new(),

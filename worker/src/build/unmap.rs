@@ -44,6 +44,15 @@ fn unmap(path: &Path, metadata: &Metadata, map: &UserMap) -> io::Result<()> {
     capability.map_or(Ok(()), |value| xattr::set(path, CAPABILITY, &unmap_capability(value, map)))
 }
 
+/// Translates the IDs in an extended attribute. Only ACLs and file capabilities have any.
+pub(crate) fn unmap_xattr(name: &str, value: Vec<u8>, map: &UserMap) -> Vec<u8> {
+    match name {
+        CAPABILITY => unmap_capability(value, map),
+        _ if ACLS.contains(&name) => unmap_acl(value, map),
+        _ => value,
+    }
+}
+
 fn attribute(path: &Path, name: &str) -> io::Result<Option<Vec<u8>>> {
     match xattr::get(path, name) {
         Err(error) if error.raw_os_error() == Some(nix::libc::EOPNOTSUPP) => Ok(None),

@@ -60,6 +60,15 @@ impl Hierarchies {
         self.entry(path)
     }
 
+    /// Changes the limits of an existing cgroup. After an error, some may have changed.
+    pub(crate) fn update(&self, path: &Path, resources: &LinuxResources) -> Result<(), CgroupError> {
+        // Some values bound each other, such as the memory and swap limits of version 1. Which one must change first depends on
+        // the direction, so a rejected one is retried after the others.
+        let mut rejected = cgroup_files::settings(resources, self.version);
+        rejected.retain(|setting| self.set(path, setting.clone()).is_err());
+        rejected.into_iter().try_for_each(|setting| self.set(path, setting))
+    }
+
     /// Opens the cgroup for an exec process of the container whose cgroup is `path` and whose main process is `main`.
     ///
     /// A v2 cgroup that enables controllers for its children, as systemd and dockerd do, cannot contain processes. The exec
@@ -104,6 +113,11 @@ impl Hierarchies {
         let written = file.as_deref().map_or(Err(io::ErrorKind::NotFound.into()), |file| write(file, &value));
         match (written, file) {
             (Ok(()), _) => Ok(()),
+            (Err(source), Some(path))
+                if path.ends_with("cpu.rt_runtime_us") && source.kind() == io::ErrorKind::InvalidInput =>
+            {
+                Err(CgroupError::RealtimeBudget { parent: path.ancestors().nth(2).unwrap_or(&path).into() })
+            }
             (Err(source), Some(path)) if source.kind() != io::ErrorKind::NotFound => {
                 Err(CgroupError::Limit { path, value, source })
             }
@@ -169,7 +183,7 @@ fn hand_down(folder: &Path) -> io::Result<()> {
 }
 
 /// Writes to a file that the kernel has made. Where it has not, no other one could be.
-fn write(file: &Path, text: &str) -> io::Result<()> {
+pub(super) fn write(file: &Path, text: &str) -> io::Result<()> {
     File::options().write(true).open(file)?.write_all(text.as_bytes())
 }
 

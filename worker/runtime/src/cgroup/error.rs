@@ -41,6 +41,35 @@ pub enum CgroupError {
         #[source]
         source: io::Error,
     },
+    /// The parent cgroup has too little real-time CPU time to share.
+    #[error(
+        "--cpu-rt-runtime exceeds the real-time budget of cgroup `{parent}`: raise its cpu.rt_runtime_us, or use a lower value"
+    )]
+    RealtimeBudget {
+        /// The parent's directory.
+        parent: PathBuf,
+    },
+    /// The freezer hierarchy of version 1 is missing.
+    #[error("cannot pause containers on this node: mount the freezer cgroup under {ROOT}")]
+    NoFreezer,
+    /// The processes cannot be frozen.
+    #[error("cannot freeze cgroup `{path}`")]
+    Freeze {
+        /// The cgroup, from the root of the hierarchies.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
+    /// The processes cannot be thawed.
+    #[error("cannot thaw cgroup `{path}`")]
+    Thaw {
+        /// The cgroup, from the root of the hierarchies.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
     /// Devices can't be kept from it.
     #[error(transparent)]
     Devices(#[from] DeviceFilterError),

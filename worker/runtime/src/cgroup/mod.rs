@@ -3,6 +3,7 @@
 pub mod device_filter;
 mod entry;
 mod error;
+mod freezer;
 mod texts;
 mod usage;
 
@@ -23,7 +24,7 @@ use std::{
     time::{Duration, Instant},
 };
 pub use usage::CgroupUsage;
-use worker_core::oci_spec::CgroupVersion;
+use worker_core::oci_spec::{CgroupVersion, cgroup_options::CgroupSupport};
 
 const ROOT: &str = "/sys/fs/cgroup";
 /// How often a state that is about to change is looked at.
@@ -86,6 +87,19 @@ impl Hierarchies {
         }
     }
 
+    /// Returns the features that the options of standalone containers depend on.
+    pub fn support(&self) -> CgroupSupport {
+        let online = |kind: &str| fs::read_to_string(format!("/sys/devices/system/{kind}/online"));
+        CgroupSupport {
+            version: self.version,
+            controllers: self.controllers(),
+            has_realtime: self.of("cpu").is_some_and(|one| one.root.join("cpu.rt_runtime_us").exists()),
+            cpus: online("cpu").unwrap_or_default().trim().to_owned(),
+            // A kernel without NUMA has one node, and no such file.
+            memory_nodes: online("node").map_or_else(|_| "0".to_owned(), |list| list.trim().to_owned()),
+        }
+    }
+
     /// Ends what runs in a cgroup and below it, and removes it from every hierarchy, calling `reap` in between for the caller
     /// to collect children of its own. What is not there is fine.
     pub fn clear(&self, path: &Path, patience: Duration, mut reap: impl FnMut()) -> Result<(), CgroupError> {
@@ -103,6 +117,8 @@ impl Hierarchies {
             reap();
             thread::sleep(STEP);
             for within in self.folders(path)? {
+                // With version 1, a frozen process does not exit until it is thawed.
+                let _ = self.thaw_directory(&within);
                 // What is busy is tried again.
                 let _ = fs::remove_dir(within);
             }

@@ -1,5 +1,6 @@
 //! The numbered files of a log.
 
+use crate::container_dir::ContainerDir;
 use std::{
     fs, io,
     path::{Path, PathBuf},
@@ -9,6 +10,12 @@ use std::{
 pub(super) fn path(folder: &Path, number: u64) -> PathBuf {
     // Padded so that listings are in order.
     folder.join(format!("{number:08}.json"))
+}
+
+/// Returns the log file that a container writes to, or would write to.
+pub fn current_file(container: &ContainerDir) -> PathBuf {
+    let directory = container.logs();
+    path(&directory, numbers(&directory).unwrap_or_default().pop().unwrap_or(1))
 }
 
 /// Lists the numbers of the files there are, in order.

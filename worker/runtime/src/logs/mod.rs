@@ -16,6 +16,7 @@ pub(crate) mod splitter;
 pub(crate) mod writer;
 
 pub use crate::shim::outputs::keep;
+pub use files::current_file;
 pub use line::{LogEntry, Stream};
 pub use options::LogOptions;
 pub use reader::{LogError, LogPlace, LogReader, Next, read, read_on};

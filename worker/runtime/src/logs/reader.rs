@@ -71,7 +71,7 @@ pub struct LogPlace {
 /// A log being read. As an iterator it blocks while it waits for the container to write.
 pub struct LogReader {
     folder: PathBuf,
-    exit_record: PathBuf,
+    container: ContainerDir,
     options: LogOptions,
     current: Option<Current>,
     /// The container has ended, and with it its log: what is read now is the last.
@@ -136,7 +136,7 @@ impl LogReader {
     fn new(container: &ContainerDir, options: LogOptions) -> Self {
         Self {
             folder: container.logs(),
-            exit_record: container.exit_record(),
+            container: container.clone(),
             left: options.tail.filter(|_| !options.follow),
             options,
             current: None,
@@ -223,7 +223,7 @@ impl LogReader {
             self.finished = true;
             return Ok(false);
         }
-        self.ended = self.exit_record.exists();
+        self.ended = self.container.is_stopped();
         Ok(self.ended)
     }
 

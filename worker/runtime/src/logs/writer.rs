@@ -9,6 +9,7 @@ use proto::model::log::LogConfig;
 use std::{
     fs::{self, File, OpenOptions},
     io::{self, Write},
+    os::unix::fs::FileExt,
     path::{Path, PathBuf},
 };
 
@@ -36,20 +37,27 @@ pub(crate) struct LogWriter {
 }
 
 impl LogWriter {
-    /// Begins a log in an empty folder.
+    /// Opens the log in a directory, and appends to what earlier runs wrote.
     pub fn create(folder: PathBuf, limits: LogConfig, attributes: Option<String>) -> io::Result<Self> {
-        let file = new_file(&folder, 1)?;
+        let number = files::numbers(&folder)?.pop().unwrap_or(1);
+        let file = new_file(&folder, number)?;
+        let written = file.metadata()?.len();
+        // A power failure may have cut the last line short.
+        let mut last = [b'\n'];
+        if written > 0 {
+            file.read_exact_at(&mut last, written - 1)?;
+        }
         let (waiting, time) = (Vec::new(), None);
         Ok(Self {
             folder,
             limits,
             attributes,
-            number: 1,
+            number,
             file,
-            written: 0,
+            written,
             waiting,
             time,
-            torn: false,
+            torn: last[0] != b'\n',
             failure: None,
         })
     }
@@ -122,7 +130,7 @@ impl LogWriter {
 }
 
 fn new_file(folder: &Path, number: u64) -> io::Result<File> {
-    OpenOptions::new().append(true).create(true).open(files::path(folder, number))
+    OpenOptions::new().read(true).append(true).create(true).open(files::path(folder, number))
 }
 
 #[cfg(test)]
@@ -147,6 +155,19 @@ mod tests {
         for number in kept {
             assert!(fs::metadata(files::path(folder.path(), number)).unwrap().len() <= 200);
         }
+    }
+
+    #[test]
+    fn a_later_run_appends_to_the_newest_file_on_a_new_line() {
+        let folder = tempfile::tempdir().unwrap();
+        let newest = files::path(folder.path(), 7);
+        fs::write(&newest, "{\"log\":\"to").unwrap();
+        let mut writer = LogWriter::create(folder.path().into(), LogConfig::default(), None).unwrap();
+        writer.write(Stream::Stdout, b"again\n");
+        writer.flush();
+        assert_eq!(files::numbers(folder.path()).unwrap(), [7]);
+        let text = fs::read_to_string(newest).unwrap();
+        assert!(text.lines().count() == 2 && text.contains("again"), "{text}");
     }
 
     #[test]

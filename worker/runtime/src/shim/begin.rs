@@ -66,7 +66,10 @@ impl Beginning<'_> {
         let users = namespace(&self.spec, LinuxNamespaceType::User).filter(|_| is_first);
         let users =
             users.and_then(|users| users.path().as_ref()).map(File::open).transpose().map_err(failed)?;
-        let has_own_pids = is_first && namespace(&self.spec, LinuxNamespaceType::Pid).is_some();
+        let pids = namespace(&self.spec, LinuxNamespaceType::Pid).filter(|_| is_first);
+        let has_own_pids = pids.is_some_and(|pids| pids.path().is_none());
+        let joined_pids =
+            pids.and_then(|pids| pids.path().as_ref()).map(File::open).transpose().map_err(failed)?;
         let socket = self.terminal.map(Terminal::connect).transpose()?;
         let (mut report, reporter) = io::pipe().map_err(failed)?;
         if let Some(score) = self.spec.process().as_ref().and_then(Process::oom_score_adj) {
@@ -79,7 +82,8 @@ impl Beginning<'_> {
         let start = PathBuf::from(format!("./start-{}.sock", getpid()));
         let container = hooks.as_ref().map(Hooks::container);
         let args = ContainerArgs { container, ..self.arguments(socket.as_ref(), &start)? };
-        let inside = Inside { args, cgroup: self.cgroup, users, has_own_pids, channels, reporter };
+        let inside =
+            Inside { args, cgroup: self.cgroup, users, has_own_pids, joined_pids, channels, reporter };
         let prepared = inside.begin().and_then(|process| {
             if let Some(hooks) = &mut hooks {
                 hooks.before_root(process, &mut shims)?;

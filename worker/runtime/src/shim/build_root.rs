@@ -115,7 +115,7 @@ fn mount_scratch_overlay(
         *layers = overlay::open_layers(&[create("empty")?]).map_err(|error| compact_chain(&error))?;
     }
     let (upper, work) = (create("upper")?, create("work")?);
-    let changes = Changes { upper: &upper, work: &work, is_layer: true };
+    let changes = Changes { upper: &upper, work: &work, is_layer: true, is_volatile: true };
     overlay::mount_opened(layers, Some(changes), target).map_err(|error| compact_chain(&error))?;
     Ok(upper)
 }

@@ -8,7 +8,10 @@ use super::{
 };
 use crate::cgroup::Entry;
 use libcontainer::process::{args::ContainerArgs, init::container_init_process};
-use nix::unistd::{ForkResult, Pid};
+use nix::{
+    sched::{CloneFlags, setns},
+    unistd::{ForkResult, Pid},
+};
 use std::{
     convert::Infallible,
     fs::File,
@@ -25,6 +28,8 @@ pub(super) struct Inside {
     pub users: Option<File>,
     /// Whether it is the first process of a namespace.
     pub has_own_pids: bool,
+    /// The PID namespace of another container, if it joins one.
+    pub joined_pids: Option<File>,
     /// The way to the shim.
     pub channels: Channels,
     /// Where it says why it can't become the program.
@@ -38,7 +43,7 @@ impl Inside {
         let cgroup = self.cgroup.birthplace();
         if self.users.is_none() {
             let birth = Birth { cgroup, is_first: self.has_own_pids, is_sibling: false };
-            return match os::divide_into(birth).map_err(|errno| failed(errno.into()))? {
+            return match self.fork(birth).map_err(failed)? {
                 ForkResult::Parent { child } => Ok(child),
                 ForkResult::Child => self.end(Self::run),
             };
@@ -63,6 +68,18 @@ impl Inside {
         }
     }
 
+    /// Forks into the container's PID namespace. Later children of the shim, such as hooks, stay outside of it.
+    fn fork(&self, birth: Birth<'_>) -> io::Result<ForkResult> {
+        let Some(joined) = &self.joined_pids else { return Ok(os::divide_into(birth)?) };
+        let own = File::open("/proc/self/ns/pid")?;
+        setns(joined, CloneFlags::CLONE_NEWPID)?;
+        let forked = os::divide_into(birth);
+        if !matches!(forked, Ok(ForkResult::Child)) {
+            setns(own, CloneFlags::CLONE_NEWPID)?;
+        }
+        Ok(forked?)
+    }
+
     /// Ends this process, saying why, when it could not become the program.
     fn end(mut self, become_it: impl FnOnce(&mut Self) -> Result<Infallible, String>) -> ! {
         let Err(reason) = become_it(&mut self);
@@ -74,6 +91,11 @@ impl Inside {
     fn join_users(&self) -> Result<ForkResult, String> {
         let Some(users) = &self.users else { return Err("the container has no user namespace".to_owned()) };
         let birth = Birth { cgroup: None, is_first: self.has_own_pids, is_sibling: true };
+        if let Some(pids) = &self.joined_pids {
+            setns(pids, CloneFlags::CLONE_NEWPID).map_err(|errno| {
+                format!("cannot join the other container's PID namespace: {}", errno.desc())
+            })?;
+        }
         let joined = users::become_root(users).and_then(|()| os::divide_into(birth));
         joined.map_err(|errno| format!("cannot switch to the container's user: {}", errno.desc()))
     }

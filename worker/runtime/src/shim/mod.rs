@@ -39,7 +39,7 @@ mod stage;
 mod stdio;
 mod supervise;
 mod terminal;
-mod users;
+pub(crate) mod users;
 mod workdir;
 
 pub(crate) use explain::exit_code;
@@ -89,10 +89,12 @@ const AGAIN: Duration = Duration::from_secs(1);
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     let args: Vec<OsString> = args.into_iter().collect();
     let failed = match &args[..] {
-        [word] if word == NAMESPACES => match users::stay_in_namespaces() {
-            Ok(()) => return ExitCode::SUCCESS,
-            Err(error) => format!("cannot create namespaces: {error}"),
-        },
+        [word, joined @ ..] if word == NAMESPACES => {
+            match users::stay_in_namespaces(joined.first().map(Path::new)) {
+                Ok(()) => return ExitCode::SUCCESS,
+                Err(error) => format!("cannot create namespaces: {error}"),
+            }
+        }
         [] => format!(
             "cannot seal the shim binary: {}",
             os::run_sealed(&[SUBCOMMAND.as_ref(), SEALED.as_ref()])

@@ -41,7 +41,7 @@ pub(crate) fn take_out(spec: &mut Spec) -> Vec<Mount> {
     own
 }
 
-pub(super) fn is_in_system(path: &Path) -> bool {
+pub(crate) fn is_in_system(path: &Path) -> bool {
     SYSTEM.iter().any(|folder| path.starts_with(folder))
 }
 

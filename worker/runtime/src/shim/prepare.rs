@@ -41,7 +41,12 @@ pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
         build_root::allow_execution(&config.staged);
         build_root::add_mount_points(container, &mut layers, &config.mounts, owner)?;
     }
-    let changes = Changes { upper: &container.upper(), work: &container.work(), is_layer: config.is_build };
+    let changes = Changes {
+        upper: &container.upper(),
+        work: &container.work(),
+        is_layer: config.is_build || config.is_complete_diff,
+        is_volatile: !config.is_durable,
+    };
     overlay::mount_opened(&layers, Some(changes), &container.rootfs())
         .map_err(|error| compact_chain(&error))?;
     let rootfs = Rootfs::open(&container.rootfs())

@@ -7,8 +7,10 @@ use crate::{
 };
 use nix::{
     errno::Errno,
-    fcntl::{OFlag, open},
+    fcntl::{OFlag, OpenHow, ResolveFlag, open, openat2},
+    sched::{CloneFlags, setns},
     sys::stat::Mode,
+    unistd::{chroot, fchdir},
 };
 use proto::{error_chain::compact_chain, model::Propagation};
 use rustix::{
@@ -38,6 +40,12 @@ pub(super) fn take<'a>(mounts: &'a [StagedMount], users: Option<&Users<'_>>) -> 
             StagedOrigin::Beneath(place) => (place.path(), beneath(place)?),
             StagedOrigin::Device(_) | StagedOrigin::Layers { .. } => {
                 return make_place(&mount.at, true).map(|()| (mount, None));
+            }
+            StagedOrigin::Container { pid, path } => {
+                let cloned = clone_from_container(*pid, path).map_err(|error| {
+                    format!("cannot mount `{}` of the other container: {error}", path.display())
+                })?;
+                return make_place(&mount.at, true).map(|()| (mount, Some(cloned)));
             }
         };
         let found = part(whole, mount.subpath.as_deref())?;
@@ -71,7 +79,13 @@ fn put(mount: &StagedMount, taken: Option<OwnedFd>) -> Result<(), String> {
             let part = subpath.map(|subpath| part(whole(at)?, Some(subpath))).transpose()?;
             part.map(|part| tree(&part)).transpose().map_err(|errno| text(at, &errno.into()))?
         }
-        (StagedOrigin::Path(_) | StagedOrigin::Beneath(_) | StagedOrigin::Layers { .. }, taken) => taken,
+        (
+            StagedOrigin::Path(_)
+            | StagedOrigin::Beneath(_)
+            | StagedOrigin::Layers { .. }
+            | StagedOrigin::Container { .. },
+            taken,
+        ) => taken,
     };
     if let Some(tree) = taken {
         move_mount(&tree, "", CWD, at, MoveMountFlags::MOVE_MOUNT_F_EMPTY_PATH)
@@ -105,7 +119,9 @@ fn propagate(at: &Path, mount: &StagedMount) -> Result<(), String> {
 
 fn shown(mount: &StagedMount) -> String {
     match &mount.origin {
-        StagedOrigin::Path(path) | StagedOrigin::Layers { path, .. } => format!("`{}`", path.display()),
+        StagedOrigin::Path(path)
+        | StagedOrigin::Layers { path, .. }
+        | StagedOrigin::Container { path, .. } => format!("`{}`", path.display()),
         StagedOrigin::Beneath(place) => format!("`{}`", place.path().display()),
         StagedOrigin::Device(device) => format!("`{}`", device.source),
     }
@@ -122,6 +138,22 @@ fn is_shared(mounts: &str, at: &Path) -> bool {
 
 fn whole(path: &Path) -> Result<OwnedFd, String> {
     open(path, OFlag::O_PATH | OFlag::O_CLOEXEC, Mode::empty()).map_err(|errno| text(path, &errno.into()))
+}
+
+/// Clones a mount of another container. The kernel clones only mounts of the caller's mount namespace.
+fn clone_from_container(pid: u32, path: &Path) -> io::Result<OwnedFd> {
+    let (own, other) = (File::open("/proc/self/ns/mnt")?, File::open(format!("/proc/{pid}/ns/mnt"))?);
+    // Entering a mount namespace resets both.
+    let (root, workdir) = (File::open("/")?, File::open(".")?);
+    setns(other, CloneFlags::CLONE_NEWNS)?;
+    let how = OpenHow::new().flags(OFlag::O_PATH | OFlag::O_DIRECTORY | OFlag::O_CLOEXEC);
+    let found = openat2(CWD, path, how.resolve(ResolveFlag::RESOLVE_NO_SYMLINKS)).map_err(io::Error::from);
+    let cloned = found.and_then(|found| tree(&found).map_err(io::Error::from));
+    setns(own, CloneFlags::CLONE_NEWNS)?;
+    fchdir(root)?;
+    chroot(".")?;
+    fchdir(workdir)?;
+    cloned
 }
 
 fn beneath(place: &Beneath) -> Result<OwnedFd, String> {

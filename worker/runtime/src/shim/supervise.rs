@@ -49,7 +49,7 @@ pub(super) fn run(assignment: Assignment, created: Created, listener: UnixListen
     let (mut problems, mut oom_kills, mut audience) = (Vec::new(), 0, AttachClients::default());
     let outcome = match Watch::new(&assignment, created) {
         Ok(mut watch) => {
-            let code = watch.until_ended(&mut clients);
+            let code = watch.until_ended(&assignment, &mut clients);
             // Before the cgroup goes, and the counter with it.
             oom_kills = assignment.cgroups.oom_kills(&assignment.cgroup);
             problems.extend(finish::end_processes(&assignment));
@@ -117,7 +117,7 @@ impl Watch {
     }
 
     /// Serves until the main process has ended, and says its exit code.
-    fn until_ended(&mut self, clients: &mut Clients) -> i32 {
+    fn until_ended(&mut self, assignment: &Assignment, clients: &mut Clients) -> i32 {
         let mut is_told_to_end = false;
         loop {
             if let Some(code) = collect(self.init) {
@@ -134,7 +134,8 @@ impl Watch {
             wait(self.outputs.waiting().chain(told).chain(hangups), None);
             if self.is_told_to_end() {
                 is_told_to_end = true;
-                // The container gets its chance to end well.
+                // A paused container could not shut down cleanly.
+                let _ = assignment.cgroups.thaw(&assignment.cgroup);
                 let _ = self.send(self.stop_signal);
             }
             self.outputs.pump();

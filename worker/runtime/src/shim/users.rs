@@ -28,9 +28,14 @@ use worker_core::oci_spec::capabilities_from_mask;
 /// What everybody needs to come by.
 const OPEN: u32 = 0o711;
 
-/// Makes a user namespace and a network namespace that belongs to it, says so, and stays in them until standard input ends.
-pub(super) fn stay_in_namespaces() -> io::Result<()> {
-    unshare(CloneFlags::CLONE_NEWUSER | CloneFlags::CLONE_NEWNET)?;
+/// Creates a network namespace in a new user namespace, or in the one at `joined`. Then reports on stdout, and stays in both
+/// until stdin closes.
+pub(super) fn stay_in_namespaces(joined: Option<&Path>) -> io::Result<()> {
+    match joined {
+        Some(path) => setns(File::open(path)?, CloneFlags::CLONE_NEWUSER)?,
+        None => unshare(CloneFlags::CLONE_NEWUSER)?,
+    }
+    unshare(CloneFlags::CLONE_NEWNET)?;
     let mut told = io::stdout();
     told.write_all(b"\n").and_then(|()| told.flush())?;
     io::stdin().read_to_end(&mut Vec::new()).map(drop)
@@ -109,6 +114,28 @@ impl<'a> Users<'a> {
         }
         Ok(mapped)
     }
+}
+
+/// Replaces open directories with idmapped mounts of them, which are attached below `parent`.
+pub(crate) fn idmap_in_place(
+    directories: Vec<&mut OwnedFd>,
+    namespace: &OwnedFd,
+    parent: &Path,
+) -> Result<(), String> {
+    let idmap = || -> io::Result<()> {
+        let mut mapped = Vec::new();
+        for directory in &directories {
+            let tree = stage::tree(directory)?;
+            os::map_owners(&tree, namespace)?;
+            mapped.push(tree);
+        }
+        attach(&mapped, parent)?;
+        for (directory, mapped) in directories.into_iter().zip(mapped) {
+            *directory = mapped;
+        }
+        Ok(())
+    };
+    idmap().map_err(|error| layers_failed(&error))
 }
 
 fn layers_failed(error: &io::Error) -> String {

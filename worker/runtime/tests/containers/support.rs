@@ -21,8 +21,8 @@ use worker_core::{
     user_map::UserMap,
 };
 use worker_runtime::{
-    ContainerStart, ExitRecord, Outcome, Output, Running, Runtime, RuntimeConfig, StartError, StartStreams,
-    identify,
+    ContainerStart, ExitRecord, Outcome, Output, Persistence, Running, Runtime, RuntimeConfig, StartError,
+    StartStreams, identify,
     logs::{self, LogEntry, LogOptions},
 };
 
@@ -53,6 +53,7 @@ pub struct Request {
     pub staged: Vec<worker_runtime::StagedMount>,
     pub users: Option<UserMap>,
     pub image: ImageConfig,
+    pub persistence: Persistence,
 }
 
 impl Request {
@@ -68,6 +69,7 @@ impl Request {
             staged: Vec::new(),
             users: None,
             image: ImageConfig { cmd: vec!["sh".into()], ..Default::default() },
+            persistence: Persistence::SingleRun,
         }
     }
 
@@ -149,6 +151,7 @@ impl Node {
             runtime: self.config.runtimes.keys().next().cloned(),
             users: request.users.clone(),
             is_build: false,
+            persistence: request.persistence,
         }
     }
 
