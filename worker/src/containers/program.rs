@@ -1,10 +1,11 @@
-//! A program that somebody runs in a container beside its own.
+//! Exec processes: their start, their streams and their events.
 
 use super::{Containers, NOT_RUN, refusal, say};
+use crate::OwnEvents;
 use futures::{Stream, StreamExt};
 use proto::{
     error_chain::Chain,
-    model::TaskId,
+    model::{Task, TaskId},
     wire::{
         self, ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted,
         container_input, container_output::Kind,
@@ -27,14 +28,55 @@ const CHUNK: usize = 64 << 10;
 /// How long after a program's end more is waited for: what it left running in the container may still write.
 const AFTERWARDS: Duration = Duration::from_secs(2);
 
+/// An exec process that has started.
+pub(super) struct Execution {
+    program: Program,
+    events: ExecEvents,
+}
+
+/// Emits the events of one exec process.
+struct ExecEvents {
+    log: OwnEvents,
+    /// `None` for a service's task, which has no container events.
+    container: Option<Task>,
+    id: String,
+    command: String,
+}
+
+impl ExecEvents {
+    fn started(&self) {
+        for action in ["exec_create", "exec_start"] {
+            self.emit(&format!("{action}: {}", self.command), None);
+        }
+    }
+
+    fn exited(&self, code: i32) {
+        self.emit("exec_die", Some(code));
+    }
+
+    fn emit(&self, action: &str, code: Option<i32>) {
+        let Some(container) = &self.container else { return };
+        let mut attributes = vec![("execID", self.id.clone())];
+        attributes.extend(code.map(|code| ("exitCode", code.to_string())));
+        self.log.emit_container(container, action, &attributes);
+    }
+}
+
 impl Containers {
+    /// Starts an exec process in a running container.
     pub(super) async fn start(
         &self,
         task: TaskId,
         wanted: wire::ExecRequest,
-    ) -> Result<Program, ContainerRefusal> {
+    ) -> Result<Execution, ContainerRefusal> {
         let Some(state) = self.0.board.state(task) else {
             return Err(refusal(format!("container {task} is no longer on this node")));
+        };
+        let events = ExecEvents {
+            log: self.0.node.events.clone(),
+            container: self.0.board.own_task(task),
+            id: if wanted.id.is_empty() { random_id()? } else { wanted.id },
+            command: wanted.args.join(" "),
         };
         let spec = ExecSpec {
             args: wanted.args,
@@ -44,14 +86,33 @@ impl Containers {
             terminal: wanted.terminal.map(size),
             capabilities: wanted.privileged.then(|| self.0.node.capabilities.clone()),
         };
-        self.0.node.runtime.exec(task, spec, false).await.map_err(|error| match error {
-            ExecError::NotStarted { reason, code } => ContainerRefusal { reason, code },
-            ExecError::Ended | ExecError::Container(_) => {
-                refusal(format!("container {task} is not running: its task is {state}"))
+        match self.0.node.runtime.exec(task, spec, false).await {
+            Ok(program) => {
+                events.started();
+                Ok(Execution { program, events })
             }
-            error => ContainerRefusal { reason: Chain(&error).to_string(), code: NOT_RUN },
-        })
+            Err(ExecError::NotStarted { reason, code }) => {
+                events.started();
+                events.exited(code);
+                Err(ContainerRefusal { reason, code })
+            }
+            Err(ExecError::Paused) => Err(refusal(format!("container {task} is paused: unpause it first"))),
+            Err(ExecError::Ended | ExecError::Container(_)) => {
+                Err(refusal(format!("container {task} is not running: its task is {state}")))
+            }
+            Err(error) => Err(refusal(Chain(&error).to_string())),
+        }
     }
+}
+
+/// Returns 64 hex digits, like Docker's exec IDs.
+fn random_id() -> Result<String, ContainerRefusal> {
+    let mut halves = [[0; 16]; 2];
+    for half in &mut halves {
+        getrandom::fill(half).map_err(|error| refusal(format!("cannot generate an exec ID: {error}")))?;
+    }
+    let [high, low] = halves.map(u128::from_ne_bytes);
+    Ok(format!("{high:032x}{low:032x}"))
 }
 
 pub(super) fn size(size: wire::TerminalSize) -> TerminalSize {
@@ -63,7 +124,7 @@ pub(super) fn size(size: wire::TerminalSize) -> TerminalSize {
 /// what it writes is dropped.
 pub(super) async fn converse(
     task: TaskId,
-    program: Program,
+    Execution { program, events }: Execution,
     inputs: impl Stream<Item = ContainerInput> + Send + Unpin,
     outputs: &mpsc::Sender<ContainerOutput>,
 ) {
@@ -77,6 +138,7 @@ pub(super) async fn converse(
     };
     let code = async {
         let code = end.code().await;
+        events.exited(*code.as_ref().unwrap_or(&NOT_RUN));
         ended.cancel();
         code
     };

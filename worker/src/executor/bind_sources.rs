@@ -4,14 +4,17 @@ use super::mounts::ResolveError;
 use crate::config::DaemonSockets;
 use std::{
     fs, io,
+    os::unix::{fs::FileTypeExt, net::UnixDatagram},
     path::{Path, PathBuf},
 };
 use worker_runtime::socket_mounts;
 
 /// The socket that Compose files mount to reach the daemon.
 const DOCKER_DEFAULT: &str = "/var/run/docker.sock";
+/// The default file name of the Shoal API's socket, which is next to the Docker socket.
+const API_SOCKET_NAME: &str = "shoal.sock";
 /// File names that mean a daemon's socket in any directory.
-const SOCKET_NAMES: [&str; 2] = ["docker.sock", "shoal.sock"];
+const SOCKET_NAMES: [&str; 2] = ["docker.sock", API_SOCKET_NAME];
 
 /// The node's rules for bind sources.
 #[derive(Debug, Clone)]
@@ -32,7 +35,7 @@ impl BindSources {
         let (source_path, target) = (source.to_owned(), target.to_owned());
         let mut path = Path::new(source);
         let is_default = resolved(path) == resolved(&self.docker_default);
-        if is_default && is_vacant(path) {
+        if is_default && (is_vacant(path) || self.is_linked_to_shoal(path)) {
             match self.sockets.docker.first() {
                 Some(socket) => path = socket.as_path(),
                 None => return Err(ResolveError::NoDockerSocket { source_path, target }),
@@ -49,6 +52,12 @@ impl BindSources {
         found.map_err(|source| ResolveError::Source { source_path, target, source })
     }
 
+    /// Whether a path is the symlink of a Shoal daemon. Each daemon on a host gives its containers its own socket instead.
+    fn is_linked_to_shoal(&self, path: &Path) -> bool {
+        let is_shoal = path.is_symlink() && resolved(path).with_file_name(API_SOCKET_NAME).exists();
+        is_shoal && !self.sockets.docker.is_empty()
+    }
+
     fn is_socket(&self, path: &Path) -> bool {
         let path = resolved(path);
         self.sockets.all().any(|socket| resolved(socket) == path)
@@ -62,8 +71,13 @@ impl BindSources {
     }
 }
 
-/// Whether a path is missing, or is an empty directory such as an earlier bind mount may have created.
+/// Whether a path is missing, a stale socket, or an empty directory such as an earlier bind mount may have created.
 fn is_vacant(path: &Path) -> bool {
+    if fs::metadata(path).is_ok_and(|metadata| metadata.file_type().is_socket()) {
+        // A stream connection would make systemd start dockerd. An open stream socket answers this with `EPROTOTYPE`.
+        let connected = UnixDatagram::unbound().and_then(|probe| probe.connect(path));
+        return connected.is_err_and(|error| error.kind() == io::ErrorKind::ConnectionRefused);
+    }
     match fs::read_dir(path) {
         Ok(mut entries) => entries.next().is_none(),
         Err(error) => error.kind() == io::ErrorKind::NotFound,
@@ -106,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn dockers_default_socket_means_ours_unless_it_exists() {
+    fn dockers_default_socket_means_ours_unless_another_engine_holds_it() {
         let (dir, sources) = node();
         let (ours, default) = (dir.path().join("run/ours"), dir.path().join("run/docker.sock"));
         for (name, create) in [("var/docker.sock", true), ("run/docker.sock", false)] {
@@ -117,8 +131,20 @@ mod tests {
         fs::remove_dir(&default).unwrap();
         let disabled = BindSources { sockets: DaemonSockets::default(), ..sources.clone() };
         assert!(matches!(find(&disabled, &default, true), Err(ResolveError::NoDockerSocket { .. })));
-        UnixListener::bind(&default).unwrap();
+        let _engine = UnixListener::bind(&default).unwrap();
         assert_eq!(find(&sources, &default, true).unwrap(), default);
+    }
+
+    #[test]
+    fn the_link_of_another_shoal_daemon_means_our_socket() {
+        let (dir, sources) = node();
+        let (other, default) = (dir.path().join("other"), dir.path().join("run/docker.sock"));
+        fs::create_dir(&other).unwrap();
+        let _engine = UnixListener::bind(other.join("docker.sock")).unwrap();
+        symlink(other.join("docker.sock"), &default).unwrap();
+        assert_eq!(find(&sources, &default, true).unwrap(), default);
+        UnixListener::bind(other.join("shoal.sock")).unwrap();
+        assert_eq!(find(&sources, &default, true).unwrap(), dir.path().join("run/ours"));
     }
 
     #[test]

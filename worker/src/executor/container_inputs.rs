@@ -2,22 +2,33 @@
 //! devices and secrets.
 
 use super::{
-    mounts::{self, Resolved},
+    mounts::{self, MountRequest, Resolved, VolumeUse},
     of_node,
+    pinned_image::PinnedImage,
     prepare::{Preparation, PrepareError},
     secret_mounts::{self, SecretMountsError},
 };
 use crate::blocking::blocking;
+use proto::model::standalone::ContainerOptions;
 use std::path::PathBuf;
 use worker_core::{
     cdi::{ContainerEdits, HeldDevice},
     health::Plan,
     oci_spec::{self, HostDevice, Identity, ImageConfig, OfNode, ResolvedMount},
+    own_task::is_own,
 };
-use worker_images::{Hold, Image, StoreError};
+use worker_images::{HeldImage, Image, StoreError};
 use worker_runtime::{StagedMount, identify};
 
-/// All of it.
+/// The image that a container starts from.
+pub(super) enum ImageSource {
+    /// One that it holds already.
+    Pinned(Box<PinnedImage>),
+    /// One that it still has to hold.
+    Found(Box<Image>),
+}
+
+/// The inputs of one container.
 pub(super) struct ContainerInputs {
     pub image_id: String,
     pub config: ImageConfig,
@@ -37,28 +48,49 @@ pub(super) struct ContainerInputs {
 }
 
 impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
-    /// Holds the image, and finds or makes the rest.
-    pub(super) async fn furnish(&self, image: Image) -> Result<ContainerInputs, PrepareError> {
-        let (image, Hold { layers, .. }) = self.held(image).await?;
-        let plan = self.probes(image.config.healthcheck.clone())?;
-        let plan = plan.map(|plan| plan.with_shell(&image.config.shell));
-        let image_id = image.id.to_string();
-        let config = image_config(image);
-        let mut lower_dirs = layers.clone();
-        lower_dirs.reverse();
-        let identity = self.identity(&config, &lower_dirs).await?;
+    /// Returns the image that a standalone container was created from, or else finds or pulls the task's image.
+    pub(super) async fn image_source(&self) -> Result<ImageSource, PrepareError> {
+        if is_own(self.task) {
+            if let Some(held) = self.held_image().await? {
+                return Ok(ImageSource::Pinned(Box::new(PinnedImage::new(held.hold, held.config))));
+            }
+            // Its writable layer does not fit whichever image has the tag now.
+            if self.node.runtime.dir(self.task.id).path().exists() {
+                return Err(PrepareError::ImageGone);
+            }
+        }
+        Ok(ImageSource::Found(Box::new(self.image().await?)))
+    }
+
+    /// Holds the image, and finds or creates the other inputs. `options` are those of a standalone container.
+    pub(super) async fn furnish(
+        &self,
+        image: ImageSource,
+        options: Option<&ContainerOptions>,
+    ) -> Result<ContainerInputs, PrepareError> {
+        let image = match image {
+            ImageSource::Pinned(image) => *image,
+            ImageSource::Found(image) => self.hold(*image).await?,
+        };
+        let plan = self.probes(image.healthcheck.clone())?.map(|plan| plan.with_shell(&image.shell));
+        let lower_dirs: Vec<PathBuf> = image.layers.iter().rev().cloned().collect();
+        let identity = self.identity(&image.config, &lower_dirs).await?;
         let wanted = self.task.spec.clone();
         let look_up = move || of_node::look_up(&wanted.task.container.confinement, &wanted.task.io);
         let mut of_node = blocking(look_up).await?;
-        let Resolved { mut mounts, staged } = self.mounts(&config, layers).await?;
+        let (usage, driver) = match options {
+            Some(options) => (VolumeUse::Standalone, options.volume_driver.as_str()),
+            None => (VolumeUse::ServiceTask, ""),
+        };
+        let Resolved { mut mounts, staged } = self.mounts(&image, usage, driver).await?;
         let (edits, devices, held) = self.devices(&identity).await?;
         of_node.devices.retain(|one| devices.iter().all(|described| described.path != one.path));
         of_node.devices.extend(devices);
         mounts.extend(oci_spec::cdi::mounts(&edits, &mounts));
         mounts.extend(self.payloads().await?);
         Ok(ContainerInputs {
-            image_id,
-            config,
+            image_id: image.id,
+            config: image.config,
             lower_dirs,
             plan,
             identity,
@@ -70,12 +102,21 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         })
     }
 
-    /// Has the image stay as long as the task needs it.
-    async fn held(&self, mut image: Image) -> Result<(Image, Hold), PrepareError> {
+    /// Returns the image that the task holds already.
+    pub(super) async fn held_image(&self) -> Result<Option<HeldImage>, PrepareError> {
+        let held = self.node.images.held(&self.task.id.to_string()).await;
+        held.map_err(|source| PrepareError::Hold {
+            image: self.task.spec.task.container.image.clone(),
+            source,
+        })
+    }
+
+    /// Keeps the image's content until the task is removed.
+    pub(super) async fn hold(&self, mut image: Image) -> Result<PinnedImage, PrepareError> {
         let mut was_removed = false;
         loop {
             match self.node.images.hold(image.id, &self.task.id.to_string()).await {
-                Ok(hold) => return Ok((image, hold)),
+                Ok(hold) => return Ok(PinnedImage::new(hold, image.config)),
                 // It had to make room at that very moment.
                 Err(StoreError::NotFound { .. }) if !was_removed => was_removed = true,
                 Err(source) => {
@@ -95,19 +136,27 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         found.map_err(|source| PrepareError::Identity { image: container.image.clone(), source })
     }
 
-    async fn mounts(&self, config: &ImageConfig, layers: Vec<PathBuf>) -> Result<Resolved, PrepareError> {
-        let (node, id, config) = (self.node.clone(), self.task.id, config.clone());
-        let (spec, dir) = (self.task.spec.clone(), self.node.runtime.dir(id));
+    /// Finds or creates the sources of the task's mounts.
+    pub(super) async fn mounts(
+        &self,
+        image: &PinnedImage,
+        usage: VolumeUse,
+        volume_driver: &str,
+    ) -> Result<Resolved, PrepareError> {
+        let (node, task, spec) = (self.node.clone(), self.task.id, self.task.spec.clone());
+        let (config, layers, driver) = (image.config.clone(), image.layers.clone(), volume_driver.to_owned());
         let resolve = move || {
-            mounts::resolve(
-                &node.volumes,
-                &node.bind_sources,
-                &dir,
-                id,
-                &spec.task.container.mounts,
-                &config,
-                &layers,
-            )
+            let container = node.runtime.dir(task);
+            let request = MountRequest {
+                task,
+                container: &container,
+                mounts: &spec.task.container.mounts,
+                image: &config,
+                layers: &layers,
+                usage,
+                volume_driver: &driver,
+            };
+            mounts::resolve(&node.volumes, &node.bind_sources, &request)
         };
         Ok(blocking(resolve).await?)
     }
@@ -140,21 +189,5 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let files = self.node.payloads.files(self.task, &self.node.description);
         let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;
         Ok(secret_mounts::write(self.node, self.task, files).await?)
-    }
-}
-
-/// What the image says, in the words of the spec's rules.
-fn image_config(image: Image) -> ImageConfig {
-    let config = image.config;
-    let given = |text: String| Some(text).filter(|text| !text.is_empty());
-    ImageConfig {
-        env: config.env,
-        entrypoint: config.entrypoint,
-        cmd: config.cmd,
-        user: given(config.user),
-        workdir: given(config.working_dir),
-        stop_signal: config.stop_signal,
-        labels: config.labels,
-        volumes: config.volumes,
     }
 }

@@ -1,14 +1,14 @@
 //! What a container may do with this node's disks: their numbers, and whether there are shares of them.
 
 use nix::sys::stat::{major, minor};
-use proto::model::{DeviceRate, IoLimits};
+use proto::model::{DeviceRate, IoLimits, standalone::DeviceWeight};
 use std::{
     fs, io,
     os::unix::fs::{FileTypeExt, MetadataExt},
     path::Path,
 };
 use tracing::warn;
-use worker_core::oci_spec::DiskRate;
+use worker_core::oci_spec::{DiskRate, DiskWeight};
 
 /// The disks of a node.
 const DISKS: &str = "/sys/block";
@@ -39,32 +39,41 @@ pub(crate) enum DiskLimitError {
     },
 }
 
-/// Finds the disks whose use is limited.
+/// Resolves the disks that have rate limits.
 pub(super) fn rates(limits: &IoLimits) -> Result<Vec<DiskRate>, DiskLimitError> {
-    let rate = |rate: &DeviceRate| {
-        let (option, path) = (rate.kind.option(), || rate.device.clone());
-        let metadata = fs::metadata(&rate.device).map_err(|source| match source.kind() {
-            io::ErrorKind::NotFound => DiskLimitError::NoDisk { option, path: path() },
-            _ => DiskLimitError::Look { option, path: path(), source },
-        })?;
-        if !metadata.file_type().is_block_device() {
-            return Err(DiskLimitError::NotADisk { option, path: path() });
-        }
-        let (major, minor) = (major(metadata.rdev()), minor(metadata.rdev()));
-        if let Some(disk) = disk_of_partition(major, minor) {
-            return Err(DiskLimitError::Partition { option, path: path(), disk });
-        }
-        let number = |number: u64| {
-            u32::try_from(number).map_err(|_| DiskLimitError::NotADisk { option, path: path() })
-        };
-        Ok(DiskRate {
-            kind: rate.kind,
-            major: number(major)?,
-            minor: number(minor)?,
-            per_second: rate.per_second,
-        })
+    let rate = |rate: &DeviceRate| -> Result<DiskRate, DiskLimitError> {
+        let (major, minor) = numbers(rate.kind.option(), &rate.device)?;
+        Ok(DiskRate { kind: rate.kind, major, minor, per_second: rate.per_second })
     };
     limits.rates.iter().map(rate).collect()
+}
+
+/// Resolves a disk that has a weight. Returns `None` if the disk's I/O scheduler has no weights.
+pub(super) fn device_weight(device: &DeviceWeight) -> Result<Option<DiskWeight>, DiskLimitError> {
+    let (major, minor) = numbers("--blkio-weight-device", &device.path)?;
+    // The active scheduler is in brackets.
+    let schedulers = fs::read_to_string(format!("{BY_NUMBER}/{major}:{minor}/queue/scheduler"));
+    let has_weights = schedulers.is_ok_and(|list| list.contains(&format!("[{SHARING_SCHEDULER}]")));
+    Ok(has_weights.then_some(DiskWeight { major, minor, weight: device.weight }))
+}
+
+/// Returns the major and minor number of a whole disk.
+fn numbers(option: &'static str, device: &str) -> Result<(u32, u32), DiskLimitError> {
+    let path = || device.to_owned();
+    let metadata = fs::metadata(device).map_err(|source| match source.kind() {
+        io::ErrorKind::NotFound => DiskLimitError::NoDisk { option, path: path() },
+        _ => DiskLimitError::Look { option, path: path(), source },
+    })?;
+    if !metadata.file_type().is_block_device() {
+        return Err(DiskLimitError::NotADisk { option, path: path() });
+    }
+    let (major, minor) = (major(metadata.rdev()), minor(metadata.rdev()));
+    if let Some(disk) = disk_of_partition(major, minor) {
+        return Err(DiskLimitError::Partition { option, path: path(), disk });
+    }
+    let number =
+        |number: u64| u32::try_from(number).map_err(|_| DiskLimitError::NotADisk { option, path: path() });
+    Ok((number(major)?, number(minor)?))
 }
 
 /// The disk that a partition is on; nothing, if it is a disk itself.

@@ -2,12 +2,19 @@
 
 use super::bind_sources::BindSources;
 use crate::storage::volumes::{Origin, Volume, VolumeError, Volumes};
-use proto::model::{BindOptions, Mount, MountKind, Propagation, TaskId, VolumeOptions, mount::MountError};
+use proto::model::{
+    BindOptions, Mount, MountKind, Propagation, TaskId, VolumeOptions, VolumePlugin, mount::MountError,
+    mount_options::LOCAL_DRIVER,
+};
 use std::{
+    collections::BTreeMap,
     io,
     path::{Path, PathBuf},
 };
-use worker_core::oci_spec::{ImageConfig, ResolvedMount, ResolvedSource};
+use worker_core::{
+    oci_spec::{ImageConfig, ResolvedMount, ResolvedSource},
+    volumes::with_anonymous_names,
+};
 use worker_runtime::{Beneath, ContainerDir, StagedMount, StagedOrigin};
 
 /// Why a mount can't be had.
@@ -50,25 +57,79 @@ pub(super) struct Resolved {
     pub staged: Vec<StagedMount>,
 }
 
-/// Finds or makes what a container's mounts show, those the image declares included. Waits for the disk.
-pub(super) fn resolve(
-    volumes: &Volumes,
-    bind_sources: &BindSources,
-    container: &ContainerDir,
-    task: TaskId,
-    asked: &[Mount],
-    image: &ImageConfig,
-    layers: &[PathBuf],
-) -> Result<Resolved, ResolveError> {
-    let declared = image.uncovered_volumes(asked).into_iter().map(|target| {
+/// What the volumes of a container are resolved for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum VolumeUse {
+    /// The start of a service's task.
+    ServiceTask,
+    /// The creation of a standalone container. Plugin volumes are created, but not mounted.
+    Provision,
+    /// A start of a standalone container.
+    Standalone,
+}
+
+/// The container whose mounts are resolved.
+pub(super) struct MountRequest<'a> {
+    pub task: TaskId,
+    pub container: &'a ContainerDir,
+    pub mounts: &'a [Mount],
+    pub image: &'a ImageConfig,
+    /// The image's layers, topmost first.
+    pub layers: &'a [PathBuf],
+    pub usage: VolumeUse,
+    /// The driver of new volumes that name none; empty for the default.
+    pub volume_driver: &'a str,
+}
+
+/// Appends an anonymous volume for each volume of the image that no mount covers.
+pub(super) fn with_declared(requested: &[Mount], image: &ImageConfig) -> Result<Vec<Mount>, ResolveError> {
+    let declared = image.uncovered_volumes(requested).into_iter().map(|target| {
         let kind = MountKind::Volume { name: None, options: VolumeOptions::default() };
         Mount { target: target.into(), read_only: false, kind }.check().map_err(ResolveError::Declared)
     });
-    let declared = declared.collect::<Result<Vec<_>, _>>()?;
+    requested.iter().cloned().map(Ok).chain(declared).collect()
+}
+
+/// Gives the anonymous volumes of a standalone container their names and their driver.
+pub(super) fn name_anonymous(task: TaskId, mut mounts: Vec<Mount>, driver: &str) -> Vec<Mount> {
+    for mount in &mut mounts {
+        if let MountKind::Volume { name: None, options } = &mut mount.kind {
+            default_driver(options, driver);
+        }
+    }
+    with_anonymous_names(task, mounts)
+}
+
+fn default_driver(options: &mut VolumeOptions, driver: &str) {
+    if !driver.is_empty() && driver != LOCAL_DRIVER && !options.is_local && !options.is_elsewhere() {
+        options.plugin = Some(VolumePlugin { name: driver.to_owned(), options: BTreeMap::new() });
+    }
+}
+
+/// Finds or creates the sources of a container's mounts, including the volumes of its image. Blocking.
+pub(super) fn resolve(
+    volumes: &Volumes,
+    bind_sources: &BindSources,
+    request: &MountRequest<'_>,
+) -> Result<Resolved, ResolveError> {
+    let &MountRequest { task, container, layers, usage, volume_driver, .. } = request;
+    let mut mounts = with_declared(request.mounts, request.image)?;
+    if usage != VolumeUse::ServiceTask {
+        volumes.keep_of_task(task).map_err(VolumeError::from)?;
+        mounts = name_anonymous(task, mounts, volume_driver);
+        for mount in &mut mounts {
+            // An existing volume keeps its driver.
+            if let MountKind::Volume { name: Some(name), options } = &mut mount.kind
+                && !volumes.has(name)
+            {
+                default_driver(options, volume_driver);
+            }
+        }
+    }
     // An earlier preparation or run of this task may have left plugin mounts.
     volumes.plugins().unmount_all(task).map_err(VolumeError::from)?;
     let mut resolved = Resolved::default();
-    for (number, mount) in asked.iter().chain(&declared).enumerate() {
+    for (number, mount) in mounts.iter().enumerate() {
         let at = container.staged(number);
         let origin = Origin { layers, target: &mount.target };
         let source = match &mount.kind {
@@ -82,10 +143,15 @@ pub(super) fn resolve(
             }
             MountKind::Volume { name, options } => {
                 let volume = match name {
-                    Some(name) => volumes.named(name, origin, options)?,
+                    Some(name) if usage == VolumeUse::ServiceTask => volumes.named(name, origin, options)?,
+                    Some(name) => volumes.of_standalone(name, origin, options)?,
                     None => volumes.of_task(task, number, origin, options)?,
                 };
                 let of_plugin = match (name, &volume.plugin) {
+                    // Its location is unknown until the plugin mounts it, and is not used before.
+                    (Some(_), Some(_)) if usage == VolumeUse::Provision => {
+                        Some(Beneath { root: volume.data.clone(), way: ".".into() })
+                    }
                     (Some(name), Some(plugin)) => {
                         Some(volumes.mounted((task, plugin, name), origin, options)?)
                     }
@@ -148,8 +214,16 @@ mod tests {
         let container = ContainerDir::at(data.join("container"));
         let task = TaskId::from_bits(1);
         let sources = BindSources::new(Default::default(), false);
-        resolve(&Volumes::new(data), &sources, &container, task, asked, image, &[])
-            .map(|resolved| resolved.mounts)
+        let request = MountRequest {
+            task,
+            container: &container,
+            mounts: asked,
+            image,
+            layers: &[],
+            usage: VolumeUse::ServiceTask,
+            volume_driver: "",
+        };
+        resolve(&Volumes::new(data), &sources, &request).map(|resolved| resolved.mounts)
     }
 
     #[test]

@@ -81,6 +81,7 @@ pub(crate) fn look_up(confinement: &Confinement, io: &IoLimits) -> Result<OfNode
         kernel: version(&release),
         io_weight: disk_limits::weight(io),
         disk_rates: disk_limits::rates(io)?,
+        disk_weights: Vec::new(),
         apparmor,
     })
 }

@@ -2,11 +2,15 @@
 
 use super::{
     connection::{ConnectError, Connection, await_networks, connect},
+    limits::LimitsError,
+    links::{self, LinkError},
     log::{self, LogPlanError},
     mounts::ResolveError,
     node::Node,
     of_node::OfNodeError,
     secret_mounts::SecretMountsError,
+    shared_namespaces::ShareError,
+    standalone_inputs::StandaloneInputs,
 };
 use crate::network::host_ports::{self, PortError};
 use crate::{
@@ -15,7 +19,7 @@ use crate::{
         devices::GiveError,
         task_files::{Content, TaskFilesError},
     },
-    ledger::Holding,
+    ledger::{Holding, LedgerError},
     network::networks::NetworkFault,
 };
 use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, Task, TaskNetwork};
@@ -29,14 +33,14 @@ use worker_core::{
     etc_files,
     health::{ImageHealthError, Plan, image_health},
     network::HostPort,
-    oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput},
-    plugin::is_plugin,
+    oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
+    own_task::is_own,
     templates::{self, FillError},
     user_map::{UserMap, needs_users_of_node},
 };
 use worker_images::{PullError, ReferenceError, StoreError};
 use worker_network::Attachment;
-use worker_runtime::{ContainerStart, IdentityError, Stdin, UserNamespaceError};
+use worker_runtime::{ContainerStart, IdentityError, Persistence, RuntimeError, Stdin, UserNamespaceError};
 
 /// A task that can be started.
 pub(super) struct Prepared {
@@ -116,6 +120,18 @@ pub(super) enum PrepareError {
     NeedsUsersOfNode(&'static str),
     #[error(transparent)]
     Users(#[from] UserNamespaceError),
+    #[error("the container's image was removed from this node: recreate the container")]
+    ImageGone,
+    #[error(transparent)]
+    Limits(#[from] LimitsError),
+    #[error(transparent)]
+    Share(#[from] ShareError),
+    #[error(transparent)]
+    Link(#[from] LinkError),
+    #[error(transparent)]
+    Ledger(#[from] LedgerError),
+    #[error(transparent)]
+    Runtime(#[from] RuntimeError),
     /// The task is not wanted any more.
     #[error("task preparation was canceled")]
     Cancelled,
@@ -143,34 +159,43 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         Preparation { task: &task, ..self }.carry_out().await
     }
 
-    /// Whether the task returns to a volume: what is to make room may be the program that has filled the disk.
-    fn has_data(&self) -> bool {
+    /// Fails if the node's disk is too full for new tasks, unless the task `is_exempt` or returns to an existing volume: it may
+    /// be the program that can free the space.
+    pub(super) fn check_disk_pressure(&self, is_exempt: bool) -> Result<(), PrepareError> {
         let is_there = |mount: &Mount| match &mount.kind {
             MountKind::Volume { name: Some(name), .. } => self.node.volumes.has(name),
             _ => false,
         };
-        self.task.spec.task.container.mounts.iter().any(is_there)
+        let has_to_run = is_exempt || self.task.spec.task.container.mounts.iter().any(is_there);
+        let reason = self.node.disks.refusal().filter(|_| !has_to_run);
+        reason.map_or(Ok(()), |reason| Err(PrepareError::Pressure(reason)))
     }
 
     async fn carry_out(&self) -> Result<Prepared, PrepareError> {
-        // The managers may not have known yet when they chose the node. Others need a plugin for their volumes.
-        let has_to_run = self.has_data() || is_plugin(self.task);
-        if let Some(reason) = self.node.disks.refusal().filter(|_| !has_to_run) {
-            return Err(PrepareError::Pressure(reason));
-        }
+        // The managers may not have known yet when they chose the node. A standalone container was checked at its creation.
+        self.check_disk_pressure(is_own(self.task))?;
         let users = self.users()?;
+        let standalone = self.standalone_inputs(users.is_some()).await?;
+        let standalone = standalone.as_ref();
         let ports = host_ports::host_ports(&self.task.spec);
         host_ports::check_free(self.node.network.host(), &ports).await?;
-        let image = self.image().await?;
+        let image = self.image_source().await?;
         self.go_on()?;
         (self.progress)("preparing volumes and network".into());
         // The one mostly waits for the disk, the other for the kernel.
-        let (has, connection) = both(self.cancel, self.furnish(image), self.connect(users.clone())).await?;
+        let inputs = self.furnish(image, standalone.map(|it| &it.options));
+        let (mut has, connection) =
+            both(self.cancel, inputs, self.connect(users.clone(), standalone)).await?;
         self.go_on()?;
-        let (id, attachment) = (self.task.id, connection.attachment.clone());
-        let container = &self.task.spec.task.container;
+        let (id, attachment) = (self.task.id, connection.as_ref().and_then(|it| it.attachment.clone()));
+        let effective = standalone.map(|it| it.complete(self.task, &self.node.runtime.dir(id), &mut has));
+        let container = effective.as_ref().unwrap_or(&self.task.spec.task.container);
         let cgroup_parent = container.confinement.cgroup_parent.as_deref();
-        let files = self.node.files.paths(id);
+        let (network, files) = match standalone.and_then(|it| it.shared.network.as_ref()) {
+            Some(shared) => (shared.namespace.clone(), self.node.files.paths(shared.owner)),
+            None => (self.namespace(attachment.as_ref()), self.node.files.paths(id)),
+        };
+        let node_cgroups = self.node.runtime.node_cgroups();
         let mut spec = oci_spec::build(&SpecInput {
             task: id,
             container,
@@ -178,23 +203,25 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             image: &has.config,
             identity: &has.identity,
             mounts: &has.mounts,
-            network: &self.namespace(attachment.as_ref()),
+            network: &network,
             cgroup_path: &self.node.runtime.cgroup_path_in(cgroup_parent, id),
-            node_cgroups: self.node.runtime.node_cgroups(),
+            node_cgroups,
             files: &files,
             available_capabilities: &self.node.capabilities,
             architecture: Architecture::NATIVE,
             of_node: &has.of_node,
         })?;
         oci_spec::cdi::apply(&has.edits, &mut spec);
-        oci_spec::reserve_memory(&mut spec, self.task);
+        if let Some(standalone) = standalone {
+            standalone.apply(&mut spec, self.task, node_cgroups.version);
+        }
         // A container without one of its own has the node's.
         let hostname = spec.hostname().clone().unwrap_or(has.of_node.hostname);
         let holding = Holding { attachment, ports: ports.clone(), devices: has.held };
         let (ledger, has_probes) = (self.node.ledger.clone(), has.plan.is_some());
         let ((), written) = tokio::join!(
             blocking(move || ledger.hold(id, &holding)),
-            self.write_files(hostname, connection, has.plan)
+            self.write_files(hostname, connection, has.plan, standalone)
         );
         written?;
         let labels = has.config.labels_of(container);
@@ -213,13 +240,14 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             runtime: container.confinement.runtime.clone(),
             users,
             is_build: false,
+            persistence: standalone.map_or(Persistence::SingleRun, |it| it.persistence),
         };
         let stdin = if container.stdin_open { Stdin::Kept } else { Stdin::None };
         Ok(Prepared { start, ports, has_probes, stdin })
     }
 
     /// Whom the container's users are on the node, if they are others there.
-    fn users(&self) -> Result<Option<UserMap>, PrepareError> {
+    pub(super) fn users(&self) -> Result<Option<UserMap>, PrepareError> {
         let task = &self.task.spec.task;
         let users = self.node.users.clone().filter(|_| !task.container.confinement.host_users);
         match needs_users_of_node(task).filter(|_| users.is_some()) {
@@ -247,19 +275,30 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         }
     }
 
-    /// Connects the container to its networks, once these can be used. Its namespace belongs to its users, if these are others
-    /// on the node.
-    async fn connect(&self, users: Option<UserMap>) -> Result<Connection, PrepareError> {
+    /// Connects the container to its networks, once they are ready. With `users`, its network namespace belongs to its user
+    /// namespace. Returns `None` if it joins another container's network.
+    async fn connect(
+        &self,
+        users: Option<UserMap>,
+        standalone: Option<&StandaloneInputs>,
+    ) -> Result<Option<Connection>, PrepareError> {
+        if standalone.is_some_and(|it| it.shared.network.is_some()) {
+            return Ok(None);
+        }
         let networks = self.unless_cancelled(await_networks(self.node, self.task)).await??;
         if let Some(users) = users {
             let (node, id) = (self.node.clone(), self.task.id.to_string());
+            let member = standalone.and_then(|it| it.shared.user_namespace_member());
             blocking(move || -> Result<(), PrepareError> {
-                let namespaces = node.runtime.namespaces(&users)?;
+                let namespaces = match member {
+                    Some(pid) => node.runtime.namespaces_with(pid)?,
+                    None => node.runtime.namespaces(&users)?,
+                };
                 Ok(node.network.take_namespace(&id, namespaces.process()).map_err(ConnectError::Node)?)
             })
             .await?;
         }
-        Ok(connect(self.node, self.task, &networks).await?)
+        Ok(Some(connect(self.node, self.task, &networks).await?))
     }
 
     fn namespace(&self, attachment: Option<&Attachment>) -> NetworkNamespace {
@@ -267,26 +306,58 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             .map_or(NetworkNamespace::Host, |attachment| NetworkNamespace::Path(attachment.netns.clone()))
     }
 
+    /// Writes the generated files. A container without a `connection` mounts those of the container whose network it joins.
     async fn write_files(
         &self,
         hostname: String,
-        connection: Connection,
+        connection: Option<Connection>,
         probes: Option<Plan>,
+        standalone: Option<&StandaloneInputs>,
     ) -> Result<(), PrepareError> {
-        let (files, id, network) = (self.node.files.clone(), self.task.id, self.task.spec.task.network);
+        let (node, id) = (self.node.clone(), self.task.id);
+        let link_target = connection.as_ref().filter(|_| standalone.is_some()).and_then(|connection| {
+            let in_bridge = connection.attachment.as_ref().filter(|attachment| attachment.access.siblings)?;
+            Some(LinkTarget {
+                name: self.task.spec.name.to_string(),
+                hostname: hostname.clone(),
+                addresses: in_bridge.addresses.iter().map(|held| held.address).collect(),
+                ..LinkTarget::default()
+            })
+        });
+        let content = match connection {
+            Some(connection) => Some(self.content(hostname.clone(), connection, standalone).await),
+            None => None,
+        };
+        let write = move || -> Result<(), TaskFilesError> {
+            // Only a container that has run before can be linked to already.
+            if let Some(target) = link_target.filter(|_| node.files.hostname(id).is_some()) {
+                links::update_parents(&node, id, &target);
+            }
+            match content {
+                Some(content) => node.files.write(id, &content)?,
+                None => node.files.write_hostname(id, &hostname)?,
+            }
+            probes.map_or(Ok(()), |plan| node.files.write_probes(id, &plan))
+        };
+        Ok(blocking(write).await?)
+    }
+
+    async fn content(
+        &self,
+        hostname: String,
+        connection: Connection,
+        standalone: Option<&StandaloneInputs>,
+    ) -> Content {
+        let network = self.task.spec.task.network;
         let Connection { addresses, names, .. } = connection;
         let gateway = match network {
             TaskNetwork::Host => vec![Ipv4Addr::LOCALHOST.into(), Ipv6Addr::LOCALHOST.into()],
             TaskNetwork::Node | TaskNetwork::None => self.node.network.host_gateway().await,
         };
-        let container = &self.task.spec.task.container;
-        let extra_hosts = etc_files::extra_hosts(&container.hosts, &gateway);
-        let content = Content { hostname, network, names, addresses, extra_hosts };
-        let write = move || {
-            files.write(id, &content)?;
-            probes.map_or(Ok(()), |plan| files.write_probes(id, &plan))
-        };
-        Ok(blocking(write).await?)
+        let mut extra_hosts = etc_files::extra_hosts(&self.task.spec.task.container.hosts, &gateway);
+        extra_hosts.push_str(standalone.map_or("", |it| it.links.hosts.as_str()));
+        let domainname = standalone.map(|it| it.options.domainname.clone()).unwrap_or_default();
+        Content { hostname, domainname, network, names, addresses, extra_hosts }
     }
 }
 

@@ -7,7 +7,8 @@
 
 use proto::model::{TaskId, TaskNetwork};
 use std::{
-    fs, io,
+    fs,
+    io::{self, Read},
     net::IpAddr,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
@@ -17,6 +18,8 @@ use worker_core::{etc_files, health::Plan, oci_spec::GeneratedFiles};
 /// How the task's container is probed; nothing of the container's own.
 const PROBES: &str = "probes.json";
 const HOSTS: &str = "/etc/hosts";
+/// The most that is read of a generated file, in bytes. The container can write to it.
+const READ_MAX: u64 = 1 << 20;
 /// An empty file that exists while the container uses the embedded DNS server.
 const DNS_SERVER: &str = "dns-server";
 
@@ -35,6 +38,8 @@ pub(crate) struct TaskFilesError {
 pub(crate) struct Content {
     /// The container's host name.
     pub hostname: String,
+    /// Its domain name; empty if none.
+    pub domainname: String,
     /// What it is connected to.
     pub network: TaskNetwork,
     /// How it looks names up.
@@ -72,25 +77,51 @@ impl TaskFiles {
 
     /// Makes a task's files. Waits for the disk.
     pub(crate) fn write(&self, task: TaskId, content: &Content) -> Result<(), TaskFilesError> {
-        let Content { hostname, network, names, addresses, extra_hosts } = content;
+        let Content { hostname, domainname, network, names, addresses, extra_hosts } = content;
         let folder = self.folder(task);
-        let made = fs::DirBuilder::new().recursive(true).mode(0o711).create(&folder);
-        made.map_err(|source| TaskFilesError { verb: "create", path: folder.clone(), source })?;
+        self.write_hostname(task, hostname)?;
         let hosts = match network {
             TaskNetwork::Host => read(HOSTS)?,
-            TaskNetwork::Node | TaskNetwork::None => etc_files::hosts(hostname, addresses),
+            TaskNetwork::Node | TaskNetwork::None => etc_files::hosts(hostname, domainname, addresses),
         };
         let resolv_conf = names.resolv_conf.clone();
         self.mark_dns_server(task, names)?;
         let end = if hosts.is_empty() || hosts.ends_with('\n') { "" } else { "\n" };
         let hosts = hosts + end + extra_hosts;
-        for (name, text) in
-            [("hosts", hosts), ("hostname", format!("{hostname}\n")), ("resolv.conf", resolv_conf)]
-        {
+        for (name, text) in [("hosts", hosts), ("resolv.conf", resolv_conf)] {
             let path = folder.join(name);
             fs::write(&path, text).map_err(|source| TaskFilesError { verb: "write", path, source })?;
         }
         Ok(())
+    }
+
+    /// Creates a task's directory with its `hostname` only, as for a container in another's network. Blocking.
+    pub(crate) fn write_hostname(&self, task: TaskId, hostname: &str) -> Result<(), TaskFilesError> {
+        let directory = self.folder(task);
+        let made = fs::DirBuilder::new().recursive(true).mode(0o711).create(&directory);
+        made.map_err(|source| TaskFilesError { verb: "create", path: directory.clone(), source })?;
+        let path = directory.join("hostname");
+        fs::write(&path, format!("{hostname}\n")).map_err(|source| TaskFilesError {
+            verb: "write",
+            path,
+            source,
+        })
+    }
+
+    /// Returns the host name of a container's current or last run; `None` before its first start. Blocking.
+    pub(crate) fn hostname(&self, task: TaskId) -> Option<String> {
+        read_generated(&self.folder(task).join("hostname"))?.split_whitespace().next().map(str::to_owned)
+    }
+
+    /// Rewrites a container's `hosts` in place, if it has a readable one. Blocking.
+    pub(crate) fn edit_hosts(
+        &self,
+        task: TaskId,
+        edit: impl FnOnce(&str) -> String,
+    ) -> Result<(), TaskFilesError> {
+        let path = self.folder(task).join("hosts");
+        let Some(hosts) = read_generated(&path) else { return Ok(()) };
+        fs::write(&path, edit(&hosts)).map_err(|source| TaskFilesError { verb: "write", path, source })
     }
 
     /// Makes the `resolv.conf` of a container that runs anew, because it has got a name server or has it no
@@ -160,6 +191,13 @@ impl TaskFiles {
     }
 }
 
+/// Reads a file that is mounted in a container. Returns `None` if it is missing, too large or not UTF-8.
+fn read_generated(path: &Path) -> Option<String> {
+    let mut text = String::new();
+    fs::File::open(path).ok()?.take(READ_MAX).read_to_string(&mut text).ok()?;
+    ((text.len() as u64) < READ_MAX).then_some(text)
+}
+
 /// Reads a file of the host; one that is not there is empty.
 fn read(path: &str) -> Result<String, TaskFilesError> {
     match fs::read_to_string(path) {
@@ -185,6 +223,7 @@ mod tests {
         };
         let content = |has_own_server| Content {
             hostname: "web-1".into(),
+            domainname: String::new(),
             network: TaskNetwork::Node,
             names: lookup(has_own_server),
             addresses: vec!["10.0.0.2".parse().unwrap()],

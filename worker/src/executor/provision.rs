@@ -1,0 +1,128 @@
+//! Provisions a standalone container when it is created: pins its image, and creates its volumes and its writable layer.
+
+use super::{
+    limits,
+    mounts::{self, ResolveError, Resolved, VolumeUse},
+    node::Node,
+    pinned_image::PinnedImage,
+    prepare::{Preparation, PrepareError},
+};
+use crate::blocking::blocking;
+use proto::model::{Mount, Task, TaskId, standalone::ContainerOptions};
+use std::{collections::BTreeSet, sync::Arc};
+use tokio_util::sync::CancellationToken;
+use worker_core::{
+    oci_spec::{self, ImageConfig, standalone},
+    plugin::is_plugin,
+    templates,
+};
+use worker_images::HeldImage;
+use worker_runtime::RootLayout;
+
+/// The image of a provisioned container.
+#[derive(Debug)]
+pub(crate) struct Provisioned {
+    /// Its ID, as `sha256:...`.
+    pub image_id: String,
+    /// Its `config` object, as JSON.
+    pub config_json: String,
+    /// One for each option that has no effect.
+    pub warnings: Vec<String>,
+}
+
+/// Why a container cannot be provisioned.
+#[derive(Debug, thiserror::Error)]
+#[error(transparent)]
+pub struct ProvisionError(Box<PrepareError>);
+
+impl ProvisionError {
+    /// Whether the image is neither on the node nor available from a registry.
+    pub fn is_image_missing(&self) -> bool {
+        matches!(*self.0, PrepareError::Pull { .. } | PrepareError::Reference { .. })
+    }
+
+    /// Whether the container's options are at fault.
+    pub fn is_invalid(&self) -> bool {
+        matches!(
+            *self.0,
+            PrepareError::Spec(_)
+                | PrepareError::Limits(_)
+                | PrepareError::Template(_)
+                | PrepareError::NeedsUsersOfNode(_)
+                | PrepareError::Mount(
+                    ResolveError::NoSource { .. }
+                        | ResolveError::NoSocket { .. }
+                        | ResolveError::NoDockerSocket { .. }
+                        | ResolveError::Declared(_)
+                )
+        )
+    }
+}
+
+/// Provisions a container, and pulls its image if it is missing. After an error the caller removes what was created. Not
+/// cancel-safe.
+pub(crate) async fn provision(
+    node: &Arc<Node>,
+    task: &Task,
+    options: &ContainerOptions,
+) -> Result<Provisioned, ProvisionError> {
+    provision_filled(node, task, options).await.map_err(|error| ProvisionError(Box::new(error)))
+}
+
+async fn provision_filled(
+    node: &Arc<Node>,
+    task: &Task,
+    options: &ContainerOptions,
+) -> Result<Provisioned, PrepareError> {
+    let mut task = task.clone();
+    if let Some(spec) = templates::fill(&task, &node.description)? {
+        task.spec = Arc::new(spec);
+    }
+    let cancel = CancellationToken::new();
+    let preparation = Preparation { node, task: &task, cancel: &cancel, progress: |_: String| {} };
+    preparation.check_disk_pressure(is_plugin(&task))?;
+    let users = preparation.users()?;
+    let mut warnings = limits::check(node, &task, options).await?;
+    let found = preparation.image().await?;
+    preparation.hold(found).await?;
+    let HeldImage { hold, config, raw_config } =
+        preparation.held_image().await?.ok_or(PrepareError::ImageGone)?;
+    let image = PinnedImage::new(hold, config);
+    let container = &task.spec.task.container;
+    warnings.extend(standalone::check(container, &image.config, options)?);
+    let Resolved { mounts, staged } =
+        preparation.mounts(&image, VolumeUse::Provision, &options.volume_driver).await?;
+    let layout = RootLayout {
+        lower_dirs: image.layers.iter().rev().cloned().collect(),
+        mounts: oci_spec::task_mounts(&mounts),
+        staged,
+        users,
+        is_read_only: container.read_only,
+        is_complete_diff: true,
+    };
+    let (node, id) = (node.clone(), task.id);
+    blocking(move || node.runtime.provision(id, &layout)).await?;
+    Ok(Provisioned { image_id: image.id, config_json: config_object(&raw_config), warnings })
+}
+
+/// Extracts the `config` object from an image's JSON.
+fn config_object(image: &str) -> String {
+    let image: serde_json::Value = serde_json::from_str(image).unwrap_or_default();
+    image
+        .get("config")
+        .filter(|config| config.is_object())
+        .map_or_else(|| "{}".to_owned(), ToString::to_string)
+}
+
+/// Returns all mounts of a standalone container: its own, then the volumes of its image. Anonymous volumes have their names.
+pub(crate) fn mounts_of(
+    id: TaskId,
+    requested: &[Mount],
+    image_volumes: &BTreeSet<String>,
+    options: &ContainerOptions,
+) -> Vec<Mount> {
+    let image = ImageConfig { volumes: image_volumes.clone(), ..ImageConfig::default() };
+    // A container with an invalid volume in its image is never created.
+    let all = mounts::with_declared(requested, &image).unwrap_or_else(|_| requested.to_vec());
+    mounts::name_anonymous(id, all, &options.volume_driver)
+}
