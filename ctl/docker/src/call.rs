@@ -4,6 +4,7 @@ use crate::{ApiError, Body, BoxError};
 use bytes::Bytes;
 use docker_core::{
     endpoints::Row,
+    json,
     query::Query,
     registry_auth,
     routing::{RouteError, find},
@@ -86,21 +87,49 @@ impl Call {
         let _ = tokio::time::timeout(DISCARD_MAX, all).await;
     }
 
-    /// Reads the object that the client sent; fields that are not known are passed over. It has to be sent as JSON: browsers
-    /// let pages of any origin send other types to ports of the same machine.
+    /// Decodes the body as Go does, and ignores unknown fields. The content type must be JSON: browsers let pages of any origin
+    /// send other types to local ports.
     pub async fn json<T: DeserializeOwned>(&mut self) -> Result<T, ApiError> {
+        self.check_content_type()?;
+        let body = self.whole_body().await?;
+        self.decode(&body)
+    }
+
+    /// Like [`Call::json`], but returns `None` for an empty body.
+    pub async fn optional_json<T: DeserializeOwned>(&mut self) -> Result<Option<T>, ApiError> {
+        let body = self.whole_body().await?;
+        if body.trim_ascii().is_empty() {
+            return Ok(None);
+        }
+        self.check_content_type()?;
+        self.decode(&body).map(Some)
+    }
+
+    fn check_content_type(&self) -> Result<(), ApiError> {
         let sent = self.headers.get(header::CONTENT_TYPE).map(|value| value.to_str().unwrap_or("?"));
         let media_type = sent.unwrap_or_default().split(';').next().unwrap_or_default().trim();
-        if !media_type.eq_ignore_ascii_case("application/json") {
-            return Err(ApiError::bad_request(format!(
-                "unsupported Content-Type header ({media_type}): must be 'application/json'"
-            )));
+        if media_type.eq_ignore_ascii_case("application/json") {
+            return Ok(());
         }
-        // Boxed, since the compiler can't see otherwise that what comes out can be sent between threads.
+        Err(ApiError::bad_request(format!(
+            "unsupported Content-Type header ({media_type}): must be 'application/json'"
+        )))
+    }
+
+    async fn whole_body(&mut self) -> Result<Bytes, ApiError> {
+        // Boxed, because the compiler cannot otherwise prove that the future is `Send`.
         let body = Limited::new(&mut self.body, OBJECT_BYTES_MAX).collect().boxed().await;
-        let bytes =
+        let body =
             body.map_err(|error| ApiError::bad_request(format!("cannot read the request body: {error}")))?;
-        serde_json::from_slice(&bytes.to_bytes())
-            .map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))
+        Ok(body.to_bytes())
+    }
+
+    fn decode<T: DeserializeOwned>(&self, body: &[u8]) -> Result<T, ApiError> {
+        let schema = match self.row.path.split('/').nth(1) {
+            Some("services") => &json::SERVICE,
+            Some("swarm" | "nodes" | "secrets" | "configs") => &json::CLUSTER,
+            _ => &json::ENGINE,
+        };
+        schema.decode(body).map_err(|error| ApiError::bad_request(format!("invalid JSON: {error}")))
     }
 }

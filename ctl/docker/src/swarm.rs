@@ -51,8 +51,8 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     Ok(ApiResponse::empty(StatusCode::OK))
 }
 
-#[derive(Serialize, Deserialize)]
-#[serde(rename_all = "PascalCase")]
+#[derive(Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 struct UnlockKey {
     unlock_key: String,
 }

@@ -2,7 +2,6 @@
 
 use crate::{
     cluster::DATA_PATH_PORT,
-    fields::null_is_default,
     node_spec::availability,
     times::{millis, nanos},
 };
@@ -20,21 +19,14 @@ const NAME: &str = "default";
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Settings {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
-    #[serde(deserialize_with = "null_is_default")]
     labels: BTreeMap<String, String>,
-    #[serde(deserialize_with = "null_is_default")]
     orchestration: Orchestration,
-    #[serde(deserialize_with = "null_is_default")]
     raft: Raft,
-    #[serde(deserialize_with = "null_is_default")]
     dispatcher: Dispatcher,
-    #[serde(rename = "CAConfig", deserialize_with = "null_is_default")]
+    #[serde(rename = "CAConfig")]
     ca_config: CaConfig,
-    #[serde(deserialize_with = "null_is_default")]
     task_defaults: TaskDefaults,
-    #[serde(deserialize_with = "null_is_default")]
     encryption_config: EncryptionConfig,
 }
 
@@ -79,7 +71,6 @@ struct ExternalCa {
     protocol: String,
     #[serde(rename = "URL")]
     url: String,
-    #[serde(deserialize_with = "null_is_default")]
     options: BTreeMap<String, String>,
     #[serde(rename = "CACert")]
     ca_cert: String,
@@ -214,29 +205,17 @@ impl Settings {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct MemberBody {
-    #[serde(deserialize_with = "null_is_default")]
     listen_addr: String,
-    #[serde(deserialize_with = "null_is_default")]
     advertise_addr: String,
-    #[serde(deserialize_with = "null_is_default")]
     data_path_addr: String,
-    #[serde(deserialize_with = "null_is_default")]
     availability: String,
-    #[serde(deserialize_with = "null_is_default")]
     data_path_port: u32,
-    #[serde(deserialize_with = "null_is_default")]
     default_addr_pool: Vec<String>,
-    #[serde(deserialize_with = "null_is_default")]
     subnet_size: u32,
-    #[serde(deserialize_with = "null_is_default")]
     force_new_cluster: bool,
-    #[serde(deserialize_with = "null_is_default")]
     auto_lock_managers: bool,
-    #[serde(deserialize_with = "null_is_default")]
     spec: Settings,
-    #[serde(deserialize_with = "null_is_default")]
     remote_addrs: Vec<String>,
-    #[serde(deserialize_with = "null_is_default")]
     join_token: String,
 }
 
@@ -295,6 +274,7 @@ impl MemberBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::CLUSTER;
 
     #[test]
     fn settings_that_are_not_sent_stay_as_they_are() {
@@ -308,7 +288,7 @@ mod tests {
         let sent = r#"{"Orchestration":{"TaskHistoryRetentionLimit":0},"Raft":{"ElectionTick":0,"HeartbeatTick":0},
             "Dispatcher":{},"CAConfig":{"NodeCertExpiry":7200000000000},"TaskDefaults":{},
             "EncryptionConfig":{"AutoLockManagers":false}}"#;
-        let read = serde_json::from_str::<Settings>(sent).unwrap().read(present.clone()).unwrap();
+        let read = CLUSTER.decode::<Settings>(sent.as_bytes()).unwrap().read(present.clone()).unwrap();
         let expected = ClusterSpec {
             task_history_limit: Some(0),
             cert_expiry_ms: Some(7_200_000),
@@ -329,17 +309,17 @@ mod tests {
         let shown = serde_json::to_string(&Settings::from(all.clone())).unwrap();
         assert!(shown.contains(r#""TaskHistoryRetentionLimit":-1"#), "{shown}");
         assert_eq!(
-            serde_json::from_str::<Settings>(&shown).unwrap().read(ClusterSpec::default()).unwrap(),
+            CLUSTER.decode::<Settings>(shown.as_bytes()).unwrap().read(ClusterSpec::default()).unwrap(),
             all
         );
         let sent = r#"{"CAConfig":{"ForceRotate":1,"ExternalCAs":[{"Protocol":"acme"}]},"Labels":{"a":"b"}}"#;
-        let refused = serde_json::from_str::<Settings>(sent).unwrap().read(all).unwrap_err().to_string();
+        let refused = CLUSTER.decode::<Settings>(sent.as_bytes()).unwrap().read(all).unwrap_err().to_string();
         assert_eq!(refused.lines().count(), 2, "{refused}");
     }
 
     #[test]
     fn a_cluster_that_can_not_be_made_as_asked_is_refused_with_all_reasons() {
-        let read = |json: &str| serde_json::from_str::<MemberBody>(json).unwrap();
+        let read = |json: &str| CLUSTER.decode::<MemberBody>(json.as_bytes()).unwrap();
         let made = read(r#"{"ListenAddr":"0.0.0.0:2377","SubnetSize":26,"Spec":{}}"#).init().unwrap();
         assert_eq!(made.spec.as_ref().unwrap().default_addr_pool_mask_length, Some(26));
         assert!(!made.force_new_cluster);

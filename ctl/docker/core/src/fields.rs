@@ -1,7 +1,7 @@
 //! What the JSON of many objects has in common.
 
 use crate::times;
-use serde::{Deserialize, Deserializer, Serialize};
+use serde::Serialize;
 use std::collections::{BTreeMap, HashMap};
 
 /// What an update of the object must name.
@@ -30,15 +30,6 @@ impl Head {
         let (created_at, updated_at) = (times::rfc3339(created_at), times::rfc3339(updated_at));
         Head { id, version: Version { index: version }, created_at, updated_at }
     }
-}
-
-/// Reads null as if nothing had been sent, as Go does.
-pub(crate) fn null_is_default<'de, D, T>(deserializer: D) -> Result<T, D::Error>
-where
-    D: Deserializer<'de>,
-    T: Default + Deserialize<'de>,
-{
-    Ok(Option::deserialize(deserializer)?.unwrap_or_default())
 }
 
 /// Labels by key, so that the same object always prints alike.

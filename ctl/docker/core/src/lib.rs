@@ -24,6 +24,7 @@ pub mod image_inspect;
 pub mod image_stream;
 pub mod info;
 pub mod io_limits;
+pub mod json;
 pub mod log_frames;
 pub mod log_order;
 pub mod matching;

@@ -1,7 +1,6 @@
 //! The names of a service's members: docker's, by the version of its API that brought them, and our own.
 
 use crate::version::ApiVersion;
-use serde_json::Value;
 
 /// Docker's, from the descriptions and the history of its API.
 const DOCKER: &[(ApiVersion, &[&str])] = &[
@@ -207,37 +206,15 @@ pub fn knows(client: ApiVersion, name: &str) -> bool {
     !is_own(name) && DOCKER.iter().any(|(since, names)| *since <= client && names.contains(&name))
 }
 
-/// Writes the names of members as we do. Go reads them whatever their case, so there are clients that write `replicated` and
-/// `HealthCheck`.
-pub fn spelled(value: Value) -> Value {
-    match value {
-        Value::Object(members) => {
-            let spell = |(name, value): (String, Value)| {
-                let mut known = DOCKER.iter().flat_map(|(_, names)| *names).chain(OWN);
-                let name = known
-                    .find(|known| known.eq_ignore_ascii_case(&name))
-                    .map_or(name, |known| (*known).into());
-                let value = if is_map(&name) { value } else { spelled(value) };
-                (name, value)
-            };
-            Value::Object(members.into_iter().map(spell).collect())
-        }
-        Value::Array(items) => Value::Array(items.into_iter().map(spelled).collect()),
-        other => other,
-    }
+/// Returns the canonical spelling of a member's name, given in any letter case.
+pub fn spelling(name: &str) -> Option<&'static str> {
+    let known = DOCKER.iter().flat_map(|(_, names)| *names).chain(OWN);
+    known.copied().find(|known| known.eq_ignore_ascii_case(name))
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use serde_json::json;
-
-    #[test]
-    fn names_are_read_whatever_their_case_but_not_those_that_people_choose() {
-        let sent = json!({"mode": {"replicated": {"Replicas": 3}}, "Labels": {"image": "a"}, "HealthCheck": {"test": []}});
-        let read = json!({"Mode": {"Replicated": {"Replicas": 3}}, "Labels": {"image": "a"}, "Healthcheck": {"Test": []}});
-        assert_eq!(spelled(sent), read);
-    }
 
     #[test]
     fn a_client_knows_what_its_version_has() {

@@ -1,6 +1,6 @@
 //! Reading what a client decides about a node.
 
-use crate::{fields::null_is_default, words};
+use crate::words;
 use proto::{
     model::Problems,
     wire::{Availability, NodeSpec, Role},
@@ -12,11 +12,8 @@ use std::collections::HashMap;
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NodeBody {
-    #[serde(deserialize_with = "null_is_default")]
     labels: HashMap<String, String>,
-    #[serde(deserialize_with = "null_is_default")]
     role: String,
-    #[serde(deserialize_with = "null_is_default")]
     availability: String,
 }
 
@@ -57,11 +54,12 @@ pub fn availability(word: &str, problems: &mut Problems) -> Availability {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::CLUSTER;
 
     #[test]
     fn a_drain_keeps_its_deadline_and_unknown_words_are_refused() {
         let present = NodeSpec { drain_deadline_ms: Some(7), ..Default::default() };
-        let read = |json: &str| serde_json::from_str::<NodeBody>(json).unwrap().read(&present);
+        let read = |json: &str| CLUSTER.decode::<NodeBody>(json.as_bytes()).unwrap().read(&present);
         let drained = read(r#"{"Labels":null,"Role":"manager","Availability":"drain"}"#).unwrap();
         assert_eq!((drained.role(), drained.drain_deadline_ms), (Role::Manager, Some(7)));
         let active = read(r#"{"Role":"worker","Availability":"active"}"#).unwrap();

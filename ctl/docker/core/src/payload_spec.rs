@@ -1,6 +1,5 @@
 //! Reading the secret or config that a client sends.
 
-use crate::fields::null_is_default;
 use base64::{Engine, prelude::BASE64_STANDARD};
 use proto::{
     model::Problems,
@@ -13,21 +12,16 @@ use std::collections::HashMap;
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct PayloadBody {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
-    #[serde(deserialize_with = "null_is_default")]
     labels: HashMap<String, String>,
     data: Option<String>,
-    #[serde(deserialize_with = "null_is_default")]
     driver: Driver,
-    #[serde(deserialize_with = "null_is_default")]
     templating: Driver,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Driver {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
 }
 
@@ -52,11 +46,12 @@ impl PayloadBody {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::CLUSTER;
 
     #[test]
     fn a_secret_is_read_and_one_of_a_driver_is_refused() {
         let read = |json: &str| {
-            let body: PayloadBody = serde_json::from_str(json).unwrap();
+            let body: PayloadBody = CLUSTER.decode(json.as_bytes()).unwrap();
             body.read(PayloadKind::Secret).map_err(|problems| problems.to_string())
         };
         let (spec, content) = read(r#"{"Name":"key","Labels":null,"Data":"aHVudGVyMg=="}"#).unwrap();

@@ -1,6 +1,6 @@
 //! Plugins of a node as docker's API describes them.
 
-use crate::{fields::null_is_default, filters::Filters};
+use crate::filters::Filters;
 use proto::wire::{InstalledPlugin, PluginPrivilege};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
@@ -56,11 +56,8 @@ impl InspectedPlugin {
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Privilege {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
-    #[serde(deserialize_with = "null_is_default")]
     description: String,
-    #[serde(deserialize_with = "null_is_default")]
     value: Vec<String>,
 }
 

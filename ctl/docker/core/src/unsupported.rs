@@ -53,7 +53,7 @@ pub fn check(spec: &Value, problems: &mut Problems) {
     }
 }
 
-pub(crate) fn is_given(value: &Value, path: &str) -> bool {
+fn is_given(value: &Value, path: &str) -> bool {
     let (name, rest) = path.split_once('/').unwrap_or((path, ""));
     match value {
         _ if path.is_empty() => !is_nothing(value),

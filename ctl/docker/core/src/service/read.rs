@@ -1,7 +1,7 @@
 //! The way back: a service's spec as clients send it.
 
 use super::{EndpointSpec, JobConfig, Mode, Port, Spec, UpdateConfig, spec};
-use crate::{members, merge, times::millis, unsupported, version::ApiVersion, words};
+use crate::{merge, times::millis, unsupported, version::ApiVersion, words};
 use proto::{
     model::{Preemption, Problems, RolloutConfig},
     wire::{
@@ -21,13 +21,12 @@ macro_rules! keep {
     };
 }
 
-/// Reads the spec of a service: a new one, or `present` with the changes of a client that speaks this version.
+/// Reads the spec of a service from a normalized body: a new one, or `present` with the changes of a client of this version.
 pub fn read(
-    sent: Value,
+    mut sent: Value,
     present: Option<wire::ServiceSpec>,
     client: ApiVersion,
 ) -> Result<wire::ServiceSpec, Problems> {
-    let mut sent = members::spelled(sent);
     // Programs in Go that say nothing of it write this.
     if sent["Mode"] == json!({}) {
         sent["Mode"] = Value::Null;

@@ -1,4 +1,5 @@
 use super::*;
+use crate::{json::SERVICE, members};
 use proptest::prelude::*;
 use proto::{
     model::{MountKind, ServiceSpec},
@@ -43,7 +44,7 @@ fn as_go_client(value: Value, client: ApiVersion) -> Value {
 }
 
 fn read_new(sent: Value) -> Result<wire::ServiceSpec, Problems> {
-    read(sent, None, ApiVersion::NEWEST)
+    read(SERVICE.normalize(sent), None, ApiVersion::NEWEST)
 }
 
 proptest! {
