@@ -2,7 +2,7 @@
 //! match.
 
 use crate::ApiResponse;
-use docker_core::{query::QueryError, routing::RouteError};
+use docker_core::{filters::FilterError, query::QueryError, routing::RouteError};
 use http::StatusCode;
 use proto::model::Problems;
 use serde::Serialize;
@@ -103,6 +103,12 @@ impl From<Problems> for ApiError {
 
 impl From<QueryError> for ApiError {
     fn from(error: QueryError) -> Self {
+        ApiError::bad_request(error.to_string())
+    }
+}
+
+impl From<FilterError> for ApiError {
+    fn from(error: FilterError) -> Self {
         ApiError::bad_request(error.to_string())
     }
 }

@@ -7,11 +7,12 @@ use proto::{
     model::log::LogDriver,
     wire::{
         builds_client::BuildsClient, control_client::ControlClient, locks_client::LocksClient,
-        node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient,
-        trust_client::TrustClient,
+        node_engine_client::NodeEngineClient, node_local_client::NodeLocalClient,
+        node_plugins_client::NodePluginsClient, trust_client::TrustClient,
     },
 };
-use std::{convert::Infallible, sync::Arc};
+use std::{convert::Infallible, sync::Arc, time::Duration};
+use tonic::{Code, Status};
 use tower::{ServiceExt, util::BoxCloneSyncService};
 
 /// What answers the daemon's own socket.
@@ -19,6 +20,18 @@ pub type Door = BoxCloneSyncService<Request<tonic::body::Body>, Response<tonic::
 
 /// The largest answer taken from the cluster, in bytes: many thousand tasks.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
+
+/// How long a response that is useful without the cluster's part waits for that part. It outlasts most elections.
+pub(crate) const BRIEF_WAIT: Duration = Duration::from_secs(3);
+
+/// How long a request waits for the cluster.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Wait {
+    /// For [`BRIEF_WAIT`]. The request then continues without the cluster.
+    Briefly,
+    /// As long as the manager waits for a leader. The request then fails.
+    ForLeader,
+}
 
 /// What clients are told of a node that is locked.
 pub(crate) const LOCKED: &str = "Swarm is encrypted and needs to be unlocked before it can be used. Please use \"docker swarm unlock\" to unlock it.";
@@ -79,6 +92,31 @@ impl Backend {
         Ok(ControlClient::new(self.door.clone()).max_decoding_message_size(ANSWER_BYTES_MAX))
     }
 
+    /// Makes an RPC to the cluster. Returns `None` if this node is no manager, or with [`Wait::Briefly`] if there is no quorum.
+    pub(crate) async fn ask_cluster<T, F>(
+        &self,
+        wait: Wait,
+        rpc: impl FnOnce(ControlClient<Door>) -> F,
+    ) -> Option<Result<T, Status>>
+    where
+        F: Future<Output = Result<tonic::Response<T>, Status>>,
+    {
+        let response = rpc(self.control().ok()?);
+        let response = match wait {
+            Wait::ForLeader => response.await,
+            Wait::Briefly => match tokio::time::timeout(BRIEF_WAIT, response).await.ok()? {
+                Err(status) if status.code() == Code::Unavailable => return None,
+                response => response,
+            },
+        };
+        Some(response.map(tonic::Response::into_inner))
+    }
+
+    /// Whether the node is locked or cannot rejoin its cluster, so that its containers may be unknown.
+    pub(crate) fn is_out_of_service(&self) -> bool {
+        matches!((self.place)(), ClusterMembership::Locked | ClusterMembership::Trouble)
+    }
+
     /// Calls about the unlock key; refused unless this node is a manager.
     pub fn locks(&self) -> Result<LocksClient<Door>, ApiError> {
         self.check_manager()?;
@@ -119,6 +157,11 @@ impl Backend {
     /// Calls about the node's plugins.
     pub fn plugins(&self) -> NodePluginsClient<Door> {
         NodePluginsClient::new(self.door.clone())
+    }
+
+    /// Returns a client of the node's container engine.
+    pub fn engine(&self) -> NodeEngineClient<Door> {
+        NodeEngineClient::new(self.door.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// Calls to the node itself.

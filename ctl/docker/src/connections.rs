@@ -1,17 +1,12 @@
-//! Connecting the containers of single tasks to networks, and disconnecting them.
+//! Connects standalone containers and single service tasks to networks, and disconnects them.
 
-use crate::{ApiError, ApiResponse, Backend, Call, conversation::own};
+use crate::{ApiError, ApiResponse, Backend, Call, absent, conversation::own, networks::locals};
 use docker_core::{
-    container::{
-        names::{find, is_own},
-        parts::KnownContainer,
-    },
-    network::connection::ConnectionBody,
+    container::names::resolve,
+    network::{connection::ConnectionBody, local},
 };
 use http::StatusCode;
-use proto::wire::{
-    ConnectContainerRequest, DisconnectContainerRequest, GetTaskRequest, NetworkAttachment, Task, TaskState,
-};
+use proto::wire::{DisconnectContainerRequest, DisconnectTaskRequest, GetTaskRequest, Task, TaskState};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
@@ -21,34 +16,59 @@ const WAIT_MAX: Duration = Duration::from_secs(30);
 /// Between two looks at it.
 const PAUSE: Duration = Duration::from_millis(100);
 
-/// Connects a task, and waits until its container has the network.
+/// Connects a container, and waits until a running one has its interface.
 pub async fn connect(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let request = call.json::<ConnectionBody>().await?.connect(call.name.clone())?;
-    if let Some(container) = own_container(backend, &request.task).await? {
-        let network = Some(NetworkAttachment { network: request.network, aliases: request.aliases });
-        backend.node().connect_container(ConnectContainerRequest { container, network }).await?;
-        return Ok(ApiResponse::empty(StatusCode::OK));
-    }
-    let task = backend.control()?.connect_task(request).await?.into_inner();
-    carried_out(backend, task).await
+    let body: ConnectionBody = call.json().await?;
+    let Some(container) = standalone(backend, &body.container, &call.name).await? else {
+        let request = body.connect_task(call.name.clone())?;
+        let task = backend.control()?.connect_task(request).await?.into_inner();
+        return carried_out(backend, task).await;
+    };
+    let request = body.connect_container(container, call.name.clone())?;
+    backend.node().connect_container(request).await.map_err(|status| match status.code() {
+        Code::AlreadyExists => ApiError::new(StatusCode::FORBIDDEN, status.message()),
+        _ => ApiError::from(status),
+    })?;
+    Ok(ApiResponse::empty(StatusCode::OK))
 }
 
-/// Disconnects a task, and waits until its container has the network no more.
+/// Disconnects a container, and waits until a running one has lost its interface.
 pub async fn disconnect(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let request = call.json::<ConnectionBody>().await?.disconnect(call.name.clone());
-    if let Some(container) = own_container(backend, &request.task).await? {
-        let request = DisconnectContainerRequest { container, network: request.network };
-        backend.node().disconnect_container(request).await?;
-        return Ok(ApiResponse::empty(StatusCode::OK));
-    }
-    let task = backend.control()?.disconnect_task(request).await?.into_inner();
-    carried_out(backend, task).await
+    let body: ConnectionBody = call.json().await?;
+    let network = call.name.clone();
+    let Some(container) = standalone(backend, &body.container, &network).await? else {
+        let request = DisconnectTaskRequest { network, task: body.container, force: body.force };
+        let task = backend.control()?.disconnect_task(request).await?.into_inner();
+        return carried_out(backend, task).await;
+    };
+    let request = DisconnectContainerRequest { container, network };
+    backend.node().disconnect_container(request).await.map_err(|status| match status.code() {
+        // Docker's status for a container that is not connected.
+        Code::FailedPrecondition => ApiError::internal(status.message()),
+        _ => ApiError::from(status),
+    })?;
+    Ok(ApiResponse::empty(StatusCode::OK))
 }
 
-/// The id of a container that is this node's own, and of no service.
-async fn own_container(backend: &Backend, name: &str) -> Result<Option<String>, ApiError> {
-    let tasks: Vec<Task> = own(backend).await?.iter().map(KnownContainer::task).collect();
-    Ok(find(&tasks, name).filter(|task| is_own(task)).map(|task| task.id.clone()))
+/// Returns the ID of a standalone container, or `None` if the managers must handle the request as one for a service's task.
+async fn standalone(backend: &Backend, name: &str, network: &str) -> Result<Option<String>, ApiError> {
+    let containers = own(backend).await?;
+    let found = resolve(&containers, name).ok();
+    if let Some(container) = found.filter(|container| container.is_standalone()) {
+        return Ok(Some(container.id().to_owned()));
+    }
+    let is_local = local::find_exact(&locals(backend).await?, network).is_some();
+    match found {
+        Some(_) if is_local => Err(ApiError::new(
+            StatusCode::FORBIDDEN,
+            format!(
+                "network {network} is local to this node, and {name} is a service's task: use an attachable \
+                 cluster network"
+            ),
+        )),
+        None if is_local || backend.control().is_err() => Err(absent::container(name)),
+        _ => Ok(None),
+    }
 }
 
 async fn carried_out(backend: &Backend, mut task: Task) -> Result<ApiResponse, ApiError> {

@@ -1,6 +1,6 @@
-//! Events of the cluster and of the node's own containers, as they happen.
+//! Streams the node's events and, while it is a manager, those of its cluster.
 
-use crate::{ApiError, ApiResponse, Backend, BoxError, Call, ClusterMembership, Door};
+use crate::{ApiError, ApiResponse, Backend, BoxError, Call, backend::Wait, system::now_ms};
 use bytes::Bytes;
 use docker_core::{
     event::{self, Event, FILTERS},
@@ -10,46 +10,42 @@ use docker_core::{
     times,
     version::ApiVersion,
 };
-use futures::stream;
+use futures::{
+    StreamExt,
+    stream::{self, BoxStream},
+};
 use proto::{
     events::Events,
-    wire::{ClusterEvents, WatchEventsRequest, control_client::ControlClient},
+    wire::{ClusterEvents, InfoRequest, WatchEventsRequest},
 };
-use std::time::Duration;
-use tonic::{Code, Response, Status, Streaming};
+use std::{future::ready, time::Duration};
+use tonic::{Status, Streaming};
 
-/// How often the managers are asked again after they were lost, and how long after each other: each time they wait for a
-/// leader themselves.
-const TRIES: usize = 20;
-const PAUSE: Duration = Duration::from_millis(500);
+/// The interval between attempts to subscribe to the cluster's events.
+const RETRY_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Follows the events that match.
+type Source = BoxStream<'static, Result<ClusterEvents, Status>>;
+
+/// Streams the events that match, until the requested time or the daemon's shutdown.
 pub async fn follow(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
-    let mut control = match backend.control() {
-        // It knows of its own containers.
-        Err(_) if (backend.place)() == ClusterMembership::Worker => None,
-        control => Some(control?),
-    };
-    let request = WatchEventsRequest {
-        since: time(&call.query, "since")?,
-        until: time(&call.query, "until")?,
-        after: None,
-    };
-    let cluster = match &mut control {
-        Some(control) => Some(control.watch_events(request).await?.into_inner()),
-        None => None,
-    };
-    let node = backend.node().watch_containers(request).await;
-    // Managers tell of the cluster also while their own node is about to leave it.
-    let node = if cluster.is_some() { node.ok() } else { Some(node?) };
-    let events = Events::new(cluster, node.map(Response::into_inner)).await?;
-    // Docker's client names each type in a header of its own.
+    let (since, until) = (time(&call.query, "since")?, time(&call.query, "until")?);
+    if since.zip(until).is_some_and(|(since, until)| since > until) {
+        return Err(ApiError::bad_request("`since` time cannot be after `until` time"));
+    }
+    let request = WatchEventsRequest { since, until, after: None };
+    let node = backend.node().watch_containers(request).await?.into_inner();
+    let stopped = stream::iter([Err(Status::unavailable("the daemon is stopping"))]);
+    let node: Source = node.chain(stopped.filter(move |_| ready(!has_passed(until)))).boxed();
+    let cluster = Subscription::open(backend.clone(), request).await;
+    let cluster: Source = stream::unfold(cluster, Subscription::next).map(Ok).boxed();
+    let events = Events::new(Some(cluster), Some(node)).await?;
+    // Docker's client sends each media type in a separate header.
     let accept: Vec<&str> =
         call.headers.get_all("accept").iter().filter_map(|value| value.to_str().ok()).collect();
     let framing = Framing::of(&accept.join(","));
-    let watch = Watch { control, request, events, filters, version: call.version, framing };
-    Ok(ApiResponse::stream(framing.media_type(), stream::try_unfold(watch, next)))
+    let watch = Watch { events, filters, version: call.version, framing };
+    Ok(ApiResponse::stream(framing.media_type(), stream::try_unfold(watch, next_lines)))
 }
 
 fn time(query: &Query, name: &'static str) -> Result<Option<i64>, ApiError> {
@@ -60,71 +56,107 @@ fn time(query: &Query, name: &'static str) -> Result<Option<i64>, ApiError> {
     times::read_ms(text).map(Some).ok_or_else(refuse)
 }
 
-struct Watch {
-    /// Not on a worker.
-    control: Option<ControlClient<Door>>,
-    /// What goes on where the cluster's stream ended.
+fn has_passed(until: Option<i64>) -> bool {
+    until.is_some_and(|until| until <= now_ms())
+}
+
+/// A subscription to the cluster's events that outlasts failovers, and pauses while the node is no manager.
+struct Subscription {
+    backend: Backend,
+    /// Resumes after the last message.
     request: WatchEventsRequest,
-    events: Events<Streaming<ClusterEvents>>,
+    /// The cluster whose state version is in `request`.
+    cluster_id: String,
+    stream: Option<Streaming<ClusterEvents>>,
+}
+
+impl Subscription {
+    /// Subscribes at once if it can, so that the client misses nothing that it causes after the response's headers.
+    async fn open(backend: Backend, request: WatchEventsRequest) -> Self {
+        let opened_at = now_ms();
+        let mut subscription = Self { backend, request, cluster_id: String::new(), stream: None };
+        subscription.connect().await;
+        subscription.request.since.get_or_insert(opened_at);
+        subscription
+    }
+
+    async fn connect(&mut self) {
+        if self.backend.control().is_err() {
+            return;
+        }
+        let mut node = self.backend.node();
+        if let Ok(info) = node.info(InfoRequest {}).await {
+            let cluster_id = info.into_inner().cluster_id;
+            if cluster_id != self.cluster_id {
+                (self.cluster_id, self.request.after) = (cluster_id, None);
+            }
+        }
+        let request = self.request;
+        let watch = self.backend.ask_cluster(Wait::Briefly, move |mut control| async move {
+            control.watch_events(request).await
+        });
+        self.stream = watch.await.and_then(Result::ok);
+    }
+
+    async fn next(mut self) -> Option<(ClusterEvents, Self)> {
+        loop {
+            if let Some(stream) = &mut self.stream {
+                match stream.message().await {
+                    Ok(Some(moment)) => {
+                        if moment.version > 0 {
+                            self.request.after = Some(moment.version);
+                        }
+                        return Some((moment, self));
+                    }
+                    Ok(None) if self.request.until.is_some() => return None,
+                    Ok(None) | Err(_) => self.stream = None,
+                }
+            }
+            if has_passed(self.request.until) {
+                return None;
+            }
+            tokio::time::sleep(RETRY_INTERVAL).await;
+            self.connect().await;
+        }
+    }
+}
+
+struct Watch {
+    events: Events<Source>,
     filters: Filters,
     version: ApiVersion,
     framing: Framing,
 }
 
-/// The next lines, and what comes after them.
-async fn next(mut watch: Watch) -> Result<Option<(Bytes, Watch)>, BoxError> {
+/// Waits for events that match, and encodes them.
+async fn next_lines(mut watch: Watch) -> Result<Option<(Bytes, Watch)>, BoxError> {
     loop {
-        match watch.events.next().await {
-            Ok(moments) if moments.is_empty() => return Ok(None),
-            Ok(moments) => {
-                let mut lines = Vec::new();
-                for moment in moments {
-                    lines.extend(watch.lines(moment)?);
-                }
-                if !lines.is_empty() {
-                    return Ok(Some((lines.into(), watch)));
-                }
-            }
-            Err(status) => watch.go_on(status).await?,
+        // The only error is the end of the node's events, at shutdown.
+        let moments = watch.events.next().await.unwrap_or_default();
+        if moments.is_empty() {
+            return Ok(None);
+        }
+        let mut lines = Vec::new();
+        for moment in moments {
+            lines.extend(watch.lines(moment)?);
+        }
+        if !lines.is_empty() {
+            return Ok(Some((lines.into(), watch)));
         }
     }
 }
 
 impl Watch {
-    fn lines(&mut self, moment: ClusterEvents) -> Result<Vec<u8>, BoxError> {
-        if moment.version > 0 {
-            self.request.after = Some(moment.version);
-        }
+    fn lines(&self, moment: ClusterEvents) -> Result<Vec<u8>, BoxError> {
         let missed = moment.missed.then(|| Event::missed(moment.at));
         let matching = moment.events.into_iter().filter(|event| event::matches(event, &self.filters));
-        let told = matching.map(|event| Event::new(event, moment.at, self.version));
+        let converted = matching.map(|event| Event::new(event, moment.at, self.version));
         let mut lines = Vec::new();
-        for event in missed.into_iter().chain(told) {
+        for event in missed.into_iter().chain(converted) {
             lines.extend(self.framing.begin());
             serde_json::to_writer(&mut lines, &event)?;
             lines.push(b'\n');
         }
         Ok(lines)
-    }
-
-    /// Asks the next leader for what came after the last message.
-    async fn go_on(&mut self, mut status: Status) -> Result<(), Status> {
-        let Some(control) = &mut self.control else { return Err(status) };
-        for _ in 0..TRIES {
-            // A connection that breaks has a code of its own.
-            if !matches!(status.code(), Code::Unavailable | Code::Unknown | Code::Internal | Code::Cancelled)
-            {
-                break;
-            }
-            tokio::time::sleep(PAUSE).await;
-            match control.watch_events(self.request).await {
-                Ok(answer) => {
-                    self.events.go_on(answer.into_inner());
-                    return Ok(());
-                }
-                Err(error) => status = error,
-            }
-        }
-        Err(status)
     }
 }

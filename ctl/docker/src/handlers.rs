@@ -2,9 +2,9 @@
 
 use crate::{
     ApiError, ApiResponse, Backend, Call, archive, attach, auth, build::endpoints as builds, connections,
-    containers, conversation::find_container, distribution, events, exec, image_transfers, images, logs,
-    networks, nodes, own_containers, payloads, plugins, service_changes, services, swarm, system, tasks,
-    volumes,
+    container_files, containers, conversation::find_container, disk_usage, distribution, events, exec,
+    image_transfers, images, logs, networks, nodes, own_containers, payloads, plugins, service_changes,
+    services, swarm, system, tasks, volumes,
 };
 use docker_core::endpoints::{Endpoint, Row, Support};
 use futures::future::BoxFuture;
@@ -72,7 +72,7 @@ async fn answered(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
         Endpoint::ImageDelete => images::remove(backend, call).await,
         Endpoint::ImagePrune => images::prune(backend, call).await,
         Endpoint::SystemAuth => auth::log_in(backend, call).await,
-        Endpoint::SystemDataUsage => images::disk_usage(backend, call).await,
+        Endpoint::SystemDataUsage => disk_usage::report(backend, call).await,
         Endpoint::SecretList => payloads::list(backend, call, PayloadKind::Secret).await,
         Endpoint::SecretInspect => payloads::inspect(backend, call, PayloadKind::Secret).await,
         Endpoint::ConfigList => payloads::list(backend, call, PayloadKind::Config).await,
@@ -80,6 +80,16 @@ async fn answered(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
         Endpoint::ContainerCreate => own_containers::create(backend, call).await,
         Endpoint::ContainerStart => own_containers::start(backend, call).await,
         Endpoint::ContainerDelete => own_containers::remove(backend, call).await,
+        Endpoint::ContainerRestart => own_containers::restart(backend, call).await,
+        Endpoint::ContainerPause => own_containers::pause(backend, call).await,
+        Endpoint::ContainerUnpause => own_containers::unpause(backend, call).await,
+        Endpoint::ContainerRename => own_containers::rename(backend, call).await,
+        Endpoint::ContainerUpdate => own_containers::update(backend, call).await,
+        Endpoint::ContainerPrune => own_containers::prune(backend, call).await,
+        Endpoint::ContainerChanges => container_files::changes(backend, call).await,
+        Endpoint::ContainerExport => container_files::export(backend, call).await,
+        Endpoint::ImageCommit => container_files::commit(backend, call).await,
+        Endpoint::ContainerAttachWebsocket => attach::websocket(backend, call).await,
         Endpoint::ContainerList => containers::list(backend, call).await,
         Endpoint::ContainerInspect => containers::inspect(backend, call).await,
         Endpoint::ContainerTop => containers::top(backend, call).await,

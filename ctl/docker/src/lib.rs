@@ -12,8 +12,11 @@ mod build;
 mod call;
 mod connection;
 mod connections;
+mod container_files;
+mod container_usage;
 mod containers;
 mod conversation;
+mod disk_usage;
 mod distribution;
 mod events;
 mod exec;
@@ -38,6 +41,7 @@ mod system;
 mod tasks;
 mod tls;
 mod volumes;
+mod websocket;
 
 #[cfg(test)]
 mod tests;

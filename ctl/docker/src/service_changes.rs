@@ -3,9 +3,12 @@
 use crate::{ApiError, ApiResponse, Backend, Call, settling::create_service};
 use docker_core::{names, service};
 use http::StatusCode;
-use proto::wire::{
-    CreateServiceRequest, GetServiceRequest, RemoveServiceRequest, RollbackServiceRequest, Service,
-    ServiceSpec, UpdateServiceRequest,
+use proto::{
+    network_promotion::promote_for,
+    wire::{
+        CreateServiceRequest, GetServiceRequest, RemoveServiceRequest, RollbackServiceRequest, Service,
+        ServiceSpec, UpdateServiceRequest,
+    },
 };
 use serde::Serialize;
 use serde_json::Value;
@@ -35,8 +38,9 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     }
     let exists = format!("name conflicts with an existing object: service {} already exists", spec.name);
     let registry_login = call.registry_login(image(&spec))?;
-    let request = CreateServiceRequest { spec: Some(spec), registry_login };
-    let created = create_service(backend.control()?, request).await;
+    let mut control = backend.control()?;
+    promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
+    let created = create_service(control, CreateServiceRequest { spec: Some(spec), registry_login }).await;
     let created = created.map_err(|status| ApiError::creating(exists, status))?;
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings: () }))
 }
@@ -49,7 +53,8 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     match call.query.get("rollback") {
         None => {
             let sent: Value = call.json().await?;
-            let spec = service::read(sent, present.spec, call.version)?;
+            let mut spec = service::read(sent, present.spec, call.version)?;
+            promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
             // None: as before, which is what `registryAuthFrom` asks for. A spec that comes back has its own login.
             let registry_login = call.registry_login(image(&spec))?;
             let request =

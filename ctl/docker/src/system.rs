@@ -1,14 +1,27 @@
 //! What the daemon says of itself.
 
-use crate::{ApiError, ApiResponse, Backend, Call, ClusterMembership, conversation::own};
+use crate::{
+    ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::BRIEF_WAIT, conversation::own,
+};
 use docker_core::{
     endpoints::Endpoint,
     engine::EngineVersion,
-    info::{Info, Known},
+    info::{CgroupSupport, Host, Info, Known},
 };
 use http::StatusCode;
-use proto::wire::{GetClusterRequest, InfoRequest, ListNodesRequest};
-use std::time::{SystemTime, UNIX_EPOCH};
+use proto::{
+    http_proxy::ProxyConfig,
+    wire::{GetClusterRequest, InfoRequest, ListNodesRequest},
+};
+use std::{
+    fs,
+    path::Path,
+    time::{SystemTime, UNIX_EPOCH},
+};
+use tokio::time::timeout;
+
+const NO_LEADER: &str = "The swarm does not have a leader. It's possible that too few managers are online. Make sure \
+    more than half of the managers are online.";
 
 /// Says that the daemon is there, and how it stands to its cluster. Clients ask before each command, so nobody else is
 /// asked for it.
@@ -40,15 +53,39 @@ pub fn version(backend: &Backend) -> ApiResponse {
     ApiResponse::ok(&EngineVersion::new(&backend.version, &backend.kernel_version))
 }
 
-/// Describes the node, and on a manager its cluster. That the leader can't be reached is part of the answer.
+/// Describes the node, and on a manager its cluster. An unreachable leader is reported in the response, not as an error.
 pub async fn info(backend: &Backend) -> Result<ApiResponse, ApiError> {
     let node = backend.node().info(InfoRequest {}).await?.into_inner();
-    let cluster = match (backend.place)() {
-        ClusterMembership::Manager => Some(known(backend).await.map_err(|refusal| refusal.message)),
+    let membership = (backend.place)();
+    let cluster = match membership {
+        ClusterMembership::Manager => Some(match timeout(BRIEF_WAIT, known(backend)).await {
+            Ok(known) => known.map_err(|error| error.message),
+            Err(_) => Err(NO_LEADER.to_owned()),
+        }),
         _ => None,
     };
-    let own = own(backend).await?;
-    Ok(ApiResponse::ok(&Info::new(node, &own, cluster, &backend.registries, backend.log_driver, now_ms())))
+    let containers = match membership {
+        ClusterMembership::Changing => Vec::new(),
+        _ if backend.is_out_of_service() => own(backend).await.unwrap_or_default(),
+        _ => own(backend).await?,
+    };
+    let host = Host {
+        registries: &backend.registries,
+        log_driver: backend.log_driver,
+        cgroups: cgroup_support(&node.cgroup_version),
+        proxies: ProxyConfig::of_process().settings(),
+    };
+    Ok(ApiResponse::ok(&Info::new(node, &containers, cluster, host, now_ms())))
+}
+
+/// Reads the available cgroup controllers. The files are in memory, so this does not block.
+fn cgroup_support(version: &str) -> CgroupSupport {
+    let read = |path: &str| fs::read_to_string(path).unwrap_or_default();
+    if version.starts_with('2') {
+        return CgroupSupport::v2(&read("/sys/fs/cgroup/cgroup.controllers"));
+    }
+    let has_swap_accounting = Path::new("/sys/fs/cgroup/memory/memory.memsw.limit_in_bytes").exists();
+    CgroupSupport::v1(&read("/proc/cgroups"), has_swap_accounting)
 }
 
 /// The time, in milliseconds since 1970.

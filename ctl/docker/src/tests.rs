@@ -22,9 +22,11 @@ fn backend(place: ClusterMembership, call: &'static str, message: &impl Message)
     frame.extend(message.encode_to_vec());
     let frame = Bytes::from(frame);
     let door = tower::service_fn(move |request: Request<tonic::body::Body>| {
-        let frame = frame.clone();
+        let is_node_events = request.uri().path().ends_with("/WatchContainers");
+        // An empty message, which ends the node's past events.
+        let frame = if is_node_events { Bytes::from_static(&[0; 5]) } else { frame.clone() };
         async move {
-            if !request.uri().path().ends_with(&format!("/{call}")) {
+            if !is_node_events && !request.uri().path().ends_with(&format!("/{call}")) {
                 return Ok::<_, Infallible>(Status::not_found("nothing here").into_http());
             }
             let done =
@@ -164,8 +166,8 @@ async fn events_are_a_line_each_and_it_is_told_that_some_are_missing() {
         lines.iter().map(|line| format!("{} {}", line["Type"], line["Action"])).collect::<Vec<_>>()
     };
     let missed = r#""daemon" "events_missed""#;
-    assert_eq!(told("/events").await, [missed, r#""service" "create""#, r#""network" "create""#]);
-    let networks = "/events?since=0&filters=%7B%22type%22%3A%5B%22network%22%5D%7D";
+    assert_eq!(told("/events?until=9").await, [missed, r#""service" "create""#, r#""network" "create""#]);
+    let networks = "/events?since=0&until=9&filters=%7B%22type%22%3A%5B%22network%22%5D%7D";
     assert_eq!(told(networks).await, [missed, r#""network" "create""#]);
     let (status, refused) = ask(&backend, "GET", "/events?until=tomorrow").await;
     assert_eq!(status, StatusCode::BAD_REQUEST, "{refused}");
@@ -178,8 +180,7 @@ async fn a_pull_ends_with_the_digest_of_what_came() {
     let told = lines(&backend, "POST", "/images/create?fromImage=nginx&tag=1").await;
     assert_eq!(told[0]["status"], "Digest: sha256:b");
     assert_eq!(told[1]["status"], "Status: Downloaded newer image for nginx:1");
-    for path in ["/images/create?fromSrc=-", "/images/create?fromImage=nginx&platform=plan9/amd64"] {
-        let (status, refused) = ask(&backend, "POST", path).await;
-        assert_eq!(status, StatusCode::BAD_REQUEST, "{refused}");
-    }
+    let (status, refused) =
+        ask(&backend, "POST", "/images/create?fromImage=nginx&platform=plan9/amd64").await;
+    assert_eq!(status, StatusCode::BAD_REQUEST, "{refused}");
 }

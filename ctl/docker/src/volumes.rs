@@ -23,6 +23,7 @@ struct Volumes {
 /// The volumes that match.
 pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let filters = call.query.filters(FILTERS)?;
+    filters.flag("dangling")?;
     let mut volumes = all(backend).await?;
     volumes.retain(|volume| volume::matches(volume, &filters));
     let volumes = volumes.into_iter().map(InspectedVolume::from).collect();
@@ -42,51 +43,44 @@ pub async fn all(backend: &Backend) -> Result<Vec<LocalVolume>, ApiError> {
     Ok(backend.node().list_volumes(ListVolumesRequest {}).await?.into_inner().volumes)
 }
 
-/// Makes a volume, with a name that is made up if there is none.
+/// Creates a volume; one without a name is anonymous.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let mut request = call.json::<VolumeBody>().await?.read();
-    if request.name.is_empty() {
-        request.name = names::random()
-            .map_err(|error| ApiError::new(StatusCode::INTERNAL_SERVER_ERROR, error.to_string()))?;
+    let body: VolumeBody = call.json().await?;
+    if body.is_cluster_volume() {
+        let message = "cluster volumes are not supported by Shoal: use an NFS volume or a volume plugin";
+        return Err(ApiError::new(StatusCode::NOT_IMPLEMENTED, message));
     }
-    let made = backend.node().create_volume(request).await?.into_inner();
-    Ok(ApiResponse::json(StatusCode::CREATED, &InspectedVolume::from(made)))
+    let request = body.read(names::random_id().map_err(|error| ApiError::internal(error.to_string()))?);
+    let created = backend.node().create_volume(request).await?.into_inner();
+    Ok(ApiResponse::json(StatusCode::CREATED, &InspectedVolume::from(created)))
 }
 
-/// Removes a volume that nobody needs.
+/// Removes an unused volume. With `force`, a missing one is no error.
 pub async fn remove(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let request = RemoveVolumeRequest { name: call.name.clone(), force: call.query.flag("force") };
-    backend.node().remove_volume(request).await.map_err(|status| match status.code() {
-        Code::NotFound => absent::volume(&call.name),
-        Code::FailedPrecondition => ApiError::new(StatusCode::CONFLICT, status.message()),
-        _ => status.into(),
-    })?;
+    let (name, force) = (&call.name, call.query.flag("force"));
+    let removed = backend.node().remove_volume(RemoveVolumeRequest { name: name.clone(), force }).await;
+    if let Err(status) = removed {
+        match status.code() {
+            // No volume has an invalid name.
+            Code::NotFound | Code::InvalidArgument if force => {}
+            Code::NotFound | Code::InvalidArgument => return Err(absent::volume(name)),
+            Code::FailedPrecondition => return Err(ApiError::conflict(status.message())),
+            _ => return Err(status.into()),
+        }
+    }
     Ok(ApiResponse::empty(StatusCode::NO_CONTENT))
 }
 
-#[derive(Default, Serialize)]
+#[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
 struct Pruned {
     volumes_deleted: Vec<String>,
     space_reclaimed: u64,
 }
 
-/// Removes the volumes that nobody needs. Those that somebody has named go only if `all` is asked for.
+/// Removes the unused volumes that match. Since API version 1.42, named ones need the filter `all`.
 pub async fn prune(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
-    let filters = call.query.filters(PRUNE_FILTERS)?;
-    let mut pruned = Pruned::default();
-    let mut volumes = all(backend).await?;
-    volumes.retain(|volume| volume::is_pruned(volume, &filters, call.version));
-    for LocalVolume { name, .. } in volume::unused(volumes, &filters) {
-        match backend.node().remove_volume(RemoveVolumeRequest { name: name.clone(), force: false }).await {
-            Ok(removed) => {
-                pruned.space_reclaimed += removed.into_inner().freed_bytes;
-                pruned.volumes_deleted.push(name);
-            }
-            // Someone else was faster, or needs it by now; or this is a worker, which can't tell.
-            Err(status) if matches!(status.code(), Code::NotFound | Code::FailedPrecondition) => {}
-            Err(status) => return Err(status.into()),
-        }
-    }
-    Ok(ApiResponse::ok(&pruned))
+    let request = volume::prune_request(&call.query.filters(PRUNE_FILTERS)?, call.version)?;
+    let pruned = backend.node().prune_volumes(request).await?.into_inner();
+    Ok(ApiResponse::ok(&Pruned { volumes_deleted: pruned.names, space_reclaimed: pruned.freed_bytes }))
 }

@@ -1,72 +1,132 @@
-//! The disk usage of a node's images, volumes and build cache in Docker's format.
+//! The disk usage of a node's images, containers, volumes and build cache in Docker's format.
 
 use crate::{
-    container::{list::image, parts::KnownContainer},
-    image::{ListedImage, is_meant},
+    container::{list::ListedContainer, parts::KnownContainer},
+    image::ListedImage,
     times::rfc3339,
     version::ApiVersion,
     volume::InspectedVolume,
 };
-use proto::wire::{BuildCacheRecord, ImageSummary, LocalVolume};
+use proto::wire::{BuildCacheRecord, ContainerSize, ImageSummary, LocalVolume};
 use serde::Serialize;
+use std::collections::HashMap;
 
-/// Since when the room taken is told in sums.
+/// The first version that reports totals.
 const SUMS_SINCE: ApiVersion = ApiVersion(1, 52);
-/// Docker's word for a size that nobody has counted: a volume may be a server's.
+/// The size of a volume that is not in the data directory.
 const NOT_COUNTED: i64 = -1;
 
-/// The answer to `/system/df`: of old with all objects, since lately with sums.
+/// The objects that were measured; `None` for a type that was not requested.
+#[derive(Debug, Default)]
+pub struct Measurements {
+    /// The images.
+    pub images: Option<Images>,
+    /// The containers.
+    pub containers: Option<Containers>,
+    /// The volumes.
+    pub volumes: Option<Volumes>,
+    /// The records of the build cache.
+    pub build_cache: Option<Vec<BuildCacheRecord>>,
+}
+
+/// A node's images.
+#[derive(Debug)]
+pub struct Images {
+    /// All of them.
+    pub all: Vec<ImageSummary>,
+    /// The size of their layers, each counted once.
+    pub layers_bytes: u64,
+}
+
+/// A node's containers.
+#[derive(Debug)]
+pub struct Containers {
+    /// All of them.
+    pub all: Vec<KnownContainer>,
+    /// Their sizes, by ID.
+    pub sizes: HashMap<String, ContainerSize>,
+}
+
+/// A node's volumes.
+#[derive(Debug)]
+pub struct Volumes {
+    /// All of them.
+    pub all: Vec<LocalVolume>,
+    /// The sizes in bytes of those in the data directory, by name.
+    pub sizes: HashMap<String, u64>,
+}
+
+/// The response to `/system/df`.
 #[derive(Debug, Serialize)]
 #[serde(untagged)]
 pub enum DiskUsage {
-    /// All objects.
+    /// The format before version 1.52: all objects, and null for a type that was not requested.
     #[serde(rename_all = "PascalCase")]
     Objects {
-        /// What the images take together.
+        /// The total size of the images.
         layers_size: u64,
         /// The images.
-        images: Vec<ListedImage>,
-        /// None are shown.
-        containers: [(); 0],
+        images: Option<Vec<ListedImage>>,
+        /// The containers.
+        containers: Option<Vec<ListedContainer>>,
         /// The volumes.
-        volumes: Vec<UsedVolume>,
+        volumes: Option<Vec<UsedVolume>>,
         /// The records of the build cache.
-        build_cache: Vec<CacheRecord>,
+        build_cache: Option<Vec<CacheRecord>>,
     },
-    /// Sums.
+    /// Totals for each requested type.
     #[serde(rename_all = "PascalCase")]
     Sums {
         /// Of the images.
-        image_usage: Sum<ListedImage>,
-        /// None are shown.
-        container_usage: Sum<()>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        image_usage: Option<Sum<ListedImage>>,
+        /// Of the containers.
+        #[serde(skip_serializing_if = "Option::is_none")]
+        container_usage: Option<Sum<ListedContainer>>,
         /// Of the volumes.
-        volume_usage: Sum<UsedVolume>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        volume_usage: Option<Sum<UsedVolume>>,
         /// Of the build cache.
-        build_cache_usage: Sum<CacheRecord>,
+        #[serde(skip_serializing_if = "Option::is_none")]
+        build_cache_usage: Option<Sum<CacheRecord>>,
     },
 }
 
-/// How many objects of a kind there are, and what they take.
+/// The number and the total size of the objects of one type.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Sum<T> {
     active_count: usize,
     total_count: usize,
     total_size: u64,
-    /// What would be free without those that nothing uses.
+    /// The bytes that removing the unused objects would free.
     reclaimable: u64,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     items: Vec<T>,
 }
 
-impl<T> Default for Sum<T> {
-    fn default() -> Self {
-        Sum { active_count: 0, total_count: 0, total_size: 0, reclaimable: 0, items: Vec::new() }
+impl<T> Sum<T> {
+    /// Adds up objects, each with its size and whether it is in use. Keeps the objects if `keeps_items` is set.
+    fn of(objects: impl Iterator<Item = (T, u64, bool)>, keeps_items: bool) -> Self {
+        let mut sum =
+            Sum { active_count: 0, total_count: 0, total_size: 0, reclaimable: 0, items: Vec::new() };
+        for (item, size, is_active) in objects {
+            sum.total_count += 1;
+            sum.total_size += size;
+            if is_active {
+                sum.active_count += 1;
+            } else {
+                sum.reclaimable += size;
+            }
+            if keeps_items {
+                sum.items.push(item);
+            }
+        }
+        sum
     }
 }
 
-/// A volume with how many need it.
+/// A volume with its size and the number of its users.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct UsedVolume {
@@ -80,13 +140,6 @@ pub struct UsedVolume {
 struct UsageData {
     ref_count: usize,
     size: i64,
-}
-
-impl From<LocalVolume> for UsedVolume {
-    fn from(volume: LocalVolume) -> Self {
-        let usage_data = UsageData { ref_count: volume.users.len(), size: NOT_COUNTED };
-        UsedVolume { volume: volume.into(), usage_data }
-    }
 }
 
 /// A record of the build cache.
@@ -121,149 +174,111 @@ impl From<BuildCacheRecord> for CacheRecord {
 }
 
 impl DiskUsage {
-    /// Returns the usage in the format of an API version. The sums include their objects only if `verbose` is set.
-    pub fn new(
-        images: Vec<ImageSummary>,
-        containers: &[KnownContainer],
-        volumes: Vec<LocalVolume>,
-        build_cache: Vec<BuildCacheRecord>,
-        version: ApiVersion,
-        verbose: bool,
-    ) -> Self {
-        let (image_count, total_size) = (images.len(), images.iter().map(|image| image.size_bytes).sum());
-        let (volume_count, used) =
-            (volumes.len(), volumes.iter().filter(|volume| !volume.users.is_empty()).count());
-        let names: Vec<String> = containers.iter().map(|known| image(&known.task())).collect();
-        let users = |image: &ImageSummary| names.iter().filter(|name| is_meant(image, name)).count();
-        let unused = images.iter().filter(|image| users(image) == 0);
-        let (unused_count, reclaimable) =
-            unused.fold((0, 0), |(count, size), image| (count + 1, size + image.size_bytes));
-        let listed = |image: ImageSummary| {
-            let users = users(&image);
-            ListedImage::new(image, version).used_by(users)
+    /// Returns the usage in the format of an API version. The totals include their objects only if `verbose` is set.
+    pub fn new(measured: Measurements, version: ApiVersion, verbose: bool, now_ms: i64) -> Self {
+        let keeps_items = verbose || version < SUMS_SINCE;
+        let image_usage = measured.images.map(|images| images.sum(version, keeps_items));
+        let container_usage = measured.containers.map(|containers| containers.sum(now_ms, keeps_items));
+        let volume_usage = measured.volumes.map(|volumes| volumes.sum(keeps_items));
+        let cached = |record: BuildCacheRecord| {
+            let (size, in_use) = (record.size_bytes, record.in_use);
+            (CacheRecord::from(record), size, in_use)
         };
-        let mut images: Vec<ListedImage> = images.into_iter().map(listed).collect();
-        let mut volumes: Vec<UsedVolume> = volumes.into_iter().map(UsedVolume::from).collect();
-        let build_cache: Vec<CacheRecord> = build_cache.into_iter().map(CacheRecord::from).collect();
-        if version < SUMS_SINCE {
-            let containers = [];
-            return DiskUsage::Objects { layers_size: total_size, images, containers, volumes, build_cache };
+        let build_cache_usage =
+            measured.build_cache.map(|records| Sum::of(records.into_iter().map(cached), keeps_items));
+        if version >= SUMS_SINCE {
+            return DiskUsage::Sums { image_usage, container_usage, volume_usage, build_cache_usage };
         }
-        if !verbose {
-            images.clear();
-            volumes.clear();
+        DiskUsage::Objects {
+            layers_size: image_usage.as_ref().map_or(0, |sum| sum.total_size),
+            images: image_usage.map(|sum| sum.items),
+            containers: container_usage.map(|sum| sum.items),
+            volumes: volume_usage.map(|sum| sum.items),
+            build_cache: build_cache_usage.map(|sum| sum.items),
         }
-        DiskUsage::Sums {
-            image_usage: Sum {
-                active_count: image_count - unused_count,
-                total_count: image_count,
-                total_size,
-                reclaimable,
-                items: images,
-            },
-            container_usage: Sum::default(),
-            volume_usage: Sum {
-                active_count: used,
-                total_count: volume_count,
-                items: volumes,
-                ..Sum::default()
-            },
-            build_cache_usage: Sum {
-                active_count: build_cache.iter().filter(|record| record.in_use).count(),
-                total_count: build_cache.len(),
-                total_size: build_cache.iter().map(|record| record.size).sum(),
-                reclaimable: build_cache
-                    .iter()
-                    .filter(|record| !record.in_use)
-                    .map(|record| record.size)
-                    .sum(),
-                items: if verbose { build_cache } else { Vec::new() },
-            },
-        }
+    }
+}
+
+impl Images {
+    fn sum(self, version: ApiVersion, keeps_items: bool) -> Sum<ListedImage> {
+        let listed = |image: ImageSummary| {
+            let (unshared, is_used) =
+                (image.size_bytes.saturating_sub(image.shared_size_bytes), image.containers > 0);
+            (ListedImage::new(image, version), unshared, is_used)
+        };
+        Sum { total_size: self.layers_bytes, ..Sum::of(self.all.into_iter().map(listed), keeps_items) }
+    }
+}
+
+impl Containers {
+    fn sum(self, now_ms: i64, keeps_items: bool) -> Sum<ListedContainer> {
+        let listed = |known: &KnownContainer| {
+            let size = self.sizes.get(known.id());
+            let writable = size.map_or(0, |size| size.writable_bytes);
+            (ListedContainer::new(known, now_ms).with_size(size), writable, known.is_running())
+        };
+        Sum::of(self.all.iter().map(listed), keeps_items)
+    }
+}
+
+impl Volumes {
+    fn sum(self, keeps_items: bool) -> Sum<UsedVolume> {
+        let Volumes { all, sizes } = self;
+        let used = |volume: LocalVolume| {
+            let (bytes, ref_count) = (sizes.get(&volume.name).copied(), volume.users.len());
+            let size = bytes.and_then(|bytes| i64::try_from(bytes).ok()).unwrap_or(NOT_COUNTED);
+            let used = UsedVolume { volume: volume.into(), usage_data: UsageData { ref_count, size } };
+            (used, bytes.unwrap_or(0), ref_count > 0)
+        };
+        Sum::of(all.into_iter().map(used), keeps_items)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::wire::{ContainerSpec, LocalContainer, ServiceSpec, Task, TaskSpec};
+    use serde_json::{Value, json};
 
-    fn of_image(image: &str) -> KnownContainer {
-        let container = Some(ContainerSpec { image: image.into(), ..Default::default() });
-        let task = Some(TaskSpec { container, ..Default::default() });
-        let spec = Some(ServiceSpec { task, ..Default::default() });
-        let container =
-            LocalContainer { task: Some(Task { spec, ..Default::default() }), ..Default::default() };
-        KnownContainer { container, ..Default::default() }
+    fn usage(minor: u16) -> Value {
+        let image = |size_bytes, containers| ImageSummary {
+            size_bytes,
+            shared_size_bytes: 1,
+            containers,
+            ..Default::default()
+        };
+        let volume = |name: &str, users| LocalVolume { name: name.into(), users, ..Default::default() };
+        let measured = Measurements {
+            images: Some(Images { all: vec![image(11, 2), image(101, 0)], layers_bytes: 111 }),
+            containers: None,
+            volumes: Some(Volumes {
+                all: vec![
+                    volume("db", vec!["container db".into()]),
+                    volume("old", vec![]),
+                    volume("nfs", vec![]),
+                ],
+                sizes: [("db".into(), 7), ("old".into(), 70)].into(),
+            }),
+            build_cache: Some(vec![BuildCacheRecord { size_bytes: 5, ..Default::default() }]),
+        };
+        serde_json::to_value(DiskUsage::new(measured, ApiVersion(1, minor), false, 0)).unwrap()
     }
 
     #[test]
-    fn an_image_that_containers_have_is_not_told_to_be_there_for_nothing() {
-        let image = |name: &str, size_bytes| ImageSummary {
-            id: format!("sha256:{name}"),
-            references: vec![format!("docker.io/library/{name}:1")],
-            digests: vec![format!("docker.io/library/{name}@sha256:of-{name}")],
-            size_bytes,
-            ..Default::default()
-        };
-        let images = [("a", 1), ("b", 10), ("c", 100), ("d", 1000)].map(|(name, size)| image(name, size));
-        let containers = ["a:1", "a:1", "b:1@sha256:of-b", "sha256:c"].map(of_image);
-        let told = |minor| {
-            let usage = DiskUsage::new(
-                images.to_vec(),
-                &containers,
-                Vec::new(),
-                Vec::new(),
-                ApiVersion(1, minor),
-                false,
-            );
-            serde_json::to_value(usage).unwrap()
-        };
-        let old = told(41);
-        let counts = old["Images"].as_array().unwrap().iter().map(|image| image["Containers"].as_i64());
-        assert_eq!(counts.collect::<Vec<_>>(), [2, 1, 1, 0].map(Some));
-        let new = &told(52)["ImageUsage"];
-        assert_eq!((&new["ActiveCount"], &new["Reclaimable"]), (&3.into(), &1000.into()));
+    fn older_clients_get_every_object_with_its_size() {
+        let usage = usage(41);
+        assert_eq!((&usage["LayersSize"], &usage["Images"][0]["Containers"]), (&json!(111), &json!(2)));
+        assert_eq!(usage["Volumes"][0]["UsageData"], json!({"RefCount": 1, "Size": 7}));
+        assert_eq!(usage["Volumes"][2]["UsageData"], json!({"RefCount": 0, "Size": -1}));
+        assert_eq!((&usage["Containers"], &usage["BuildCache"][0]["Size"]), (&Value::Null, &json!(5)));
     }
 
     #[test]
-    fn the_room_taken_is_told_in_the_form_of_the_clients_version() {
-        let image = ImageSummary { id: "sha256:a".into(), size_bytes: 7, ..Default::default() };
-        let db = LocalVolume { name: "db".into(), users: vec!["service db".into()], ..Default::default() };
-        let record = |size_bytes, in_use| BuildCacheRecord {
-            r#type: "regular".into(),
-            size_bytes,
-            in_use,
-            ..Default::default()
-        };
-        let cache = [record(1, true), record(10, false)];
-        let told = |minor| {
-            let usage = DiskUsage::new(
-                vec![image.clone()],
-                &[],
-                vec![db.clone()],
-                cache.to_vec(),
-                ApiVersion(1, minor),
-                false,
-            );
-            serde_json::to_value(usage).unwrap()
-        };
-        let (old, new) = (told(41), told(52));
-        assert_eq!((&old["LayersSize"], &old["Images"][0]["Id"]), (&7.into(), &"sha256:a".into()));
-        assert_eq!(
-            (&old["Images"][0]["VirtualSize"], &told(44)["Images"][0]["VirtualSize"]),
-            (&7.into(), &().into())
-        );
-        let volume = &old["Volumes"][0];
-        assert_eq!((&volume["Name"], &volume["UsageData"]["RefCount"]), (&"db".into(), &1.into()));
-        assert_eq!((&new["ImageUsage"]["TotalSize"], new.get("Images")), (&7.into(), None));
-        assert_eq!(new["VolumeUsage"]["ActiveCount"], 1);
-        assert_eq!(
-            (&old["BuildCache"][1]["Type"], &old["BuildCache"][1]["Size"]),
-            (&"regular".into(), &10.into())
-        );
-        let sums =
-            serde_json::json!({ "ActiveCount": 1, "TotalCount": 2, "TotalSize": 11, "Reclaimable": 10 });
-        assert_eq!(new["BuildCacheUsage"], sums);
+    fn newer_clients_get_totals_in_which_shared_layers_are_not_reclaimable() {
+        let expected = json!({
+            "ImageUsage": {"ActiveCount": 1, "TotalCount": 2, "TotalSize": 111, "Reclaimable": 100},
+            "VolumeUsage": {"ActiveCount": 1, "TotalCount": 3, "TotalSize": 77, "Reclaimable": 70},
+            "BuildCacheUsage": {"ActiveCount": 0, "TotalCount": 1, "TotalSize": 5, "Reclaimable": 5},
+        });
+        assert_eq!(usage(52), expected);
     }
 }

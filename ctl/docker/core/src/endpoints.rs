@@ -27,6 +27,9 @@ pub struct Row {
     pub support: Support,
 }
 
+const NO_CHECKPOINTS: &str =
+    "use `docker pause` to suspend a container, or `docker commit` to save its files";
+
 /// Names the endpoints and lists them, so that none can be without a row.
 macro_rules! endpoints {
     ($($name:ident $method:literal $path:literal $support:expr;)*) => {
@@ -43,36 +46,39 @@ macro_rules! endpoints {
 }
 
 endpoints! {
-    ContainerList "GET" "/containers/json" Partly("lists only this node's containers; the `before`, `since` and port filters are not supported");
-    ContainerCreate "POST" "/containers/create" Partly("restart policies and static IP addresses are not supported");
+    ContainerList "GET" "/containers/json" Yes;
+    ContainerCreate "POST" "/containers/create" Partly("Windows fields, `StorageOpt` and image mounts are rejected");
     ContainerInspect "GET" "/containers/{id}/json" Yes;
-    ContainerTop "GET" "/containers/{id}/top" Partly("`ps_args` must be `-ef`, the default");
-    ContainerLogs "GET" "/containers/{id}/logs" Partly("`details` has no effect; attributes from the `labels` and `env` log options appear only in the log files");
-    ContainerChanges "GET" "/containers/{id}/changes" No("use `docker exec` to compare the files with the image");
-    ContainerExport "GET" "/containers/{id}/export" No("use `docker cp ID:/ -`");
+    ContainerTop "GET" "/containers/{id}/top" Yes;
+    ContainerLogs "GET" "/containers/{id}/logs" Yes;
+    ContainerChanges "GET" "/containers/{id}/changes" Yes;
+    ContainerExport "GET" "/containers/{id}/export" Yes;
     ContainerStats "GET" "/containers/{id}/stats" Yes;
     ContainerResize "POST" "/containers/{id}/resize" Yes;
-    ContainerStart "POST" "/containers/{id}/start" Partly("standalone containers only; a container can be started only once");
-    ContainerStop "POST" "/containers/{id}/stop" Partly("a service may replace a stopped task; use `shoal service scale` instead");
-    ContainerRestart "POST" "/containers/{id}/restart" No("use `shoal service update --force`");
-    ContainerKill "POST" "/containers/{id}/kill" Partly("a service may replace a killed task; use `shoal service scale` instead");
-    ContainerUpdate "POST" "/containers/{id}/update" No("run the container as a service and use `shoal service update`");
-    ContainerRename "POST" "/containers/{id}/rename" No("set the name when you create the container");
-    ContainerPause "POST" "/containers/{id}/pause" No("use `docker stop`, or `shoal service scale` for a service");
-    ContainerUnpause "POST" "/containers/{id}/unpause" No("containers cannot be paused, so there is nothing to resume");
-    ContainerAttach "POST" "/containers/{id}/attach" Partly("stdin is discarded when `logs` is set");
-    ContainerAttachWebsocket "GET" "/containers/{id}/attach/ws" No("use `docker attach`");
+    ContainerStart "POST" "/containers/{id}/start" Yes;
+    ContainerStop "POST" "/containers/{id}/stop" Yes;
+    ContainerRestart "POST" "/containers/{id}/restart" Yes;
+    ContainerKill "POST" "/containers/{id}/kill" Yes;
+    ContainerUpdate "POST" "/containers/{id}/update" Yes;
+    ContainerRename "POST" "/containers/{id}/rename" Yes;
+    ContainerPause "POST" "/containers/{id}/pause" Yes;
+    ContainerUnpause "POST" "/containers/{id}/unpause" Yes;
+    ContainerAttach "POST" "/containers/{id}/attach" Yes;
+    ContainerAttachWebsocket "GET" "/containers/{id}/attach/ws" Yes;
     ContainerWait "POST" "/containers/{id}/wait" Yes;
-    ContainerDelete "DELETE" "/containers/{id}" Partly("standalone containers only");
-    ContainerArchiveInfo "HEAD" "/containers/{id}/archive" Partly("the container must have been started; sockets, pipes and devices are skipped");
-    ContainerArchive "GET" "/containers/{id}/archive" Partly("the container must have been started; sockets, pipes and devices are skipped");
-    PutContainerArchive "PUT" "/containers/{id}/archive" Partly("the container must be running; `copyUIDGID` is ignored and the archive's numeric owners are used");
-    ContainerPrune "POST" "/containers/prune" No("use `docker rm` for standalone containers, and `shoal service scale` or `shoal service rm` for tasks");
-    ImageList "GET" "/images/json" Partly("labels and container counts are not reported");
+    CheckpointList "GET" "/containers/{id}/checkpoints" No(NO_CHECKPOINTS);
+    CheckpointCreate "POST" "/containers/{id}/checkpoints" No(NO_CHECKPOINTS);
+    CheckpointDelete "DELETE" "/containers/{id}/checkpoints/{name}" No(NO_CHECKPOINTS);
+    ContainerDelete "DELETE" "/containers/{id}" Yes;
+    ContainerArchiveInfo "HEAD" "/containers/{id}/archive" Yes;
+    ContainerArchive "GET" "/containers/{id}/archive" Partly("sockets, pipes and devices are not copied");
+    PutContainerArchive "PUT" "/containers/{id}/archive" Partly("sockets, pipes and devices are not copied");
+    ContainerPrune "POST" "/containers/prune" Yes;
+    ImageList "GET" "/images/json" Yes;
     ImageBuild "POST" "/build" Partly("`squash`, custom networks and outputs other than an image are rejected; `cachefrom` and resource limits other than `memory` are ignored with a warning; no intermediate containers are kept");
     BuildPrune "POST" "/build/prune" Partly("only the `until` and `type` filters; `min-free-space` is not supported");
     BuildCancel "POST" "/build/cancel" Yes;
-    ImageCreate "POST" "/images/create" Partly("pull only; importing a root file system (`fromSrc`) is not supported");
+    ImageCreate "POST" "/images/create" Yes;
     ImageInspect "GET" "/images/{name}/json" Yes;
     ImageAttestations "GET" "/images/{name}/attestations" No("query the registry with another tool, such as Skopeo");
     ImageHistory "GET" "/images/{name}/history" Yes;
@@ -80,15 +86,15 @@ endpoints! {
     ImageTag "POST" "/images/{name}/tag" Yes;
     ImageDelete "DELETE" "/images/{name}" Yes;
     ImageSearch "GET" "/images/search" No("search the registry directly");
-    ImagePrune "POST" "/images/prune" Partly("the `until` and `label` filters are not supported");
+    ImagePrune "POST" "/images/prune" Yes;
     SystemAuth "POST" "/auth" Yes;
-    SystemInfo "GET" "/info" Partly("proxy settings are not reported");
+    SystemInfo "GET" "/info" Yes;
     SystemVersion "GET" "/version" Yes;
     SystemPing "GET" "/_ping" Yes;
     SystemPingHead "HEAD" "/_ping" Yes;
-    ImageCommit "POST" "/commit" No("build the image from a Dockerfile");
-    SystemEvents "GET" "/events" Partly("workers report only their standalone containers; image events cover only removals under disk pressure; there are no volume events");
-    SystemDataUsage "GET" "/system/df" Partly("reports images, volumes and the build cache only, without volume sizes");
+    ImageCommit "POST" "/commit" Yes;
+    SystemEvents "GET" "/events" Partly("the containers of services are reported by managers only; there are no plugin or daemon events");
+    SystemDataUsage "GET" "/system/df" Yes;
     ImageGet "GET" "/images/{name}/get" Yes;
     ImageGetAll "GET" "/images/get" Yes;
     ImageLoad "POST" "/images/load" Yes;
@@ -100,15 +106,15 @@ endpoints! {
     VolumeCreate "POST" "/volumes/create" Partly("cluster volumes are not supported");
     VolumeInspect "GET" "/volumes/{name}" Yes;
     VolumeUpdate "PUT" "/volumes/{name}" No("only cluster volumes can be updated, and Shoal has none");
-    VolumeDelete "DELETE" "/volumes/{name}" Partly("requires `force` on workers, which cannot check whether a service uses the volume");
-    VolumePrune "POST" "/volumes/prune" Partly("managers only");
-    NetworkList "GET" "/networks" Partly("nodes other than managers list only the predefined networks");
+    VolumeDelete "DELETE" "/volumes/{name}" Partly("a worker needs `force` for a volume that a service has used");
+    VolumePrune "POST" "/volumes/prune" Yes;
+    NetworkList "GET" "/networks" Yes;
     NetworkInspect "GET" "/networks/{id}" Yes;
     NetworkDelete "DELETE" "/networks/{id}" Yes;
-    NetworkCreate "POST" "/networks/create" Partly("auxiliary addresses, `ConfigOnly` and `ConfigFrom` are not supported");
-    NetworkConnect "POST" "/networks/{id}/connect" Partly("static IP addresses are not supported");
+    NetworkCreate "POST" "/networks/create" Partly("`ConfigOnly`, `ConfigFrom`, `ipvlan` and network plugins are not supported");
+    NetworkConnect "POST" "/networks/{id}/connect" Partly("`LinkLocalIPs`, `DriverOpts` and `GwPriority` are rejected");
     NetworkDisconnect "POST" "/networks/{id}/disconnect" Yes;
-    NetworkPrune "POST" "/networks/prune" Partly("the `until` filter is not supported");
+    NetworkPrune "POST" "/networks/prune" Yes;
     PluginList "GET" "/plugins" Yes;
     GetPluginPrivileges "GET" "/plugins/privileges" Partly("volume plugins only");
     PluginPull "POST" "/plugins/pull" Partly("volume plugins only, except those that mount the host's entire `/dev`");

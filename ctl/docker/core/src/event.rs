@@ -9,23 +9,29 @@ use std::collections::BTreeMap;
 pub const FILTERS: &[&str] = &[
     "config",
     "container",
+    "daemon",
     "event",
     "image",
     "label",
     "network",
     "node",
+    "plugin",
     "scope",
     "secret",
     "service",
     "type",
+    "volume",
 ];
-/// Since when an event of a container does not say everything twice.
+/// The filters that select objects of one type by name or ID.
+const OBJECT_FILTERS: [&str; 9] =
+    ["config", "container", "daemon", "network", "node", "plugin", "secret", "service", "volume"];
+/// The first version without the legacy fields `status`, `id` and `from`.
 const ONCE_SINCE: ApiVersion = ApiVersion(1, 52);
 
 /// One event.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Event {
-    /// The action, in events of containers for old clients.
+    /// The action, as a legacy field of container and image events.
     #[serde(skip_serializing_if = "Option::is_none")]
     status: Option<String>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,8 +77,8 @@ impl Event {
                 "paused".clone_into(value);
             }
         }
-        let is_twice = kind == "container" && version < ONCE_SINCE;
-        let image = attributes.get("image").cloned();
+        let is_twice = matches!(kind.as_str(), "container" | "image") && version < ONCE_SINCE;
+        let image = attributes.get("image").filter(|_| kind == "container").cloned();
         Event {
             status: is_twice.then(|| action.clone()),
             id: is_twice.then(|| id.clone()),
@@ -100,31 +106,46 @@ impl Event {
 }
 
 fn scope(event: &ClusterEvent) -> &'static str {
-    if event.r#type == "container" { "local" } else { "swarm" }
+    match event.r#type.as_str() {
+        "container" | "image" | "volume" | "plugin" => "local",
+        // Only a node's events of a network have its driver.
+        "network" if event.attributes.contains_key("type") => "local",
+        _ => "swarm",
+    }
 }
 
-/// Whether an event is let through. Objects are named by their names or by what their ids begin with.
+/// Whether an event passes the filters. As in Docker, objects match by a prefix of their name or ID.
 pub fn matches(event: &ClusterEvent, filters: &Filters) -> bool {
     let attribute = |name: &str| event.attributes.get(name).map(String::as_str);
     let is_named = |kind: &str| {
-        filters.values(kind).is_empty()
-            || event.r#type == kind
-                && filters.any(kind, |name| event.id.starts_with(name) || attribute("name") == Some(name))
+        let names = [Some(event.id.as_str()), attribute("name")];
+        filters.any(kind, |prefix| {
+            event.r#type == kind && names.iter().flatten().any(|name| name.starts_with(prefix))
+        })
     };
     // `health_status` stands for both of its kinds.
     let is_action = |word: &str| {
         event.action == word || event.action.split_once(':').is_some_and(|(action, _)| action == word)
     };
     let is_image = |wanted: &str| {
-        let image = attribute("image").unwrap_or_default();
-        image == wanted || image.split(['@', ':']).next() == Some(wanted)
+        let names = match event.r#type.as_str() {
+            "image" => [Some(event.id.as_str()), attribute("name")],
+            _ => [attribute("image"), None],
+        };
+        names.into_iter().flatten().any(|name| name == wanted || repository(name) == wanted)
     };
-    ["config", "container", "network", "node", "secret", "service"].into_iter().all(is_named)
+    OBJECT_FILTERS.into_iter().all(is_named)
         && filters.any("type", |kind| event.r#type == kind)
         && filters.any("event", is_action)
         && filters.any("scope", |word| scope(event) == word)
         && filters.any("image", is_image)
         && filters.labels("label", attribute)
+}
+
+/// Returns an image reference without its tag and digest.
+fn repository(reference: &str) -> &str {
+    let name = reference.split_once('@').map_or(reference, |(name, _)| name);
+    name.rsplit_once(':').filter(|(_, tag)| !tag.contains('/')).map_or(name, |(repository, _)| repository)
 }
 
 /// Whether an event is about what a person names: a service, `SERVICE.SLOT`, a task or container; or what its id begins with.
@@ -172,6 +193,22 @@ mod tests {
             |told: serde_json::Value| [told["status"].clone(), told["id"].clone(), told["from"].clone()];
         assert_eq!(of_old(told(51)), [json!("die"), json!("abc123"), json!("nginx:1")]);
         assert_eq!(of_old(told(52)), [json!(null), json!(null), json!(null)]);
+    }
+
+    #[test]
+    fn events_of_images_volumes_and_local_networks_are_local() {
+        let passes = |event: &ClusterEvent, key: &str, value: &str| {
+            matches(event, &Filters::new([(key.to_owned(), value.to_owned())]))
+        };
+        let tagged = event("image", "tag", &[("name", "r.lan:5000/web:1")]);
+        let created = event("volume", "create", &[("driver", "local")]);
+        let connected = event("network", "connect", &[("name", "front"), ("type", "bridge")]);
+        assert!([&tagged, &created, &connected].into_iter().all(|event| passes(event, "scope", "local")));
+        assert!(passes(&event("network", "create", &[("name", "front")]), "scope", "swarm"));
+        assert!(passes(&tagged, "image", "r.lan:5000/web") && !passes(&tagged, "image", "r.lan"));
+        assert!(passes(&created, "volume", "abc123") && !passes(&connected, "volume", "abc123"));
+        let sent = serde_json::to_value(Event::new(tagged, 0, ApiVersion(1, 41))).unwrap();
+        assert_eq!((&sent["status"], &sent["id"], sent.get("from")), (&json!("tag"), &json!("abc123"), None));
     }
 
     #[test]

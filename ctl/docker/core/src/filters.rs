@@ -1,5 +1,7 @@
 //! Filters of lists: values of one key are alternatives, keys must all match.
 
+use crate::times;
+use regex_lite::Regex;
 use serde::Deserialize;
 use std::collections::BTreeMap;
 
@@ -16,6 +18,16 @@ pub enum FilterError {
         key: String,
         /// What would be right.
         known: &'static [&'static str],
+    },
+    /// An invalid value.
+    #[error("invalid filter '{key}={value}': expected {expected}")]
+    Value {
+        /// The key.
+        key: String,
+        /// The value that was given.
+        value: String,
+        /// The valid values.
+        expected: &'static str,
     },
 }
 
@@ -76,15 +88,64 @@ impl Filters {
         self.values(key).iter().all(|wanted| has(wanted, &labels))
     }
 
-    /// Whether `labels` has none of the labels under `key`, each `NAME` or `NAME=VALUE`.
-    pub fn no_labels<'a>(&self, key: &str, labels: impl Fn(&str) -> Option<&'a str>) -> bool {
-        !self.values(key).iter().any(|unwanted| has(unwanted, &labels))
+    /// Whether `key` is not filtered by, or one of its values equals `text` or matches a part of it as a regular expression.
+    pub fn any_pattern(&self, key: &str, text: &str) -> bool {
+        self.any(key, |pattern| {
+            pattern == text || Regex::new(pattern).is_ok_and(|regex| regex.is_match(text))
+        })
+    }
+
+    /// Whether an object with these labels passes the filters `label` and `label!` of a prune.
+    pub fn prunes<'a>(&self, labels: impl Fn(&str) -> Option<&'a str>) -> bool {
+        is_pruned(self.values("label"), self.values("label!"), labels)
+    }
+
+    /// Reads a boolean filter; `None` if it is absent.
+    pub fn flag(&self, key: &str) -> Result<Option<bool>, FilterError> {
+        let mut flag = None;
+        for value in self.values(key) {
+            let parsed = match value.as_str() {
+                "true" | "1" => Some(true),
+                "false" | "0" => Some(false),
+                _ => None,
+            };
+            if parsed.is_none() || flag.is_some_and(|earlier| Some(earlier) != parsed) {
+                return Err(invalid(key, value, "either true or false"));
+            }
+            flag = parsed;
+        }
+        Ok(flag)
+    }
+
+    /// Reads the filter `until` as milliseconds since 1970; `None` if it is absent.
+    pub fn until_ms(&self, now_ms: i64) -> Result<Option<i64>, FilterError> {
+        match self.values("until") {
+            [] => Ok(None),
+            [value] => times::read_time_or_age(value, now_ms)
+                .map(Some)
+                .ok_or_else(|| invalid("until", value, "a timestamp, a date, or a duration such as 24h")),
+            [_, second, ..] => Err(invalid("until", second, "only one value")),
+        }
     }
 
     /// The values given for `key`.
     pub fn values(&self, key: &str) -> &[String] {
         self.0.get(key).map_or(&[], Vec::as_slice)
     }
+}
+
+/// Whether an object has all `required` labels and lacks one of the `protected`, if there are any. Each is `NAME` or `NAME=VALUE`.
+pub(crate) fn is_pruned<'a>(
+    required: &[String],
+    protected: &[String],
+    labels: impl Fn(&str) -> Option<&'a str>,
+) -> bool {
+    let has_all = |wanted: &[String]| wanted.iter().all(|label| has(label, &labels));
+    has_all(required) && (protected.is_empty() || !has_all(protected))
+}
+
+fn invalid(key: &str, value: &str, expected: &'static str) -> FilterError {
+    FilterError::Value { key: key.to_owned(), value: value.chars().take(60).collect(), expected }
 }
 
 fn has<'a>(label: &str, labels: impl Fn(&str) -> Option<&'a str>) -> bool {
@@ -116,9 +177,29 @@ mod tests {
         };
         assert!(by_label.labels("label", labels(Some(""))));
         assert!(!by_label.labels("label", labels(None)));
-        let unwanted = filters(&[("label!", "tier=back"), ("label!", "team")]);
-        assert!(unwanted.no_labels("label!", labels(None)));
-        assert!(!unwanted.no_labels("label!", labels(Some(""))));
+        let protected = filters(&[("label!", "tier=front"), ("label!", "team")]);
+        assert!(protected.prunes(labels(None)));
+        assert!(!protected.prunes(labels(Some(""))));
+    }
+
+    #[test]
+    fn a_name_matches_as_a_part_or_as_a_regular_expression() {
+        let passes = |pattern| filters(&[("name", pattern)]).any_pattern("name", "shop_db");
+        assert_eq!(["op_d", "^shop_db$", "^db", "("].map(passes), [true, true, false, false]);
+    }
+
+    #[test]
+    fn flags_and_times_are_validated() {
+        assert_eq!(filters(&[("all", "1"), ("all", "true")]).flag("all"), Ok(Some(true)));
+        assert_eq!(filters(&[]).flag("all"), Ok(None));
+        assert!(filters(&[("all", "1"), ("all", "0")]).flag("all").is_err());
+        let rejected = filters(&[("dangling", "x")]).flag("dangling").unwrap_err().to_string();
+        assert!(rejected.starts_with("invalid filter 'dangling=x'"), "{rejected}");
+        let until = |value| filters(&[("until", value)]).until_ms(10_000_000).ok().flatten();
+        assert_eq!(
+            ["1h30m", "500ms", "7", "1970-01-02", "soon"].map(until),
+            [Some(4_600_000), Some(9_999_500), Some(7000), Some(86_400_000), None]
+        );
     }
 
     #[test]

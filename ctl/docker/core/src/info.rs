@@ -2,7 +2,7 @@
 
 use crate::{
     cluster::ClusterInfo,
-    container::{names::runs, parts::KnownContainer},
+    container::parts::KnownContainer,
     fields::sorted,
     generic_resource::{GenericResource, offered},
     registry_config::{OWN_REGISTRY_URL, RegistryConfig},
@@ -10,7 +10,7 @@ use crate::{
 };
 use proto::{
     model::{log::LogDriver, mount_options::LOCAL_DRIVER},
-    wire::{Cluster, InfoResponse, Node, NodeDescription},
+    wire::{Cluster, ContainerState, InfoResponse, Node, NodeDescription},
 };
 use serde::Serialize;
 use std::collections::BTreeMap;
@@ -29,14 +29,11 @@ pub struct Info {
     driver: &'static str,
     driver_status: Vec<[String; 2]>,
     plugins: Plugins,
-    memory_limit: bool,
-    cpu_cfs_period: bool,
-    cpu_cfs_quota: bool,
-    #[serde(rename = "CPUShares")]
-    cpu_shares: bool,
-    pids_limit: bool,
+    #[serde(flatten)]
+    cgroups: CgroupSupport,
     #[serde(rename = "IPv4Forwarding")]
     ipv4_forwarding: bool,
+    debug: bool,
     system_time: String,
     logging_driver: &'static str,
     cgroup_driver: &'static str,
@@ -53,17 +50,83 @@ pub struct Info {
     registry_config: RegistryConfig,
     generic_resources: Vec<GenericResource>,
     docker_root_dir: String,
+    http_proxy: String,
+    https_proxy: String,
+    no_proxy: String,
     name: String,
     labels: Vec<String>,
+    experimental_build: bool,
     server_version: String,
     runtimes: BTreeMap<String, Runtime>,
     default_runtime: &'static str,
     swarm: Swarm,
-    /// Containers outlive the daemon.
+    /// Whether standalone containers keep running when the daemon stops.
     live_restore_enabled: bool,
     init_binary: &'static str,
     security_options: Vec<&'static str>,
     warnings: Vec<String>,
+}
+
+/// The resource limits that the node's cgroups support.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct CgroupSupport {
+    memory_limit: bool,
+    swap_limit: bool,
+    cpu_cfs_period: bool,
+    cpu_cfs_quota: bool,
+    #[serde(rename = "CPUShares")]
+    cpu_shares: bool,
+    #[serde(rename = "CPUSet")]
+    cpu_set: bool,
+    pids_limit: bool,
+    oom_kill_disable: bool,
+}
+
+impl CgroupSupport {
+    /// Reads the content of `/proc/cgroups`, for cgroup v1.
+    pub fn v1(proc_cgroups: &str, has_swap_accounting: bool) -> Self {
+        let is_mounted = |controller: &str| {
+            proc_cgroups.lines().any(|line| match line.split_whitespace().collect::<Vec<_>>()[..] {
+                [name, hierarchy, _, enabled] => name == controller && hierarchy != "0" && enabled == "1",
+                _ => false,
+            })
+        };
+        let support = Self::of(is_mounted);
+        let swap_limit = support.memory_limit && has_swap_accounting;
+        Self { swap_limit, oom_kill_disable: support.memory_limit, ..support }
+    }
+
+    /// Reads the content of the root's `cgroup.controllers`, for cgroup v2.
+    pub fn v2(controllers: &str) -> Self {
+        Self::of(|controller| controllers.split_whitespace().any(|name| name == controller))
+    }
+
+    fn of(has: impl Fn(&str) -> bool) -> Self {
+        Self {
+            memory_limit: has("memory"),
+            swap_limit: has("memory"),
+            cpu_cfs_period: has("cpu"),
+            cpu_cfs_quota: has("cpu"),
+            cpu_shares: has("cpu"),
+            cpu_set: has("cpuset"),
+            pids_limit: has("pids"),
+            oom_kill_disable: false,
+        }
+    }
+}
+
+/// The daemon's settings and its host's capabilities.
+#[derive(Debug, Clone, Copy)]
+pub struct Host<'a> {
+    /// The registry settings.
+    pub registries: &'a RegistryConfig,
+    /// The default log driver.
+    pub log_driver: LogDriver,
+    /// The supported resource limits.
+    pub cgroups: CgroupSupport,
+    /// The HTTP proxy, the HTTPS proxy and the hosts that bypass them.
+    pub proxies: [&'a str; 3],
 }
 
 /// What nodes have built in.
@@ -71,7 +134,7 @@ pub struct Info {
 #[serde(rename_all = "PascalCase")]
 struct Plugins {
     volume: Vec<String>,
-    network: [&'static str; 3],
+    network: [&'static str; 5],
     log: [&'static str; 7],
 }
 
@@ -123,20 +186,22 @@ impl Info {
         node: InfoResponse,
         containers: &[KnownContainer],
         cluster: Option<Result<Known, String>>,
-        registries: &RegistryConfig,
-        log_driver: LogDriver,
+        settings: Host<'_>,
         now_ms: i64,
     ) -> Self {
-        let running = containers.iter().filter(|known| runs(&known.task())).count();
+        let Host { registries, log_driver, cgroups, proxies: [http_proxy, https_proxy, no_proxy] } = settings;
+        let count = |state: ContainerState| containers.iter().filter(|known| known.state() == state).count();
+        let (running, paused) = (count(ContainerState::Running), count(ContainerState::Paused));
+        let live_restore_enabled = node.live_restore;
         let description = node.description.clone().unwrap_or_default();
         let names = description.runtimes.iter().cloned();
         let warnings = node.warnings.clone();
         Info {
-            id: node.node_id.clone(),
+            id: node.engine_id.clone(),
             containers: containers.len(),
             containers_running: running,
-            containers_paused: 0,
-            containers_stopped: containers.len() - running,
+            containers_paused: paused,
+            containers_stopped: containers.len() - running - paused,
             images: node.images,
             driver: "overlay2",
             driver_status: Vec::new(),
@@ -145,15 +210,12 @@ impl Info {
                     .into_iter()
                     .chain(description.volume_plugins.clone())
                     .collect(),
-                network: ["bridge", "macvlan", "overlay"],
+                network: ["bridge", "host", "macvlan", "null", "overlay"],
                 log: LogDriver::ALL.map(LogDriver::name),
             },
-            memory_limit: true,
-            cpu_cfs_period: true,
-            cpu_cfs_quota: true,
-            cpu_shares: false,
-            pids_limit: true,
+            cgroups,
             ipv4_forwarding: true,
+            debug: false,
             system_time: times::rfc3339(now_ms),
             logging_driver: log_driver.name(),
             cgroup_driver: "cgroupfs",
@@ -169,8 +231,12 @@ impl Info {
             registry_config: registries.clone(),
             generic_resources: offered(&description.generic),
             docker_root_dir: node.data_dir.clone(),
+            http_proxy: without_credentials(http_proxy),
+            https_proxy: without_credentials(https_proxy),
+            no_proxy: no_proxy.to_owned(),
             name: description.hostname.clone(),
             labels: labels(&description),
+            experimental_build: false,
             server_version: node.version.clone(),
             runtimes: [OWN_RUNTIME.to_owned()]
                 .into_iter()
@@ -179,7 +245,7 @@ impl Info {
                 .collect(),
             default_runtime: OWN_RUNTIME,
             swarm: swarm(node, cluster),
-            live_restore_enabled: true,
+            live_restore_enabled,
             init_binary: "",
             security_options: vec!["name=seccomp,profile=builtin"],
             warnings,
@@ -189,6 +255,12 @@ impl Info {
 
 /// The runtime that every node has.
 const OWN_RUNTIME: &str = "shoal";
+
+/// Masks the user and the password in a URL.
+fn without_credentials(url: &str) -> String {
+    let (scheme, rest) = url.split_once("://").unwrap_or(("http", url));
+    rest.rsplit_once('@').map_or_else(|| url.to_owned(), |(_, host)| format!("{scheme}://xxxxx:xxxxx@{host}"))
+}
 
 fn labels(description: &NodeDescription) -> Vec<String> {
     sorted(&description.engine_labels).into_iter().map(|(key, value)| format!("{key}={value}")).collect()
@@ -226,4 +298,26 @@ fn id_at(nodes: &[Node], addr: &str) -> String {
 /// An address without its port, IPv6 without brackets.
 fn host(addr: &str) -> &str {
     addr.rsplit_once(':').map_or(addr, |(host, _)| host).trim_matches(['[', ']'])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn proxy_credentials_are_masked() {
+        assert_eq!(without_credentials("http://me:p@ss@proxy:3128"), "http://xxxxx:xxxxx@proxy:3128");
+        assert_eq!(["", "http://proxy:3128"].map(without_credentials), ["", "http://proxy:3128"]);
+    }
+
+    #[test]
+    fn only_mounted_controllers_are_supported() {
+        let v1 = CgroupSupport::v1(
+            "#subsys_name\thierarchy\tnum_cgroups\tenabled\ncpuset\t0\t1\t1\nmemory\t4\t9\t1\n",
+            false,
+        );
+        assert!(v1.memory_limit && v1.oom_kill_disable && !v1.swap_limit && !v1.cpu_set);
+        let v2 = CgroupSupport::v2("cpuset memory\n");
+        assert!(v2.cpu_set && v2.swap_limit && !v2.cpu_shares && !v2.oom_kill_disable);
+    }
 }

@@ -2,13 +2,13 @@
 
 use crate::{
     filters::Filters,
-    network::{driver, scope},
+    network::{driver, local::as_network, scope},
     node::hostname,
     predefined::is_predefined,
     task::{desired, full_name},
     words,
 };
-use proto::wire::{Network, Node, Payload, Service, Task};
+use proto::wire::{LocalNetwork, Network, NetworkSpec, Node, Payload, Service, Task};
 use std::collections::{BTreeMap, HashMap};
 
 /// A node: `id name role membership label node.label`.
@@ -47,30 +47,53 @@ pub fn task(task: &Task, hostnames: &BTreeMap<&str, &str>, filters: &Filters) ->
         && labels("label", task.spec.as_ref().map(|spec| &spec.labels), filters)
 }
 
-/// A network: `id name driver scope type dangling label label!`. A part of the id or the name is enough.
+/// A predefined or a cluster network: `id name driver scope type dangling label`. The ID and the name are matched in part, or
+/// as regular expressions.
 pub fn network(network: &Network, filters: &Filters) -> bool {
+    network_in_scope(network, network.spec.as_ref().map_or("swarm", scope), filters)
+}
+
+/// A local network, with the same filters.
+pub fn local_network(network: &LocalNetwork, filters: &Filters) -> bool {
+    network_in_scope(&as_network(network), "local", filters)
+}
+
+fn network_in_scope(network: &Network, scope: &str, filters: &Filters) -> bool {
     let spec = network.spec.clone().unwrap_or_default();
-    filters.any("id", |part| network.id.contains(part))
-        && filters.any("name", |part| spec.name.contains(part))
+    filters.any_pattern("id", &network.id)
+        && filters.any_pattern("name", &spec.name)
         && filters.any("driver", |word| word == driver(&spec))
-        && filters.any("scope", |word| word == scope(&spec))
+        && filters.any("scope", |word| word == scope)
         && filters.any("type", |word| word == if is_predefined(&network.id) { "builtin" } else { "custom" })
         && filters.any("dangling", |word| matches!(word, "true" | "1") == dangles(network))
         && labels("label", Some(&spec.labels), filters)
-        && filters.no_labels("label!", |key| spec.labels.get(key).map(String::as_str))
 }
 
-/// Whether nobody uses a network; one that every node has by itself is never to go.
+/// Whether a network is unused and not predefined.
 pub fn dangles(network: &Network) -> bool {
     let is_used =
         !(network.service_ids.is_empty() && network.task_ids.is_empty() && network.containers.is_empty());
     !is_used && !is_predefined(&network.id)
 }
 
-/// The networks that match and that nobody uses. The one of the published ports stays.
+/// Whether a prune selects a network if it is unused: `label label!`, and a creation time up to `until_ms`. The ingress network
+/// and the predefined ones stay.
+pub fn is_pruned_network(
+    spec: &NetworkSpec,
+    created_at: i64,
+    filters: &Filters,
+    until_ms: Option<i64>,
+) -> bool {
+    !spec.ingress
+        && !is_predefined(&spec.name)
+        && until_ms.is_none_or(|until| created_at <= until)
+        && filters.prunes(|key| spec.labels.get(key).map(String::as_str))
+}
+
+/// The unused networks that a prune selects, regardless of their age.
 pub fn unused(mut networks: Vec<Network>, filters: &Filters) -> Vec<Network> {
-    let ingress = |network: &Network| network.spec.as_ref().is_some_and(|spec| spec.ingress);
-    networks.retain(|known| dangles(known) && !ingress(known) && network(known, filters));
+    let is_selected = |spec: &NetworkSpec| is_pruned_network(spec, 0, filters, None);
+    networks.retain(|network| dangles(network) && network.spec.as_ref().is_some_and(is_selected));
     networks
 }
 

@@ -55,9 +55,14 @@ fn split_version(path: &str) -> (Option<ApiVersion>, &str) {
 fn named<'a>(form: &str, path: &'a str) -> Option<&'a str> {
     let (before, rest) = form.split_once('{')?;
     let (_, after) = rest.split_once('}')?;
-    let name = path.strip_prefix(before)?.strip_suffix(after)?;
-    // Names of images have slashes, those of plugins too.
-    let may_have_slashes = ["/images/", "/distribution/", "/plugins/"].contains(&before);
+    let name = match after.split_once('{') {
+        // A second name, that of a checkpoint, is not needed.
+        Some((between, _)) => path.strip_prefix(before)?.split_once(between)?.0,
+        None => path.strip_prefix(before)?.strip_suffix(after)?,
+    };
+    // The names of images and plugins have slashes, and so do those of links, which are removed like containers.
+    let may_have_slashes =
+        ["/images/", "/distribution/", "/plugins/"].contains(&before) || form == "/containers/{id}";
     (!name.is_empty() && (may_have_slashes || !name.contains('/'))).then_some(name)
 }
 
@@ -87,6 +92,7 @@ mod tests {
         );
         assert_eq!(found("GET", "/images/a%2Fb/json"), is(Endpoint::ImageInspect, "a/b"));
         assert_eq!(found("DELETE", "/images/a/b"), is(Endpoint::ImageDelete, "a/b"));
+        assert_eq!(found("DELETE", "/containers/web/db"), is(Endpoint::ContainerDelete, "web/db"));
         assert_eq!(found("GET", "/images/search"), is(Endpoint::ImageSearch, ""));
         assert_eq!(found("GET", "/services/a/b"), None);
         assert_eq!(found("GET", "/services/"), None);

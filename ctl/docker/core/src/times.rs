@@ -1,6 +1,6 @@
 //! Times and spans as docker's API writes them.
 
-use jiff::Timestamp;
+use jiff::{SignedDuration, Timestamp, civil::DateTime, tz::TimeZone};
 use std::time::Duration;
 
 /// The time in RFC 3339, as precise as it is known: `2026-11-23T07:50:59.123Z`.
@@ -30,6 +30,13 @@ pub fn read_ms(text: &str) -> Option<i64> {
     }
     let seconds = text.parse::<f64>().ok().filter(|seconds| seconds.abs() < 1e12)?;
     Some((seconds * 1000.0) as i64)
+}
+
+/// Reads a time in one of the forms of [`read_ms`], a date and time in UTC, or a duration before `now_ms` such as `1h30m`.
+pub fn read_time_or_age(text: &str, now_ms: i64) -> Option<i64> {
+    let date = || Some(TimeZone::UTC.to_timestamp(text.parse::<DateTime>().ok()?).ok()?.as_millisecond());
+    let age = || now_ms.checked_sub(i64::try_from(text.parse::<SignedDuration>().ok()?.as_millis()).ok()?);
+    read_ms(text).or_else(date).or_else(age)
 }
 
 /// Milliseconds of a span; less than one counts as one.

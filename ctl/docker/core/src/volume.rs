@@ -1,16 +1,16 @@
 //! A node's volumes as docker's API describes them.
 
 use crate::{
-    fields::{null_is_default, sorted},
-    filters::Filters,
+    fields::sorted,
+    filters::{self, FilterError, Filters},
     times::rfc3339,
     version::ApiVersion,
 };
 use proto::{
     model::mount_options::{ANONYMOUS_LABEL, LOCAL_DRIVER},
-    wire::{CreateVolumeRequest, LocalVolume},
+    wire::{CreateVolumeRequest, LocalVolume, PruneVolumesRequest},
 };
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Serialize, de::IgnoredAny};
 use std::collections::{BTreeMap, HashMap};
 
 /// Whose volume it is: the node's own, or a plugin's.
@@ -52,20 +52,26 @@ impl From<LocalVolume> for InspectedVolume {
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct VolumeBody {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
-    #[serde(deserialize_with = "null_is_default")]
     driver: String,
-    #[serde(deserialize_with = "null_is_default")]
     driver_opts: HashMap<String, String>,
-    #[serde(deserialize_with = "null_is_default")]
     labels: HashMap<String, String>,
+    cluster_volume_spec: Option<IgnoredAny>,
 }
 
 impl VolumeBody {
-    /// The request to make it.
-    pub fn read(self) -> CreateVolumeRequest {
-        let VolumeBody { name, driver, labels, driver_opts: driver_options } = self;
+    /// Whether it asks for a volume of a CSI plugin.
+    pub fn is_cluster_volume(&self) -> bool {
+        self.cluster_volume_spec.is_some()
+    }
+
+    /// Returns the request to create it. A volume without a name is anonymous, and gets `generated_name`.
+    pub fn read(self, generated_name: String) -> CreateVolumeRequest {
+        let VolumeBody { mut name, driver, mut labels, driver_opts: driver_options, .. } = self;
+        if name.is_empty() {
+            name = generated_name;
+            labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
+        }
         CreateVolumeRequest { name, labels, driver_options, driver }
     }
 }
@@ -73,66 +79,74 @@ impl VolumeBody {
 /// Whether a volume passes the filters of a list.
 pub fn matches(volume: &LocalVolume, filters: &Filters) -> bool {
     let label = |name: &str| volume.labels.get(name).map(String::as_str);
-    filters.any("name", |part| volume.name.contains(part))
+    filters.any_pattern("name", &volume.name)
         && filters.any("driver", |wanted| wanted == driver(volume))
         && filters.any("dangling", |word| matches!(word, "true" | "1") == volume.users.is_empty())
         && filters.labels("label", label)
 }
 
-/// Whether pruning with these filters is about a volume, if nobody needs it.
-pub fn is_pruned(volume: &LocalVolume, filters: &Filters, version: ApiVersion) -> bool {
-    let asks_for_all = filters.values("all").iter().any(|word| matches!(word.as_str(), "true" | "1"));
-    asks_for_all || version < NAMED_STAY_SINCE || is_anonymous(volume)
-}
-
-/// Whether a volume's name was made up.
+/// Whether a volume's name was generated.
 pub fn is_anonymous(volume: &LocalVolume) -> bool {
     volume.labels.contains_key(ANONYMOUS_LABEL)
 }
 
-/// The volumes that nobody needs and that match. Those of plugins others may need, as docker has it.
-pub fn unused(volumes: Vec<LocalVolume>, filters: &Filters) -> impl Iterator<Item = LocalVolume> {
-    volumes.into_iter().filter(move |volume| {
-        let label = |name: &str| volume.labels.get(name).map(String::as_str);
-        let is_needed = !volume.users.is_empty() || driver(volume) != LOCAL_DRIVER;
-        !is_needed && filters.labels("label", label) && filters.no_labels("label!", label)
+/// Converts the filters `all`, `label` and `label!` of a prune.
+pub fn prune_request(filters: &Filters, version: ApiVersion) -> Result<PruneVolumesRequest, FilterError> {
+    Ok(PruneVolumesRequest {
+        all: filters.flag("all")? == Some(true) || version < NAMED_STAY_SINCE,
+        labels: filters.values("label").to_vec(),
+        without_labels: filters.values("label!").to_vec(),
     })
+}
+
+/// Whether a prune selects a volume. As in Docker, those of plugins and devices stay.
+pub fn is_pruned_by(volume: &LocalVolume, request: &PruneVolumesRequest) -> bool {
+    let label = |name: &str| volume.labels.get(name).map(String::as_str);
+    volume.users.is_empty()
+        && driver(volume) == LOCAL_DRIVER
+        && volume.driver_options.is_empty()
+        && (request.all || is_anonymous(volume))
+        && filters::is_pruned(&request.labels, &request.without_labels, label)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::ENGINE;
 
     #[test]
-    fn volumes_with_names_are_pruned_only_when_asked_for_and_when_nobody_needs_them() {
-        let filters = |pairs: &[(&str, &str)]| {
-            Filters::new(pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())))
-        };
-        let volume = |name: &str, users: &[&str], label: &str| LocalVolume {
+    fn a_prune_selects_unused_local_volumes_and_named_ones_only_on_request() {
+        let volume = |name: &str, label: &str| LocalVolume {
             name: name.into(),
-            users: users.iter().map(ToString::to_string).collect(),
             labels: [(label.to_owned(), String::new())].into(),
             ..Default::default()
         };
-        let (named, other) = (volume("db", &[], "a"), volume("0f3a", &[], ANONYMOUS_LABEL));
-        assert!(!is_pruned(&named, &filters(&[]), ApiVersion(1, 50)));
-        assert!(is_pruned(&other, &filters(&[]), ApiVersion(1, 50)));
-        assert!(is_pruned(&named, &filters(&[("all", "1")]), ApiVersion(1, 50)));
-        assert!(is_pruned(&named, &filters(&[]), ApiVersion(1, 41)));
-        let theirs = LocalVolume { driver: "netapp".into(), ..volume("theirs", &[], "a") };
-        let volumes =
-            vec![volume("old", &[], "a"), volume("kept", &[], "keep"), volume("db", &["web"], "a"), theirs];
-        let filters = filters(&[("label!", "keep")]);
-        assert_eq!(unused(volumes, &filters).map(|volume| volume.name).collect::<Vec<_>>(), ["old"]);
+        let volumes = [
+            volume("0f3a", ANONYMOUS_LABEL),
+            volume("old", "a"),
+            volume("kept", "keep"),
+            LocalVolume { users: vec!["container db".into()], ..volume("db", "a") },
+            LocalVolume { driver: "netapp".into(), ..volume("shared", "a") },
+            LocalVolume { driver_options: [("type".into(), "nfs".into())].into(), ..volume("nfs", "a") },
+        ];
+        let pruned = |pairs: &[(&str, &str)], minor| {
+            let filters = Filters::new(pairs.iter().map(|(key, value)| (key.to_string(), value.to_string())));
+            let request = prune_request(&filters, ApiVersion(1, minor)).unwrap();
+            let selected = volumes.iter().filter(|volume| is_pruned_by(volume, &request));
+            selected.map(|volume| volume.name.clone()).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(pruned(&[], 50), "0f3a");
+        assert_eq!(pruned(&[], 41), "0f3a old kept");
+        assert_eq!(pruned(&[("all", "1"), ("label!", "keep")], 50), "0f3a old");
+        assert_eq!(pruned(&[("label", "a")], 41), "old");
     }
 
     #[test]
-    fn a_volume_is_made_by_the_driver_that_is_named() {
-        let read = |text| serde_json::from_str::<VolumeBody>(text).unwrap().read();
-        let made = read(r#"{"Name":"db","Driver":"netapp","DriverOpts":null,"Labels":{"a":"b"}}"#);
-        assert_eq!(
-            (made.name.as_str(), made.labels["a"].as_str(), made.driver.as_str()),
-            ("db", "b", "netapp")
-        );
+    fn a_volume_without_a_name_is_anonymous() {
+        let read = |text: &str| ENGINE.decode::<VolumeBody>(text.as_bytes()).unwrap().read("0f3a".into());
+        let named = read(r#"{"name":"db","Driver":"netapp","DriverOpts":null,"Labels":{"a":"b"}}"#);
+        assert_eq!((named.name.as_str(), named.labels.len(), named.driver.as_str()), ("db", 1, "netapp"));
+        let anonymous = read("{}");
+        assert!(anonymous.name == "0f3a" && anonymous.labels.contains_key(ANONYMOUS_LABEL));
     }
 }

@@ -1,88 +1,117 @@
 //! Parses network connect and disconnect requests, which name the container to attach or detach.
 
-use crate::fields::null_is_default;
 use proto::{
     model::Problems,
-    wire::{ConnectTaskRequest, DisconnectTaskRequest},
+    wire::{ConnectContainerRequest, ConnectTaskRequest, EndpointOptions, NetworkAttachment},
 };
 use serde::Deserialize;
+use std::collections::BTreeMap;
 
-/// What `/networks/{id}/connect` and `disconnect` are sent.
+/// The body of `/networks/{id}/connect` and `disconnect`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct ConnectionBody {
-    #[serde(deserialize_with = "null_is_default")]
-    container: String,
-    #[serde(deserialize_with = "null_is_default")]
-    force: bool,
-    #[serde(deserialize_with = "null_is_default")]
+    /// The container's name or ID.
+    pub container: String,
+    /// Whether to disconnect a service's task without waiting for its node.
+    pub force: bool,
     endpoint_config: EndpointConfig,
 }
 
+/// A container's settings in one network. The fields that only report its state, such as `IPAddress`, are not read.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(crate) struct EndpointConfig {
-    #[serde(deserialize_with = "null_is_default")]
     aliases: Vec<String>,
-    #[serde(rename = "IPAMConfig", deserialize_with = "null_is_default")]
+    links: Vec<String>,
+    #[serde(rename = "IPAMConfig")]
     ipam_config: IpamConfig,
-    #[serde(deserialize_with = "null_is_default")]
     mac_address: String,
+    driver_opts: BTreeMap<String, String>,
+    gw_priority: i64,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(default)]
 struct IpamConfig {
-    #[serde(rename = "IPv4Address", deserialize_with = "null_is_default")]
+    #[serde(rename = "IPv4Address")]
     ipv4_address: String,
-    #[serde(rename = "IPv6Address", deserialize_with = "null_is_default")]
+    #[serde(rename = "IPv6Address")]
     ipv6_address: String,
+    #[serde(rename = "LinkLocalIPs")]
+    link_local_ips: Vec<String>,
 }
 
 impl EndpointConfig {
-    /// The further names; the cluster chooses addresses by itself.
-    pub(crate) fn aliases(self, problems: &mut Problems) -> Vec<String> {
-        let IpamConfig { ipv4_address, ipv6_address } = &self.ipam_config;
-        if !ipv4_address.is_empty() || !ipv6_address.is_empty() {
-            problems
-                .add("EndpointConfig.IPAMConfig", "static IP addresses are not supported: remove the field");
+    /// Returns the aliases and the other options, and rejects the unsupported ones.
+    pub(crate) fn into_wire(self, problems: &mut Problems) -> (Vec<String>, EndpointOptions) {
+        let IpamConfig { ipv4_address, ipv6_address, link_local_ips } = self.ipam_config;
+        if !link_local_ips.is_empty() {
+            let why = "link-local addresses are not supported: remove them, or add them inside the container";
+            problems.add("EndpointConfig.IPAMConfig.LinkLocalIPs", why);
         }
-        self.aliases
-    }
-
-    /// The hardware address that the container is to have there; empty if any will do.
-    pub(crate) fn mac_address(&self) -> &str {
-        &self.mac_address
+        if !self.driver_opts.is_empty() {
+            problems
+                .add("EndpointConfig.DriverOpts", "endpoint driver options are not supported: remove them");
+        }
+        if self.gw_priority != 0 {
+            let why = "the default gateway cannot be chosen: remove the field";
+            problems.add("EndpointConfig.GwPriority", why);
+        }
+        let (mac_address, links) = (self.mac_address, self.links);
+        (self.aliases, EndpointOptions { ipv4_address, ipv6_address, mac_address, links })
     }
 }
 
 impl ConnectionBody {
-    /// The request to connect.
-    pub fn connect(self, network: String) -> Result<ConnectTaskRequest, Problems> {
+    /// Returns the request to connect a standalone container, given its ID.
+    pub fn connect_container(
+        self,
+        container: String,
+        network: String,
+    ) -> Result<ConnectContainerRequest, Problems> {
         let mut problems = Problems::default();
-        let (task, aliases) = (self.container, self.endpoint_config.aliases(&mut problems));
-        problems.finish(ConnectTaskRequest { network, task, aliases })
+        let (aliases, options) = self.endpoint_config.into_wire(&mut problems);
+        let network = Some(NetworkAttachment { network, aliases });
+        problems.finish(ConnectContainerRequest { container, network, options: Some(options) })
     }
 
-    /// The request to disconnect.
-    pub fn disconnect(self, network: String) -> DisconnectTaskRequest {
-        DisconnectTaskRequest { network, task: self.container, force: self.force }
+    /// Returns the request to connect a service's task.
+    pub fn connect_task(self, network: String) -> Result<ConnectTaskRequest, Problems> {
+        let mut problems = Problems::default();
+        let (aliases, options) = self.endpoint_config.into_wire(&mut problems);
+        if options != EndpointOptions::default() {
+            let why = "a service's task cannot have a fixed IP address, MAC address or links: remove them";
+            problems.add("EndpointConfig", why);
+        }
+        problems.finish(ConnectTaskRequest { network, task: self.container, aliases })
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::json::ENGINE;
+
+    fn body(text: &str) -> ConnectionBody {
+        ENGINE.decode(text.as_bytes()).unwrap()
+    }
 
     #[test]
-    fn what_clients_send_names_a_task_and_no_address() {
-        let read = |text| serde_json::from_str::<ConnectionBody>(text).unwrap().connect("front".into());
+    fn a_task_gets_aliases() {
         let sent =
             r#"{"Container":"web.1","EndpointConfig":{"IPAMConfig":{},"Links":null,"Aliases":["www"]}}"#;
         let expected =
             ConnectTaskRequest { network: "front".into(), task: "web.1".into(), aliases: vec!["www".into()] };
-        assert_eq!(read(sent).unwrap(), expected);
-        let refused = read(r#"{"EndpointConfig":{"IPAMConfig":{"IPv4Address":"10.0.0.9"}}}"#).unwrap_err();
-        assert!(refused.to_string().starts_with("EndpointConfig.IPAMConfig: "), "{refused}");
+        assert_eq!(body(sent).connect_task("front".into()).unwrap(), expected);
+    }
+
+    #[test]
+    fn only_a_standalone_container_gets_a_fixed_address() {
+        let fixed = body(r#"{"EndpointConfig":{"IPAMConfig":{"IPv4Address":"10.0.0.9"}}}"#);
+        let request = fixed.clone().connect_container("db".into(), "front".into()).unwrap();
+        assert_eq!(request.options.unwrap().ipv4_address, "10.0.0.9");
+        let rejected = fixed.connect_task("front".into()).unwrap_err().to_string();
+        assert!(rejected.starts_with("EndpointConfig: "), "{rejected}");
     }
 }

@@ -1,10 +1,11 @@
 //! Network in the Docker Engine API's format, with the usage of its address space.
 
 pub mod connection;
+pub mod local;
 pub mod spec;
 pub(crate) mod users;
 
-use crate::{fields::sorted, node::hostname, times};
+use crate::{fields::sorted, node::hostname, predefined::is_predefined, times};
 use ipnet::{IpNet, Ipv4Net};
 use proto::{
     model::{BLOCK_SIZE, Ipv4Pool, Ipv6Pool},
@@ -32,6 +33,9 @@ pub struct InspectedNetwork {
     internal: bool,
     attachable: bool,
     ingress: bool,
+    config_from: ConfigFrom,
+    /// Always false: config-only networks are not supported.
+    config_only: bool,
     options: BTreeMap<String, String>,
     labels: BTreeMap<String, String>,
     peers: Vec<Peer>,
@@ -39,7 +43,15 @@ pub struct InspectedNetwork {
     containers: BTreeMap<String, Container>,
     #[serde(skip_serializing_if = "Option::is_none")]
     services: Option<BTreeMap<String, AttachedService>>,
-    status: Status,
+    /// Absent for local networks.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    status: Option<Status>,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct ConfigFrom {
+    network: &'static str,
 }
 
 #[derive(Debug, Serialize)]
@@ -58,6 +70,8 @@ struct IpamConfig {
     #[serde(rename = "IPRange", skip_serializing_if = "String::is_empty")]
     ip_range: String,
     gateway: String,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    auxiliary_addresses: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -112,9 +126,9 @@ pub fn driver(spec: &NetworkSpec) -> &str {
     if spec.driver.is_empty() { "overlay" } else { &spec.driver }
 }
 
-/// How far a network reaches.
+/// Returns the scope of a predefined or a cluster network. That of every [`proto::wire::LocalNetwork`] is `local`.
 pub fn scope(spec: &NetworkSpec) -> &'static str {
-    if ["bridge", "host", "null"].contains(&driver(spec)) { "local" } else { "swarm" }
+    if is_predefined(&spec.name) { "local" } else { "swarm" }
 }
 
 impl InspectedNetwork {
@@ -155,12 +169,14 @@ impl InspectedNetwork {
             internal: spec.internal,
             attachable: spec.attachable,
             ingress: spec.ingress,
+            config_from: ConfigFrom { network: "" },
+            config_only: false,
             options,
             labels: sorted(&spec.labels),
             peers,
             containers,
             services,
-            status: Status { ipam: IpamStatus { subnets } },
+            status: Some(Status { ipam: IpamStatus { subnets } }),
             name: spec.name,
         }
     }
@@ -168,7 +184,8 @@ impl InspectedNetwork {
 
 impl From<IpamPool> for IpamConfig {
     fn from(pool: IpamPool) -> Self {
-        IpamConfig { subnet: pool.subnet, ip_range: pool.range, gateway: pool.gateway }
+        let IpamPool { subnet, gateway, range: ip_range } = pool;
+        IpamConfig { subnet, ip_range, gateway, auxiliary_addresses: BTreeMap::new() }
     }
 }
 

@@ -1,71 +1,66 @@
 //! Parses the network spec in a client's create request.
 
-use crate::fields::null_is_default;
 use proto::{
     model::Problems,
-    wire::{IpamPool, NetworkSpec},
+    wire::{CreateLocalNetworkRequest, IpamPool, NetworkSpec},
 };
 use serde::Deserialize;
 use std::collections::HashMap;
 
-/// What `/networks/create` is sent.
+const MTU_OPTIONS: [&str; 2] = ["mtu", "com.docker.network.driver.mtu"];
+
+/// A network to create.
+#[derive(Debug, Clone, PartialEq)]
+pub enum NewNetwork {
+    /// On this node only.
+    Local(CreateLocalNetworkRequest),
+    /// In the cluster.
+    Cluster(NetworkSpec),
+}
+
+/// The body of `/networks/create`.
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct NetworkBody {
-    #[serde(deserialize_with = "null_is_default")]
     name: String,
-    #[serde(deserialize_with = "null_is_default")]
     driver: String,
-    #[serde(deserialize_with = "null_is_default")]
     scope: String,
     #[serde(rename = "EnableIPv4")]
     enable_ipv4: Option<bool>,
-    #[serde(rename = "EnableIPv6", deserialize_with = "null_is_default")]
+    #[serde(rename = "EnableIPv6")]
     enable_ipv6: bool,
-    #[serde(rename = "IPAM", deserialize_with = "null_is_default")]
+    #[serde(rename = "IPAM")]
     ipam: Ipam,
-    #[serde(deserialize_with = "null_is_default")]
     internal: bool,
-    #[serde(deserialize_with = "null_is_default")]
     attachable: bool,
-    #[serde(deserialize_with = "null_is_default")]
     ingress: bool,
-    #[serde(deserialize_with = "null_is_default")]
     config_only: bool,
-    #[serde(deserialize_with = "null_is_default")]
     config_from: ConfigFrom,
-    #[serde(deserialize_with = "null_is_default")]
     options: HashMap<String, String>,
-    #[serde(deserialize_with = "null_is_default")]
     labels: HashMap<String, String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct Ipam {
-    #[serde(deserialize_with = "null_is_default")]
     driver: String,
-    #[serde(deserialize_with = "null_is_default")]
     config: Vec<IpamConfig>,
+    options: HashMap<String, String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct IpamConfig {
-    #[serde(deserialize_with = "null_is_default")]
     subnet: String,
-    #[serde(rename = "IPRange", deserialize_with = "null_is_default")]
+    #[serde(rename = "IPRange")]
     ip_range: String,
-    #[serde(deserialize_with = "null_is_default")]
     gateway: String,
-    #[serde(deserialize_with = "null_is_default")]
     auxiliary_addresses: HashMap<String, String>,
 }
 
 #[derive(Debug, Clone, Default, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct ConfigFrom {
-    #[serde(deserialize_with = "null_is_default")]
     network: String,
 }
 
@@ -75,17 +70,46 @@ impl NetworkBody {
         &self.name
     }
 
-    /// The network that is asked for; what can't be had of it is refused. The managers check the rest.
-    pub fn read(self) -> Result<NetworkSpec, Problems> {
+    /// The network's driver.
+    pub fn driver(&self) -> &str {
+        if self.driver.is_empty() { "bridge" } else { &self.driver }
+    }
+
+    /// Returns the warning for the response; empty if there is none.
+    pub fn warning(&self) -> &'static str {
+        if self.ipam.options.is_empty() {
+            ""
+        } else {
+            "IPAM.Options is ignored: the built-in IPAM driver has no options"
+        }
+    }
+
+    /// Whether the network belongs to the cluster. Without a scope, an attachable bridge network does if the cluster is
+    /// available and supports its settings: only there can services and standalone containers share it.
+    fn is_for_cluster(&self, has_cluster: bool) -> bool {
+        let is_plain = self.options.keys().all(|key| MTU_OPTIONS.contains(&key.as_str()))
+            && self.ipam.config.iter().all(|pool| pool.auxiliary_addresses.is_empty());
+        match (self.scope.as_str(), self.driver()) {
+            (_, "overlay") | ("swarm" | "global", _) => true,
+            ("", "bridge") if self.attachable && is_plain && has_cluster => true,
+            _ => self.ingress,
+        }
+    }
+
+    /// Converts the body and rejects unsupported settings. The node or the managers validate the rest. `has_cluster` is set on
+    /// a manager with quorum.
+    pub fn read(self, has_cluster: bool) -> Result<NewNetwork, Problems> {
         let mut problems = Problems::default();
-        // What docker makes where nothing is said.
-        let driver = if self.driver.is_empty() { "bridge".to_owned() } else { self.driver };
-        let is_local = driver == "bridge";
-        if !self.scope.is_empty() && (self.scope == "local") != is_local {
-            problems.add(
-                "Scope",
-                format!("`{driver}` networks do not support scope `{}`: remove the field", self.scope),
-            );
+        let (driver, is_for_cluster) = (self.driver().to_owned(), self.is_for_cluster(has_cluster));
+        match self.scope.as_str() {
+            "local" if is_for_cluster => {
+                problems.add(
+                    "Scope",
+                    "overlay and ingress networks do not support scope `local`: remove the field",
+                );
+            }
+            "" | "local" | "swarm" | "global" => {}
+            _ => problems.add("Scope", "unknown scope: use `local` or `swarm`"),
         }
         if self.enable_ipv4 == Some(false) {
             problems.add("EnableIPv4", "IPv4 cannot be disabled");
@@ -99,6 +123,19 @@ impl NetworkBody {
                 "config-only networks are not supported: specify all settings on this network",
             );
         }
+        let (mut pools, mut reserved_addresses) = (Vec::new(), HashMap::new());
+        for IpamConfig { subnet, ip_range: range, gateway, auxiliary_addresses } in self.ipam.config {
+            reserved_addresses.extend(auxiliary_addresses);
+            let pool = IpamPool { subnet, gateway, range };
+            if pool != IpamPool::default() {
+                pools.push(pool);
+            }
+        }
+        if is_for_cluster && !reserved_addresses.is_empty() {
+            let why =
+                "cluster networks do not support auxiliary addresses: use an IPRange that excludes them";
+            problems.add("IPAM.Config.AuxiliaryAddresses", why);
+        }
         let mut spec = NetworkSpec {
             name: self.name,
             labels: self.labels,
@@ -106,30 +143,23 @@ impl NetworkBody {
             internal: self.internal,
             attachable: self.attachable,
             ingress: self.ingress,
-            pools: self.ipam.config.into_iter().map(|pool| pool.read(&mut problems)).collect(),
+            pools,
             driver,
             ..Default::default()
         };
         for (key, value) in self.options {
             apply_option(key, value, &mut spec, &mut problems);
         }
-        problems.finish(spec)
-    }
-}
-
-impl IpamConfig {
-    fn read(self, problems: &mut Problems) -> IpamPool {
-        if !self.auxiliary_addresses.is_empty() {
-            let why = "auxiliary addresses are not supported: use an IPRange that excludes them";
-            problems.add("IPAM.Config.AuxiliaryAddresses", why);
-        }
-        IpamPool { subnet: self.subnet, gateway: self.gateway, range: self.ip_range }
+        problems.finish(match is_for_cluster {
+            true => NewNetwork::Cluster(spec),
+            false => NewNetwork::Local(CreateLocalNetworkRequest { spec: Some(spec), reserved_addresses }),
+        })
     }
 }
 
 fn apply_option(key: String, value: String, spec: &mut NetworkSpec, problems: &mut Problems) {
     match key.as_str() {
-        "mtu" | "com.docker.network.driver.mtu" => {
+        name if MTU_OPTIONS.contains(&name) => {
             spec.mtu = problems.take("Options.mtu", value.parse::<u32>());
         }
         "encrypted" if value == "false" => {}
@@ -147,8 +177,38 @@ fn apply_option(key: String, value: String, spec: &mut NetworkSpec, problems: &m
 mod tests {
     use super::*;
 
+    fn new_network(json: &str, has_cluster: bool) -> Result<NewNetwork, String> {
+        let body: NetworkBody = crate::json::ENGINE.decode(json.as_bytes()).unwrap();
+        body.read(has_cluster).map_err(|problems| problems.to_string())
+    }
+
     fn read(json: &str) -> Result<NetworkSpec, String> {
-        serde_json::from_str::<NetworkBody>(json).unwrap().read().map_err(|problems| problems.to_string())
+        new_network(json, true).map(|network| match network {
+            NewNetwork::Cluster(spec) => spec,
+            NewNetwork::Local(request) => panic!("{request:?}"),
+        })
+    }
+
+    #[test]
+    fn a_bridge_network_is_local_unless_it_is_meant_for_services() {
+        for (json, has_cluster, is_local) in [
+            (r#"{"Name":"n"}"#, true, true),
+            (r#"{"Driver":"macvlan"}"#, true, true),
+            (r#"{"Scope":"swarm"}"#, true, false),
+            (r#"{"Driver":"overlay"}"#, false, false),
+            (r#"{"Attachable":true}"#, true, false),
+            (r#"{"Attachable":true}"#, false, true),
+            (r#"{"Attachable":true,"Scope":"local"}"#, true, true),
+            (
+                r#"{"Attachable":true,"IPAM":{"Config":[{"AuxiliaryAddresses":{"a":"10.9.0.5"}}]}}"#,
+                true,
+                true,
+            ),
+        ] {
+            let network = new_network(json, has_cluster).unwrap();
+            assert_eq!(matches!(network, NewNetwork::Local(_)), is_local, "{json}");
+        }
+        assert!(new_network(r#"{"Driver":"overlay","Scope":"local"}"#, true).is_err());
     }
 
     #[test]

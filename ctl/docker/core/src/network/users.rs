@@ -1,7 +1,9 @@
 //! Services and their tasks that have an address in a network.
 
 use crate::{network::Surroundings, node::hostname, task::full_name};
-use proto::wire::{AttachedContainer, Network, NetworkAddress, PublishedPort, Task, TaskState};
+use proto::wire::{
+    AttachedContainer, LocalNetworkMember, Network, NetworkAddress, PublishedPort, Task, TaskState,
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -9,6 +11,11 @@ use std::collections::BTreeMap;
 #[serde(rename_all = "PascalCase")]
 pub(super) struct Container {
     name: String,
+    /// Only in local networks, as is the MAC address.
+    #[serde(rename = "EndpointID", skip_serializing_if = "Option::is_none")]
+    endpoint_id: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    mac_address: Option<String>,
     #[serde(rename = "IPv4Address")]
     ipv4: String,
     #[serde(rename = "IPv6Address")]
@@ -55,14 +62,27 @@ pub(super) fn tasks_in<'a>(network: &Network, tasks: &'a [Task]) -> Vec<(&'a Tas
 
 pub(super) fn container(task: &Task, address: &NetworkAddress) -> (String, Container) {
     let (ipv4, ipv6) = (address.ipv4.clone(), address.ipv6.clone());
-    (task.id.clone(), Container { name: full_name(task), ipv4, ipv6 })
+    (task.id.clone(), Container { name: full_name(task), endpoint_id: None, mac_address: None, ipv4, ipv6 })
 }
 
 /// A container beside the services.
 pub(super) fn own_container(attached: &AttachedContainer) -> (String, Container) {
     let address = attached.address.clone().unwrap_or_default();
-    let named = Container { name: attached.name.clone(), ipv4: address.ipv4, ipv6: address.ipv6 };
-    (attached.container_id.clone(), named)
+    let (name, ipv4, ipv6) = (attached.name.clone(), address.ipv4, address.ipv6);
+    (attached.container_id.clone(), Container { name, endpoint_id: None, mac_address: None, ipv4, ipv6 })
+}
+
+/// A container in a local network, by its ID.
+pub(super) fn local_container(member: LocalNetworkMember) -> (String, Container) {
+    let endpoint = member.endpoint.unwrap_or_default();
+    let container = Container {
+        name: member.container_name,
+        endpoint_id: Some(member.container_id.clone()),
+        mac_address: Some(endpoint.mac_address),
+        ipv4: endpoint.ipv4_address,
+        ipv6: endpoint.ipv6_address,
+    };
+    (member.container_id, container)
 }
 
 /// The services in a network by name, those of single tasks included, and containers beside them.
