@@ -26,8 +26,11 @@ UNDOCUMENTED = [
     ("GET", "/distribution/", 404, "image ", "docker answers so too if a registry lacks an image"),
     ("GET", "/plugins/privileges", 404, "", "docker answers so too if a registry lacks a plugin"),
     ("POST", "/plugins/pull", 404, "", "docker answers so too if a registry lacks a plugin"),
-    ("POST", "/containers/{id}/stop", 409, "container ", "a container that is only being made can't be stopped yet"),
-    ("POST", "/containers/{id}/resize", 409, "Container ", "docker answers so too if it does not run"),
+    ("POST", "/containers/{id}/", 409, "", "docker answers so too if the container is in the wrong state"),
+    ("GET", "/containers/{id}/", 409, "", "docker answers so too if the container is in the wrong state"),
+    ("POST", "/exec/{id}/resize", 409, "", "docker answers so too if the exec does not run"),
+    ("POST", "/commit", 409, "", "docker answers so too if the container is in the wrong state"),
+    ("POST", "/networks/create", 409, "network with name", "docker answers so too for a duplicate name"),
     ("POST", "/swarm/unlock", 409, "swarm is not locked", "docker answers so too"),
 ]
 
@@ -46,6 +49,9 @@ STREAMS = {
 SERVER_ERRORS = [
     ("POST", "/swarm/", 503, "This node is already part of a swarm", "docker's status for it"),
     ("POST", "/", 500, "update out of sequence", "docker's status for it"),
+    ("POST", "/containers/{id}/unpause", 500, "Container ", "docker's status if it is not paused"),
+    ("POST", "/networks/{id}/disconnect", 500, "", "docker's status if the container is not connected"),
+    ("PUT", "/containers/{id}/archive", 500, "", "docker's status if an archive cannot be extracted"),
     ("POST", "/images/", 500, "cannot reach registry", "docker's status for it"),
     ("POST", "/plugins/", 500, "cannot reach registry", "docker's status for it"),
 ]

@@ -111,7 +111,8 @@ fn containers_that_were_run_on_a_node_are_told_there_among_what_happens_in_the_c
     cluster.shoal(&["network", "create", "after"])?;
     let format = "{{.Action}} {{.Actor.Attributes.name}}";
     let ask = ["events", "--since", "1h", "--filter", "type=container", "--filter", "type=network"];
-    let ask = [&ask[..], &["--format", format, "--until"]].concat();
+    let actions = ["event=create", "event=start", "event=die", "event=destroy"].map(|it| ["--filter", it]);
+    let ask = [&ask[..], actions.as_flattened(), &["--format", format, "--until"]].concat();
     let life = "create box\nstart box\ndie box\ndestroy box\n";
     let on_manager = format!("create ingress\n{life}create after\n");
     // Clients count in whole seconds.

@@ -31,10 +31,12 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
         Ok(cluster.shoal_on("w1", &["volume", "ls", "--format", "{{.Users}}"])? == "\n")
     })?;
     ensure!(cluster.shoal(&["volume", "prune", "--all", "--force"])?.starts_with("db\n"));
-    for command in [&["volume", "rm", "db"], &["volume", "prune", "-af"]] {
-        let said = cluster.refused_on("w1", command)?;
-        ensure!(said.contains("only a manager can check") && said.contains("`volume rm --force`"), "{said}");
-    }
+    let said = cluster.refused_on("w1", &["volume", "rm", "db"])?;
+    ensure!(said.contains("only a manager can check") && said.contains("`volume rm --force`"), "{said}");
+    // No service has used this one.
+    cluster.shoal_on("w1", &["volume", "create", "scratch"])?;
+    let pruned = cluster.ask_docker("w1", "POST /v1.41/volumes/prune", "")?;
+    ensure!(pruned.contains(r#""VolumesDeleted":["scratch"]"#), "{pruned}");
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
     cluster.finish()
 }
