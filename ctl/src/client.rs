@@ -9,17 +9,21 @@ use crate::{
 use hyper_util::rt::TokioIo;
 use proto::h2_coalesce::CoalescingStream;
 use proto::wire::{
-    InfoResponse, Role, access_client::AccessClient, backups_client::BackupsClient,
+    InfoResponse, ListLocalNetworksRequest, Role, access_client::AccessClient, backups_client::BackupsClient,
     builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
     containers_client::ContainersClient, control_client::ControlClient, locks_client::LocksClient,
     manager_images_client::ManagerImagesClient, node_backups_client::NodeBackupsClient,
-    node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
+    node_engine_client::NodeEngineClient, node_local_client::NodeLocalClient,
+    node_plugins_client::NodePluginsClient, trust_client::TrustClient,
 };
 use std::{
     io,
     time::{Duration, SystemTime},
 };
-use tonic::transport::{Channel, Endpoint, Uri};
+use tonic::{
+    Code, Status,
+    transport::{Channel, Endpoint, Uri},
+};
 
 /// Answers may be as large as a list of every task of a large cluster.
 const ANSWER_BYTES_MAX: usize = 1 << 30;
@@ -114,6 +118,22 @@ impl Client {
     /// The calls about the key that managers ask for after a restart.
     pub fn locks(&self) -> LocksClient<Channel> {
         LocksClient::new(self.channel.clone())
+    }
+
+    /// Returns the client for this node's container engine.
+    pub fn engine(&self) -> NodeEngineClient<Channel> {
+        NodeEngineClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Fails if the daemon predates NodeEngine. Such a daemon ignores the request fields that were added with it.
+    /// `purpose` completes the error, such as "to use 'system prune'".
+    pub async fn require_engine(&self, purpose: &str) -> Result<(), Status> {
+        match self.engine().list_local_networks(ListLocalNetworksRequest {}).await {
+            Err(status) if status.code() == Code::Unimplemented => {
+                Err(Status::unimplemented(format!("upgrade and restart the daemon {purpose}")))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// The calls about this one node.

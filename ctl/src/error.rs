@@ -82,6 +82,15 @@ pub enum CliError {
     /// A container could not be run.
     #[error(transparent)]
     NotRun(Box<CliError>),
+    /// The file of `--cidfile` cannot be written.
+    #[error("cannot write the container ID to {}: specify a file that does not exist yet", path.display())]
+    IdFile {
+        /// The file.
+        path: PathBuf,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
     /// Files are not copied.
     #[error(transparent)]
     Copy(#[from] CopyFailed),
@@ -304,6 +313,16 @@ impl CliError {
     /// Whether the failure has been printed already, so that only the exit status is left to report.
     pub fn is_told(&self) -> bool {
         matches!(self, CliError::Exec(ExecFailed::Ended(_)) | CliError::Unhealthy)
+    }
+
+    /// Whether this is a response of the daemon or the cluster with this status code.
+    pub fn has_code(&self, code: Code) -> bool {
+        match self {
+            CliError::Cluster(statuses) | CliError::Node(statuses) => {
+                statuses.iter().all(|status| status.code() == code)
+            }
+            _ => false,
+        }
     }
 
     /// Formats the error with its causes.

@@ -36,6 +36,16 @@ impl Printer {
         }
     }
 
+    /// Returns the name that this program was called by.
+    pub fn program(&self) -> &'static str {
+        self.program
+    }
+
+    /// Writes a warning to standard error.
+    pub fn warning(&self, text: &str) {
+        self.note(&format!("{}: warning: {text}", self.program));
+    }
+
     /// Writes data.
     pub fn data(&self, bytes: impl AsRef<[u8]>) -> Result<(), OutputError> {
         let mut out = io::stdout().lock();

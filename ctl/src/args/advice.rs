@@ -5,26 +5,20 @@ use clap::{
     error::{ContextKind, ContextValue, ErrorKind},
 };
 
-/// Unsupported commands, each with a tip that names the alternative.
-const INSTEAD: [(&str, &str); 13] = [
+/// Commands that do not exist, or not below the given command, each with a tip that names the alternative.
+const INSTEAD: [(&str, &str); 10] = [
     ("buildx", "use 'build' to build an image, or 'stack deploy' to build the images of a Compose file"),
     ("compose", "to deploy a Compose file, use 'stack deploy -c FILE STACK'"),
-    ("create", "use 'run' to create and start a container, or 'service create' to create a service"),
     ("delete", "to remove an object, use 'rm'"),
-    ("kill", "to kill a container, use 'stop --time 0'"),
     (
         "login",
         "use 'registry login' to store credentials for the cluster, or --with-registry-auth for a service",
     ),
     ("logout", "to remove the cluster's credentials for a registry, use 'registry logout'"),
-    ("pause", "containers cannot be paused; to stop a service's tasks, use 'service scale SERVICE=0'"),
-    ("port", "to list published ports, use 'service ls' or 'ps'"),
-    ("restart", "use 'service update --force' to restart a service, or 'run' to start a new container"),
+    ("pause", "use 'service scale SERVICE=0' to stop a service's tasks, or 'shoal pause' for a container"),
+    ("restart", "use 'service update --force' to restart a service, or 'shoal restart' for a container"),
     ("search", "searching registries is not supported"),
-    (
-        "start",
-        "a stopped container cannot be restarted; use 'run' for a new one, or 'service scale' for tasks",
-    ),
+    ("start", "use 'service scale' to start a service's tasks, or 'shoal start' for a container"),
     ("status", "use 'shoal status' for the cluster, 'service ps' for tasks, or 'info' for this node"),
 ];
 

@@ -14,8 +14,8 @@ pub struct CpArgs {
     /// Do not print a summary of what was copied
     #[arg(short, long)]
     pub quiet: bool,
-    /// Source: CONTAINER:PATH, a local path, or '-' to read a tar archive from stdin; CONTAINER is a service,
-    /// slot (SERVICE.SLOT) or task
+    /// Source: CONTAINER:PATH, a local path, or '-' to read a tar archive from stdin; CONTAINER is a running
+    /// or stopped container on this node, a service, a slot (SERVICE.SLOT) or a task
     pub source: String,
     /// Destination: CONTAINER:PATH, a local path, or '-' to write a tar archive to stdout
     pub target: String,

@@ -1,14 +1,15 @@
 //! Arguments of `shoal events`.
 
+use super::list::filter_keys;
 use clap::Args;
 
 /// Options of `events`.
 #[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(docker_core::event::FILTERS)))]
 pub struct EventsArgs {
     /// Show only events of this service, slot (SERVICE.SLOT), task or container
     pub target: Option<String>,
-    /// Filter events (KEY=VALUE; repeatable); keys: config, container, event, image, label, network, node,
-    /// scope, secret, service, type
+    /// Filter events (KEY=VALUE; repeatable)
     #[arg(short, long = "filter", value_name = "FILTER")]
     pub filters: Vec<String>,
     /// Output format: 'json' or a Go template

@@ -29,7 +29,7 @@ pub struct ExecArgs {
     /// Key sequence that detaches and leaves the command running [default: ctrl-p,ctrl-q]
     #[arg(long, value_name = "KEYS")]
     pub detach_keys: Option<String>,
-    /// Service, slot (SERVICE.SLOT) or task, on any node
+    /// Container on this node, or a service, slot (SERVICE.SLOT) or task on any node
     pub target: String,
     /// Command to run, with its arguments
     #[arg(required = true, trailing_var_arg = true, allow_hyphen_values = true, value_name = "COMMAND")]

@@ -1,8 +1,8 @@
 //! Additions to clap's help: commands grouped by topic, and examples.
 
 use super::{Cli, Target, advice::advised, run::RunArgs};
-use clap::{ArgMatches, Args, Command, CommandFactory};
-use std::env;
+use clap::{ArgMatches, Args, Command, CommandFactory, Error, error::ErrorKind};
+use std::{env, ffi::OsString};
 
 /// Examples that an end-to-end test runs in this order, on one cluster.
 const EXAMPLES: &str = include_str!("examples.txt");
@@ -16,10 +16,36 @@ pub(super) const TOPICS: [(&str, &[&str]); 7] = [
     ("Workloads", &["stack", "service", "job", "network", "secret", "config"]),
     ("Cluster", &["status", "swarm", "node", "events", "registry", "user", "context"]),
     ("Containers on any node", &["exec", "logs", "attach", "top", "stats", "cp", "port-forward"]),
-    ("Containers on this node", &["run", "ps", "inspect", "stop", "wait", "rm", "container"]),
+    (
+        "Containers on this node",
+        &[
+            "run",
+            "create",
+            "start",
+            "ps",
+            "inspect",
+            "port",
+            "stop",
+            "restart",
+            "kill",
+            "pause",
+            "unpause",
+            "wait",
+            "rename",
+            "update",
+            "diff",
+            "export",
+            "commit",
+            "rm",
+            "container",
+        ],
+    ),
     (
         "Images on this node",
-        &["build", "builder", "image", "images", "pull", "push", "load", "save", "tag", "history", "rmi"],
+        &[
+            "build", "builder", "image", "images", "pull", "push", "load", "save", "import", "tag",
+            "history", "rmi",
+        ],
     ),
     ("This node", &["daemon", "info", "version", "system", "volume", "plugin"]),
     ("Development and setup", &["up", "down", "completion", "man"]),
@@ -31,8 +57,22 @@ pub(super) const TOPICS: [(&str, &[&str]); 7] = [
 pub fn parse(adapt: fn(Command) -> Command) -> ArgMatches {
     let is_run = env::args_os().nth(1).is_some_and(|command| command == "run");
     let parsed = adapt(if is_run { only_run() } else { Cli::command() }).try_get_matches();
-    let parsed = parsed.or_else(|_| adapt(with_topics(with_examples(Cli::command()))).try_get_matches());
+    let parsed = parsed.or_else(|error| {
+        let words = with_help_flag(env::args_os().collect(), &error);
+        adapt(with_topics(with_examples(Cli::command()))).try_get_matches_from(words)
+    });
     parsed.unwrap_or_else(|error| advised(error).exit())
+}
+
+/// Treats a final `-h` that lacks its value as `--help`: in `run` and `create`, `-h` sets the hostname.
+fn with_help_flag(mut words: Vec<OsString>, error: &Error) -> Vec<OsString> {
+    if error.kind() == ErrorKind::InvalidValue
+        && let Some(last) = words.last_mut()
+        && *last == "-h"
+    {
+        *last = "--help".into();
+    }
+    words
 }
 
 /// Defines only `run`: building all commands takes a tenth of a short container's lifetime.
@@ -100,9 +140,19 @@ mod tests {
 
     #[test]
     fn run_is_parsed_alike_by_its_own_definition_and_the_full_one() {
-        let words = words::split("shoal run --rm -it -e A=b --pids-limit -1 app:1 sh -c 'exit 3'").unwrap();
+        let words =
+            words::split("shoal run -it -h box -c 2 --restart always --pids-limit -1 app:1 sh -c 'exit 3'")
+                .unwrap();
         let read = Cli::from_arg_matches(&only_run().try_get_matches_from(&words).unwrap()).unwrap();
         assert_eq!(format!("{read:?}"), format!("{:?}", Cli::try_parse_from(&words).unwrap()));
+    }
+
+    #[test]
+    fn a_final_short_help_flag_of_run_shows_the_help() {
+        let words: Vec<OsString> = ["shoal", "run", "-h"].map(OsString::from).into();
+        let error = only_run().try_get_matches_from(&words).unwrap_err();
+        let retried = Cli::try_parse_from(with_help_flag(words, &error)).unwrap_err();
+        assert_eq!(retried.kind(), ErrorKind::DisplayHelp);
     }
 
     #[test]

@@ -11,6 +11,8 @@ pub enum ImageCommand {
     Build(Box<super::build::BuildArgs>),
     /// Load images from a tar archive or stdin
     Load(LoadArgs),
+    /// Create an image from a tar archive of files
+    Import(ImportArgs),
     /// Pull an image from a registry
     Pull(PullArgs),
     /// List images
@@ -44,6 +46,26 @@ pub struct LoadArgs {
     pub quiet: bool,
 }
 
+/// Options of `image import`.
+#[derive(Debug, Args)]
+pub struct ImportArgs {
+    /// Apply a Dockerfile instruction to the image's configuration, such as 'ENV A=b' (repeatable)
+    #[arg(short, long = "change", value_name = "INSTRUCTION")]
+    pub changes: Vec<String>,
+    /// Comment for the image's history
+    #[arg(short, long)]
+    pub message: Option<String>,
+    /// Platform of the image (OS[/ARCH]) [default: the node's]
+    #[arg(long)]
+    pub platform: Option<String>,
+    /// Tar archive of a root filesystem, optionally compressed: a file, an HTTP or HTTPS URL, or '-' for stdin
+    #[arg(value_name = "FILE")]
+    pub file: PathBuf,
+    /// Name of the new image [default: none]
+    #[arg(value_name = "NAME[:TAG]")]
+    pub reference: Option<String>,
+}
+
 /// Options of `image pull`.
 #[derive(Debug, Args)]
 pub struct PullArgs {
@@ -57,11 +79,14 @@ pub struct PullArgs {
 
 /// Options of `image ls`.
 #[derive(Debug, Args)]
-#[command(mut_arg("filters", filter_keys(crate::output::image::FILTERS)))]
+#[command(mut_arg("filters", filter_keys(docker_core::image::FILTERS)))]
 pub struct LsArgs {
     /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
+    /// Accepted for Docker compatibility: there are no intermediate images, so all images are always listed
+    #[arg(short, long)]
+    pub all: bool,
     /// List the images that the cluster stores, and the nodes that have copies; --quiet prints names
     #[arg(long)]
     pub cluster: bool,
@@ -157,6 +182,9 @@ pub struct PruneArgs {
     /// Remove all unused images, including tagged ones
     #[arg(short, long)]
     pub all: bool,
+    /// Remove only images that match a filter: label=KEY[=VALUE], label!=KEY[=VALUE] or until=TIME (repeatable)
+    #[arg(long = "filter", value_name = "FILTER")]
+    pub filters: Vec<String>,
     /// Skip the confirmation prompt
     #[arg(short, long)]
     pub force: bool,

@@ -14,6 +14,7 @@ pub mod exec;
 pub mod help;
 pub mod image;
 pub mod job;
+pub mod lifecycle;
 pub mod list;
 pub mod manual;
 pub mod network;
@@ -24,6 +25,7 @@ pub mod port_forward;
 #[cfg(test)]
 mod reference;
 pub mod registry;
+pub mod resources;
 pub mod run;
 pub mod service;
 pub mod stack;
@@ -85,16 +87,43 @@ pub enum Command {
     Exec(Box<exec::ExecArgs>),
     /// Create and run a standalone container
     Run(Box<run::RunArgs>),
+    /// Create a standalone container without starting it
+    Create(Box<run::CreateArgs>),
+    /// Start created or stopped containers
+    Start(lifecycle::StartArgs),
     /// List containers
     Ps(container::PsArgs),
-    /// Stop standalone containers
-    Stop(container::StopArgs),
-    /// Remove standalone containers
-    Rm(container::RmArgs),
-    /// Wait for standalone containers to exit, then print their exit codes
-    Wait(container::WaitArgs),
-    /// Show detailed information about containers
-    Inspect(container::ContainerInspectArgs),
+    /// Stop containers
+    Stop(lifecycle::StopArgs),
+    /// Restart containers
+    Restart(lifecycle::StopArgs),
+    /// Send a signal to containers, by default SIGKILL
+    Kill(lifecycle::KillArgs),
+    /// Suspend all processes of containers
+    Pause(lifecycle::ContainerNames),
+    /// Resume paused containers
+    Unpause(lifecycle::ContainerNames),
+    /// Rename a standalone container
+    Rename(lifecycle::RenameArgs),
+    /// Change the resource limits and restart policy of standalone containers
+    Update(Box<lifecycle::UpdateArgs>),
+    /// Remove containers
+    Rm(lifecycle::RmArgs),
+    /// `container prune`, which has no top-level form.
+    #[command(skip)]
+    ContainerPrune(lifecycle::PruneArgs),
+    /// Wait for containers to exit, then print their exit codes
+    Wait(lifecycle::ContainerNames),
+    /// Show detailed information about containers, images, networks or volumes
+    Inspect(container::InspectArgs),
+    /// List the published ports of a container
+    Port(container::PortArgs),
+    /// List the files that a container added, changed or deleted
+    Diff(container::DiffArgs),
+    /// Write a container's filesystem to a tar archive
+    Export(container::ExportArgs),
+    /// Create an image from a container
+    Commit(container::CommitArgs),
     /// Show the logs of a service or container
     Logs(views::LogsArgs),
     /// Attach to a container's stdin, stdout and stderr
@@ -140,13 +169,13 @@ pub enum Command {
     /// Manage contexts, the saved connections to clusters
     #[command(subcommand)]
     Context(context::ContextCommand),
-    /// Inspect the daemon and check host requirements
+    /// Inspect the daemon, free disk space and check host requirements
     #[command(subcommand)]
     System(system::SystemCommand),
     /// Show cluster health: quorum, nodes, services, rollouts and certificates
     #[command(after_help = "Exits with status 1 if any problem is reported.")]
     Status(status::StatusArgs),
-    /// Stream cluster events
+    /// Stream events of the cluster and of this node
     Events(events::EventsArgs),
     /// Build an image from a Dockerfile
     Build(Box<build::BuildArgs>),
@@ -157,6 +186,8 @@ pub enum Command {
     Images(image::LsArgs),
     /// Load images from a tar archive (same as 'image load')
     Load(image::LoadArgs),
+    /// Create an image from a tar archive of files (same as 'image import')
+    Import(image::ImportArgs),
     /// Save images to a tar archive (same as 'image save')
     Save(image::SaveArgs),
     /// Pull an image from a registry (same as 'image pull')
@@ -201,8 +232,13 @@ mod tests {
 
     #[test]
     fn commands_for_containers_have_their_longer_names_too() {
-        for (long, short) in [("container ls -a", "ps -a"), ("container exec -it web sh", "exec -it web sh")]
-        {
+        for (long, short) in [
+            ("container ls -a", "ps -a"),
+            ("container exec -it web sh", "exec -it web sh"),
+            ("container create -h box app", "create -h box app"),
+            ("container restart -t -1 web", "restart -t -1 web"),
+            ("container inspect web", "inspect --type container web"),
+        ] {
             let parsed = |line: &str| {
                 Cli::try_parse_from(["shoal"].into_iter().chain(line.split(' '))).unwrap().command
             };

@@ -23,7 +23,7 @@ pub enum NetworkCommand {
     /// Remove networks
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Remove all networks that no service uses
+    /// Remove all networks that no service or container uses
     Prune(PruneArgs),
     /// Check the nodes' network configuration for drift from the desired state
     Check(NetworkCheckArgs),
@@ -32,8 +32,7 @@ pub enum NetworkCommand {
 /// Options of `network create`.
 #[derive(Debug, Args)]
 pub struct CreateArgs {
-    /// Subnet in CIDR notation; at most one IPv4 and one IPv6 [default: allocated from the cluster's address
-    /// pools]
+    /// Subnet in CIDR notation; at most one IPv4 and one IPv6 [default: allocated from the address pools]
     #[arg(long = "subnet", value_name = "CIDR", value_delimiter = ',')]
     pub subnets: Vec<String>,
     /// Gateway address for a subnet [default: the subnet's first address]
@@ -42,6 +41,9 @@ pub struct CreateArgs {
     /// Range within a subnet to allocate IP addresses from [default: the whole subnet]
     #[arg(long = "ip-range", value_name = "CIDR", value_delimiter = ',')]
     pub ip_ranges: Vec<String>,
+    /// Reserve an address of a local network, so that no container gets it (NAME=IP; repeatable)
+    #[arg(long = "aux-address", value_name = "ADDRESS")]
+    pub aux_addresses: Vec<String>,
     /// Assign IPv4 addresses to containers; cannot be disabled
     #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "true")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true, value_name = "BOOL")]
@@ -66,10 +68,11 @@ pub struct CreateArgs {
     #[arg(long = "label", value_name = "LABEL")]
     pub labels: Vec<String>,
     /// Network driver: overlay (spans all nodes), bridge (local to each node) or macvlan (on a host
-    /// interface)
-    #[arg(short, long, default_value = "overlay")]
-    pub driver: String,
-    /// Network scope: swarm (overlay, macvlan) or local (bridge) [default: the driver's scope]
+    /// interface) [default: overlay in the cluster, bridge for a local network]
+    #[arg(short, long)]
+    pub driver: Option<String>,
+    /// Network scope: swarm (defined in the cluster) or local (this node only) [default: swarm on a manager,
+    /// otherwise local]
     #[arg(long)]
     pub scope: Option<String>,
     /// Set a driver option: mtu=BYTES; for macvlan, parent=INTERFACE[.VLAN] and
@@ -84,6 +87,7 @@ pub struct CreateArgs {
 /// Options of `network ls`.
 #[derive(Debug, Args)]
 #[command(mut_arg("filters", filter_keys(crate::output::networks::FILTERS)))]
+#[command(after_help = "On a manager, bridge, host and none are listed only with --filter type=builtin.")]
 pub struct LsArgs {
     /// Common list options.
     #[command(flatten)]
@@ -147,6 +151,15 @@ pub struct ConnectArgs {
     /// Add a DNS alias on this network for the service, or for the single task (repeatable)
     #[arg(long = "alias", value_name = "NAME")]
     pub aliases: Vec<String>,
+    /// IPv4 address of a standalone container on this network
+    #[arg(long, value_name = "ADDRESS")]
+    pub ip: Option<String>,
+    /// IPv6 address of a standalone container on this network
+    #[arg(long, value_name = "ADDRESS")]
+    pub ip6: Option<String>,
+    /// Make another container reachable from a standalone container by a name (CONTAINER[:ALIAS])
+    #[arg(long = "link", value_name = "CONTAINER")]
+    pub links: Vec<String>,
     /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,

@@ -1,5 +1,6 @@
 //! Arguments of `shoal system` and `shoal completion`.
 
+use super::events::EventsArgs;
 use clap::{Args, Subcommand};
 use clap_complete::Shell;
 use std::path::PathBuf;
@@ -13,6 +14,10 @@ pub enum SystemCommand {
     Version(VersionArgs),
     /// Show the disk usage of this node
     Df(DfArgs),
+    /// Remove stopped containers, unused networks, dangling images and unused build cache
+    Prune(PruneArgs),
+    /// Stream events of the cluster and of this node
+    Events(EventsArgs),
     /// Check that this machine meets the requirements for a node
     Check(CheckArgs),
     /// Proxy stdin and stdout to the Docker API socket (used by DOCKER_HOST=ssh://USER@HOST)
@@ -41,6 +46,27 @@ pub struct DfArgs {
     /// Output format: 'table', 'table TEMPLATE', 'json' or a Go template
     #[arg(long)]
     pub format: Option<String>,
+    /// List each image, container, volume and build cache record
+    #[arg(short, long)]
+    pub verbose: bool,
+}
+
+/// Options of `system prune`.
+#[derive(Debug, Args)]
+pub struct PruneArgs {
+    /// Remove all unused images, including tagged ones
+    #[arg(short, long)]
+    pub all: bool,
+    /// Also remove unused anonymous volumes and their data
+    #[arg(long)]
+    pub volumes: bool,
+    /// Remove only objects that match a filter: label=KEY[=VALUE], label!=KEY[=VALUE] or until=TIME
+    /// (repeatable)
+    #[arg(long = "filter", value_name = "FILTER")]
+    pub filters: Vec<String>,
+    /// Skip the confirmation prompt
+    #[arg(short, long)]
+    pub force: bool,
 }
 
 /// Options of `system check`.

@@ -20,7 +20,7 @@ pub struct LogsArgs {
     /// Prefix each line with its timestamp
     #[arg(short, long)]
     pub timestamps: bool,
-    /// Service, slot (SERVICE.SLOT) or task; for a service, each line is prefixed with its task
+    /// Container, service, slot (SERVICE.SLOT) or task; for a service, each line is prefixed with its task
     pub target: String,
 }
 
@@ -44,7 +44,7 @@ pub struct AttachArgs {
 /// Options of `top`.
 #[derive(Debug, Args)]
 pub struct TopArgs {
-    /// Service, slot (SERVICE.SLOT) or task
+    /// Container, service, slot (SERVICE.SLOT) or task
     pub target: String,
 }
 
@@ -60,7 +60,7 @@ pub struct StatsArgs {
     /// Do not truncate IDs
     #[arg(long)]
     pub no_trunc: bool,
-    /// Services, slots (SERVICE.SLOT) or tasks [default: all running containers]
+    /// Containers, services, slots (SERVICE.SLOT) or tasks [default: all running containers]
     #[arg(value_name = "TARGET")]
     pub targets: Vec<String>,
 }

@@ -11,12 +11,12 @@ pub enum VolumeCommand {
     Ls(LsArgs),
     /// Show detailed information about volumes
     Inspect(VolumeInspectArgs),
-    /// Create a named volume on this node
+    /// Create a volume on this node
     Create(CreateArgs),
     /// Remove volumes and their data
     #[command(visible_alias = "remove")]
     Rm(RmArgs),
-    /// Remove anonymous volumes that no task or service uses
+    /// Remove anonymous volumes that no container or service uses
     Prune(PruneArgs),
 }
 
@@ -53,9 +53,9 @@ pub struct CreateArgs {
     /// device=DEVICE, o=OPTIONS); for a plugin, its own options
     #[arg(short, long = "opt", value_name = "OPTION")]
     pub options: Vec<String>,
-    /// Volume name
+    /// Volume name [default: random, for an anonymous volume]
     #[arg(value_name = "VOLUME")]
-    pub name: String,
+    pub name: Option<String>,
 }
 
 /// Options of `volume rm`.

@@ -15,6 +15,16 @@ pub fn ask(printer: &Printer, question: &str) -> Result<(), CliError> {
     if agreed { Ok(()) } else { Err(CliError::Declined) }
 }
 
+/// Builds the prompt of a prune. `subject` directly follows "This will remove".
+pub fn prune_question(subject: &str, filters: &[String]) -> String {
+    let mut text = format!("WARNING! This will remove{subject}\n");
+    if !filters.is_empty() {
+        text += "Items to be pruned will be filtered with:\n";
+        text.extend(filters.iter().map(|filter| format!("- {filter}\n")));
+    }
+    text + "Are you sure you want to continue?"
+}
+
 fn agreed(mut input: impl BufRead) -> io::Result<bool> {
     let mut answer = String::new();
     input.read_line(&mut answer)?;
@@ -24,6 +34,16 @@ fn agreed(mut input: impl BufRead) -> io::Result<bool> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_prompt_of_a_prune_lists_its_filters() {
+        let expected = "\
+WARNING! This will remove all stopped containers.
+Items to be pruned will be filtered with:
+- label=team=a
+Are you sure you want to continue?";
+        assert_eq!(prune_question(" all stopped containers.", &["label=team=a".into()]), expected);
+    }
 
     #[test]
     fn only_a_yes_is_one() {

@@ -4,7 +4,7 @@ use super::{exec::ExecFailed, resolve_target};
 use crate::{client::Client, error::CliError};
 use docker_core::container::names;
 use proto::wire::{
-    ContainerInput, ContainerOutput, ContainerRequest, ListContainersRequest, container_input,
+    ContainerInput, ContainerOutput, ContainerRequest, ListContainersRequest, Task, container_input,
     container_output::Kind, container_request::Action,
 };
 use tokio::sync::mpsc;
@@ -65,7 +65,16 @@ pub async fn open(client: &Client, target: &str, action: Action) -> Result<Conta
     {
         return open_here(client, &task.id, action).await;
     }
-    Err(CliError::cluster(refused))
+    Err(resolve_target::explain_missing(client, target, CliError::cluster(refused)).await)
+}
+
+/// Opens a stream to the container of a task. A standalone container is reached without the managers.
+pub async fn open_task(client: &Client, task: &Task, action: Action) -> Result<ContainerStream, CliError> {
+    if names::is_own(task) {
+        open_here(client, &task.id, action).await
+    } else {
+        open(client, &task.id, action).await
+    }
 }
 
 /// Begins one with a container of this node, which is named by its id.

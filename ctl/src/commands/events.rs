@@ -12,7 +12,7 @@ use docker_core::event::{FILTERS, is_about, matches};
 use proto::{
     events::Events,
     model::Problems,
-    wire::{ClusterEvent, ClusterEvents, WatchEventsRequest},
+    wire::{ClusterEvent, ClusterEvents, InfoRequest, WatchEventsRequest},
 };
 use std::time::Duration;
 use tonic::{Code, Response, Status, Streaming};
@@ -21,7 +21,7 @@ use tonic::{Code, Response, Status, Streaming};
 const TRIES: usize = 40;
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Shows what happens in the cluster, and to containers that were run on this node, until the time that was given or for ever.
+/// Streams the events of the cluster and those of this node's containers, images, networks and volumes.
 pub async fn run(session: &Session, args: EventsArgs) -> Result<(), CliError> {
     let style = Style::new(args.format.as_deref())?;
     let filters = filters::checked(&args.filters, FILTERS, |_, _| {})?;
@@ -119,12 +119,18 @@ impl Watch<'_> {
         let node = self.client.node().watch_containers(self.of_node).await.ok().map(Response::into_inner);
         let cluster = match self.client.control().watch_events(self.request).await {
             Ok(answer) => Some(answer.into_inner()),
-            Err(status) if node.is_some() && status.code() == Code::FailedPrecondition => {
-                let note = format!(
-                    "shoal: showing only events of this node's standalone containers: {}",
-                    status.message()
-                );
-                self.session.printer.note(&note);
+            // A stream that has begun waits for the managers instead, so that it misses none of their events.
+            Err(status)
+                if node.is_some()
+                    && (status.code() == Code::FailedPrecondition
+                        || (status.code() == Code::Unavailable && !self.has_begun)) =>
+            {
+                let info = self.client.node().info(InfoRequest {}).await;
+                if !info.is_ok_and(|info| info.get_ref().state == "inactive") {
+                    self.session
+                        .printer
+                        .note(&format!("shoal: showing only events of this node: {}", status.message()));
+                }
                 None
             }
             Err(status) => return Err(status),

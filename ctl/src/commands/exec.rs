@@ -3,7 +3,7 @@
 use super::{
     Session,
     container_stream::open,
-    streams::{self, Joining},
+    streams::{self, Joining, Muted},
 };
 use crate::{args::exec::ExecArgs, error::CliError, parse::env};
 use docker_core::detach_keys::DetachKeys;
@@ -70,7 +70,8 @@ pub async fn run(session: &Session, args: ExecArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let conversation = open(&client, &args.target, Action::Exec(wanted)).await?;
     let (stdin, tty, detach) = (args.interactive, args.tty, args.detach);
-    let joining = Joining { stdin, tty, keys, is_main: false, signals: !detach, detach };
+    let joining =
+        Joining { stdin, tty, keys, is_main: false, signals: !detach, detach, muted: Muted::default() };
     joining.join(session, conversation).await.map(drop)
 }
 
@@ -97,6 +98,7 @@ fn request(
         workdir: args.workdir.clone().unwrap_or_default(),
         privileged: args.privileged,
         terminal: args.tty.then(|| size.unwrap_or_default()),
+        ..Default::default()
     };
     problems.finish((request, keys))
 }

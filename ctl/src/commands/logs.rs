@@ -2,7 +2,7 @@
 
 use super::{
     Session,
-    container_stream::open,
+    container_stream::open_task,
     resolve_target::{self, ResolvedTarget},
     service::logs::{Wanted, options, show},
 };
@@ -25,26 +25,26 @@ pub async fn run(session: &Session, args: LogsArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let style = Style { raw: false, timestamps, resolve: true, task_ids: false, shorten: true };
     let task = match resolve_target::by(&client, &target).await? {
-        ResolvedTarget::Task(task) => task.id,
+        ResolvedTarget::Task(task) => *task,
         ResolvedTarget::Service(tasks) => {
             match show(session, &client, target.clone(), options, style).await {
                 // Where managers can't be asked, a container of this node's own stands for its service.
                 Err(error) if error.may_be_about_this_node() => {
-                    find_or_first(&tasks, &target).ok_or(error)?.id.clone()
+                    find_or_first(&tasks, &target).ok_or(error)?.clone()
                 }
                 shown => return shown,
             }
         }
     };
     let mut composer = Composer::new(Style { raw: true, ..style });
-    let mut log = open(&client, &task, Action::Logs(options)).await?;
+    let mut log = open_task(&client, &task, Action::Logs(options)).await?;
     while let Some(kind) = log.next().await? {
         let Kind::Log(chunk) = kind else { continue };
         if !chunk.warning.is_empty() {
             session.printer.note(&format!("shoal: warning: {}", chunk.warning));
         }
         for line in chunk.lines {
-            session.printer.written(composer.line(&task, line))?;
+            session.printer.written(composer.line(&task.id, line))?;
         }
     }
     for (task, end) in composer.missing_ends() {

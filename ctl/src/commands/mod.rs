@@ -14,6 +14,7 @@ pub mod dev;
 pub mod events;
 pub mod exec;
 pub mod image;
+mod inspect;
 mod inspection;
 pub mod job;
 pub mod logs;
@@ -61,6 +62,11 @@ impl Session {
     pub async fn client(&self) -> Result<Client, ConnectError> {
         Client::connect(&self.host).await
     }
+
+    /// Whether the program runs under the name `docker`, which selects Docker's defaults where they differ.
+    pub fn is_docker(&self) -> bool {
+        self.printer.program() == "docker"
+    }
 }
 
 /// Carries a command out.
@@ -72,11 +78,24 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Job(command) => job::run(session, command).boxed_local(),
         Command::Exec(args) => exec::run(session, *args).boxed_local(),
         Command::Run(args) => run::run(session, *args).boxed_local(),
-        Command::Ps(args) => container::ps(session, args).boxed_local(),
-        Command::Stop(args) => container::stop(session, args).boxed_local(),
-        Command::Rm(args) => container::rm(session, args).boxed_local(),
-        Command::Wait(args) => container::wait(session, args).boxed_local(),
-        Command::Inspect(args) => container::inspect(session, args).boxed_local(),
+        Command::Create(args) => container::create::run(session, *args).boxed_local(),
+        Command::Start(args) => container::start::run(session, args).boxed_local(),
+        Command::Ps(args) => container::ps::run(session, args).boxed_local(),
+        Command::Stop(args) => container::lifecycle::stop(session, args).boxed_local(),
+        Command::Restart(args) => container::lifecycle::restart(session, args).boxed_local(),
+        Command::Kill(args) => container::lifecycle::kill(session, args).boxed_local(),
+        Command::Pause(args) => container::lifecycle::pause(session, args).boxed_local(),
+        Command::Unpause(args) => container::lifecycle::unpause(session, args).boxed_local(),
+        Command::Rename(args) => container::lifecycle::rename(session, args).boxed_local(),
+        Command::Update(args) => container::lifecycle::update(session, *args).boxed_local(),
+        Command::Rm(args) => container::lifecycle::rm(session, args).boxed_local(),
+        Command::Wait(args) => container::lifecycle::wait(session, args).boxed_local(),
+        Command::ContainerPrune(args) => container::prune::run(session, args).boxed_local(),
+        Command::Inspect(args) => inspect::run(session, args).boxed_local(),
+        Command::Port(args) => container::port::run(session, args).boxed_local(),
+        Command::Diff(args) => container::files::diff(session, args).boxed_local(),
+        Command::Export(args) => container::files::export(session, args).boxed_local(),
+        Command::Commit(args) => container::files::commit(session, args).boxed_local(),
         Command::Logs(args) => logs::run(session, args).boxed_local(),
         Command::Attach(args) => attach::run(session, args).boxed_local(),
         Command::Top(args) => top::run(session, args).boxed_local(),
@@ -101,6 +120,7 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Builder(command) => builder::run(session, command).boxed_local(),
         Command::Images(args) => image::ls::run(session, args).boxed_local(),
         Command::Load(args) => image::load::run(session, args).boxed_local(),
+        Command::Import(args) => image::import::run(session, args).boxed_local(),
         Command::Save(args) => image::save::run(session, args).boxed_local(),
         Command::Pull(args) => image::pull::run(session, args).boxed_local(),
         Command::Push(args) => image::push::run(session, args).boxed_local(),

@@ -1,6 +1,6 @@
 //! Resolves a service, slot or task name to the tasks that it refers to.
 
-use super::exec::ExecFailed;
+use super::{container, exec::ExecFailed};
 use crate::{client::Client, error::CliError};
 use docker_core::{
     container::names::{find, find_or_first, has_container, is_own, runs},
@@ -8,9 +8,15 @@ use docker_core::{
 };
 use proto::{
     model::TaskId,
-    wire::{GetServiceRequest, GetTaskRequest, ListContainersRequest, ListTasksRequest, Task},
+    wire::{GetServiceRequest, GetTaskRequest, InfoRequest, ListContainersRequest, ListTasksRequest, Task},
 };
+use std::time::Duration;
+use tokio::time::timeout;
 use tonic::{Code, Status};
+
+/// How long the managers get to report a service with the name of a standalone container. Without a quorum they
+/// respond late, and the container must stay reachable.
+const NAME_CHECK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// What a name stands for.
 pub enum ResolvedTarget {
@@ -57,12 +63,20 @@ pub async fn by(client: &Client, name: &str) -> Result<ResolvedTarget, CliError>
         return Err(refused);
     }
     let own = own(client).await?;
-    let of_service: Vec<Task> = own.iter().filter(|task| service_name(task) == name).cloned().collect();
+    let of_service: Vec<Task> =
+        own.iter().filter(|task| !is_own(task) && service_name(task) == name).cloned().collect();
     match find(&own, name) {
         _ if !of_service.is_empty() => Ok(ResolvedTarget::Service(of_service)),
         Some(task) => Ok(ResolvedTarget::Task(Box::new(task.clone()))),
-        None => Err(refused),
+        None => Err(explain_missing(client, name, refused).await),
     }
+}
+
+/// Replaces the error of a cluster RPC on a node outside a cluster, where the name can only be a container's.
+pub async fn explain_missing(client: &Client, name: &str, error: CliError) -> CliError {
+    let is_outside = error.may_be_about_this_node()
+        && client.node().info(InfoRequest {}).await.is_ok_and(|info| info.get_ref().state == "inactive");
+    if is_outside { container::not_found(name) } else { error }
 }
 
 /// The container that was run on this node by itself and has exactly this name, if no service has it. The managers know nothing
@@ -75,8 +89,11 @@ pub async fn called_so_here(client: &Client, name: &str) -> Option<Task> {
     // From another machine no node can be asked.
     let own = own(client).await.ok()?;
     let named = own.into_iter().find(|task| is_own(task) && service_name(task) == name)?;
-    let service = client.control().get_service(GetServiceRequest { service: name.to_owned() }).await;
-    let is_service = service.is_ok_and(|found| found.into_inner().spec.is_some_and(|spec| spec.name == name));
+    let request = GetServiceRequest { service: name.to_owned() };
+    let service =
+        timeout(NAME_CHECK_TIMEOUT, client.control().get_service(request)).await.ok().and_then(Result::ok);
+    let is_service =
+        service.is_some_and(|found| found.into_inner().spec.is_some_and(|spec| spec.name == name));
     (!is_service).then_some(named)
 }
 
@@ -87,12 +104,16 @@ async fn run_here(client: &Client, name: &str) -> Option<ResolvedTarget> {
     find_or_first(&own, name).map(|task| ResolvedTarget::Task(Box::new(task.clone())))
 }
 
-/// All tasks whose containers run, of the cluster or, where managers can't be asked, of this node. Of their specs there may be no
-/// more than the name.
+/// Returns the running tasks of the cluster and this node's standalone containers, or only this node's containers if the
+/// managers cannot be reached. Their specs may have only a name.
 pub async fn all_running(client: &Client) -> Result<Vec<Task>, CliError> {
     let running = ListTasksRequest { running: true, brief: true, ..Default::default() };
     let tasks = match client.control().list_tasks(running).await {
-        Ok(found) => found.into_inner().tasks,
+        Ok(found) => {
+            // A context has no node.
+            let standalone = own(client).await.unwrap_or_default().into_iter().filter(is_own);
+            found.into_inner().tasks.into_iter().chain(standalone).collect()
+        }
         Err(status) => match CliError::cluster(status) {
             refused if refused.may_be_about_this_node() => own(client).await?,
             refused => return Err(refused),
@@ -113,7 +134,7 @@ pub async fn one(client: &Client, name: &str) -> Result<Task, CliError> {
             let last = || tasks.iter().filter(|task| has_container(task)).max_by_key(|task| task.created_at);
             first.or_else(last).cloned().ok_or_else(none_runs)
         }
-        ResolvedTarget::Task(task) if has_container(&task) => Ok(*task),
+        ResolvedTarget::Task(task) if is_own(&task) || has_container(&task) => Ok(*task),
         ResolvedTarget::Task(_) => {
             let reason = format!("task {name} has no container yet: see 'shoal service ps'");
             Err(ExecFailed::Refused { reason, code: 1 }.into())

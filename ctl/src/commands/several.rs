@@ -21,10 +21,13 @@ impl Refusals {
         }
     }
 
-    fn keep(&mut self, error: CliError) {
+    /// Stores an error, which [`Refusals::finish`] returns.
+    pub fn keep(&mut self, error: CliError) {
         match (&mut self.0, error) {
-            (Some(CliError::Cluster(kept)), CliError::Cluster(more)) => kept.extend(more),
-            (Some(CliError::Node(kept)), CliError::Node(more)) => kept.extend(more),
+            (
+                Some(CliError::Cluster(kept) | CliError::Node(kept)),
+                CliError::Cluster(more) | CliError::Node(more),
+            ) => kept.extend(more),
             (kept, error) => *kept = Some(error),
         }
     }

@@ -1,6 +1,6 @@
 //! `stats`.
 
-use super::{Session, container_stream::open, exec::ExecFailed, resolve_target};
+use super::{Session, container_stream::open_task, exec::ExecFailed, resolve_target};
 use crate::{
     args::views::StatsArgs,
     client::Client,
@@ -91,7 +91,9 @@ impl Watch {
         for target in &self.targets {
             let running = resolve_target::by(&self.client, target).await?.running();
             if running.is_empty() && self.containers.is_empty() {
-                let reason = format!("no container of {target} is running: see 'shoal service ps'");
+                let reason = format!(
+                    "no container of {target} is running: see 'shoal ps --all' or 'shoal service ps'"
+                );
                 return Err(ExecFailed::Refused { reason, code: 1 }.into());
             }
             tasks.extend(running);
@@ -111,7 +113,7 @@ impl Watch {
             if !self.containers.contains_key(&place) {
                 let used = Used { id: task.id.clone(), name: full_name(&task), ..Used::default() };
                 self.containers.insert(place.clone(), Watched { used, trouble: None, is_told: false });
-                tokio::spawn(follow(self.client.clone(), place, self.news.clone()));
+                tokio::spawn(follow(self.client.clone(), task, place, self.news.clone()));
             }
         }
         Ok(())
@@ -170,9 +172,9 @@ fn place(task: &Task) -> RowKey {
 }
 
 /// Tells what a container uses until it ends.
-async fn follow(client: Client, place: RowKey, news: mpsc::Sender<(RowKey, News)>) {
+async fn follow(client: Client, task: Task, place: RowKey, news: mpsc::Sender<(RowKey, News)>) {
     let told = async {
-        let mut asked = open(&client, &place.3, Action::Usage(UsageRequest { follow: true })).await?;
+        let mut asked = open_task(&client, &task, Action::Usage(UsageRequest { follow: true })).await?;
         while let Some(kind) = asked.next().await? {
             if let Kind::Usage(usage) = kind
                 && news.send((place.clone(), News::Used(usage))).await.is_err()

@@ -42,6 +42,17 @@ pub struct Joining {
     pub signals: bool,
     /// It is left as soon as it runs.
     pub detach: bool,
+    /// The output streams to discard.
+    pub muted: Muted,
+}
+
+/// The output streams of a process that are discarded instead of printed.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Muted {
+    /// Whether stdout is discarded.
+    pub stdout: bool,
+    /// Whether stderr is discarded.
+    pub stderr: bool,
 }
 
 /// Why a program is not joined any more.
@@ -83,7 +94,7 @@ impl Joining {
                         // Fails never: the other end is in this function.
                         let _ = started.send(program.task_id.clone());
                     }
-                    if let Some(parting) = parting(session, output, self.detach)? {
+                    if let Some(parting) = parting(session, output, self.detach, self.muted)? {
                         return Ok(parting);
                     }
                 }
@@ -99,11 +110,18 @@ pub fn size() -> Option<TerminalSize> {
     terminal::size().map(|(columns, rows)| TerminalSize { columns, rows })
 }
 
-/// Shows what came, and says whether it was the last.
-fn parting(session: &Session, output: ContainerOutput, detach: bool) -> Result<Option<Parting>, CliError> {
+/// Prints a message of the process, and returns how the session ends if it is the last one.
+fn parting(
+    session: &Session,
+    output: ContainerOutput,
+    detach: bool,
+    muted: Muted,
+) -> Result<Option<Parting>, CliError> {
     use container_output::Kind;
     match output.kind {
         Some(Kind::Started(_)) => return Ok(detach.then_some(Parting::Left)),
+        Some(Kind::Stdout(_)) if muted.stdout => {}
+        Some(Kind::Stderr(_)) if muted.stderr => {}
         Some(Kind::Stdout(bytes)) => session.printer.data(bytes)?,
         Some(Kind::Stderr(bytes)) => session.printer.aside(bytes),
         Some(Kind::Ended(ended)) if ended.code == 0 => return Ok(Some(Parting::Ended)),

@@ -17,7 +17,7 @@ pub async fn run(session: &Session, args: TopArgs) -> Result<(), CliError> {
     let Top { titles, processes } = Top::new(found, times::now_ms());
     let mut text = titles.join("\t") + "\n";
     for process in processes {
-        text += &process.map(|cell| quote::one_line(&cell)).join("\t");
+        text += &process.iter().map(|cell| quote::one_line(cell)).collect::<Vec<_>>().join("\t");
         text.push('\n');
     }
     Ok(session.printer.data(table::align(&text))?)

@@ -3,15 +3,17 @@
 use super::{Session, confirmation, inspection, several::Refusals};
 use crate::{
     args::volume::{CreateArgs, LsArgs, PruneArgs, RmArgs, VolumeCommand, VolumeInspectArgs},
+    client::Client,
     error::CliError,
     output::{listing, sizes, volumes},
     parse::{filters, pairs},
 };
-use docker_core::volume::{InspectedVolume, is_anonymous, matches, unused};
+use docker_core::volume::{InspectedVolume, is_anonymous, is_pruned_by, matches};
 use proto::{
-    model::Problems,
-    wire::{CreateVolumeRequest, ListVolumesRequest, LocalVolume, RemoveVolumeRequest},
+    model::{Problems, mount_options::ANONYMOUS_LABEL},
+    wire::{CreateVolumeRequest, ListVolumesRequest, LocalVolume, PruneVolumesRequest, RemoveVolumeRequest},
 };
+use std::io;
 use tonic::{Code, Status};
 
 /// The keys that `--filter` accepts.
@@ -29,27 +31,31 @@ pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliErr
     }
 }
 
-async fn all(session: &Session) -> Result<Vec<LocalVolume>, CliError> {
-    let mut node = session.client().await?.node();
-    Ok(node.list_volumes(ListVolumesRequest {}).await.map_err(CliError::node)?.into_inner().volumes)
+/// Lists the volumes of this node.
+pub(super) async fn all(client: &Client) -> Result<Vec<LocalVolume>, CliError> {
+    Ok(client.node().list_volumes(ListVolumesRequest {}).await.map_err(CliError::node)?.into_inner().volumes)
+}
+
+/// Describes the volume with this name.
+pub(super) fn find(volumes: &[LocalVolume], name: &str) -> Result<InspectedVolume, CliError> {
+    let missing = || CliError::node(Status::not_found(format!("no such volume on this node: {name}")));
+    volumes.iter().find(|volume| volume.name == name).cloned().map(InspectedVolume::from).ok_or_else(missing)
 }
 
 async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.list.filters, FILTERS, |_, _| {})?;
-    let mut found = all(session).await?;
+    let mut found = all(&session.client().await?).await?;
     found.retain(|volume| matches(volume, &filters));
     let format = listing::Format::choose(&volumes::LISTING, args.list.format.as_deref(), args.list.quiet);
     Ok(session.printer.data(listing::render(&volumes::LISTING, &format, volumes::rows(&found))?)?)
 }
 
 async fn inspect(session: &Session, args: VolumeInspectArgs) -> Result<(), CliError> {
-    let all = all(session).await?;
+    let all = all(&session.client().await?).await?;
     let mut refusals = Refusals::default();
     let mut found = Vec::new();
-    for name in args.names {
-        let volume = all.iter().find(|volume| volume.name == name).cloned();
-        let missing = || CliError::node(Status::not_found(format!("no such volume on this node: {name}")));
-        found.extend(refusals.take(volume.ok_or_else(missing))?.map(InspectedVolume::from));
+    for name in &args.names {
+        found.extend(refusals.take(find(&all, name))?);
     }
     inspection::print(session, &found, args.format.as_deref())?;
     refusals.finish()
@@ -59,16 +65,28 @@ async fn create(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
     let labels = problems.take_all("--label", args.labels.iter().map(|text| pairs::label(text)));
     let options = problems.take_all("--opt", args.options.iter().map(|text| pairs::label(text)));
-    let request = CreateVolumeRequest {
-        name: args.name,
+    let mut request = CreateVolumeRequest {
+        name: args.name.unwrap_or_default(),
         labels: labels.into_iter().collect(),
         driver_options: options.into_iter().collect(),
         driver: args.driver,
     };
+    if request.name.is_empty() {
+        request.name =
+            random_name().map_err(|error| CliError::Program(io::Error::other(error.to_string())))?;
+        request.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
+    }
     let request = problems.finish(request)?;
     let mut node = session.client().await?.node();
     let made = node.create_volume(request).await.map_err(CliError::node)?.into_inner();
     Ok(session.printer.line(&made.name)?)
+}
+
+/// Generates the name of an anonymous volume: 64 hexadecimal digits.
+fn random_name() -> Result<String, getrandom::Error> {
+    let mut bytes = [0u8; 32];
+    getrandom::fill(&mut bytes)?;
+    Ok(bytes.map(|byte| format!("{byte:02x}")).concat())
 }
 
 async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
@@ -85,8 +103,15 @@ async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
 
 async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.filters, PRUNE_FILTERS, |_, _| {})?;
+    let client = session.client().await?;
+    let selection =
+        PruneVolumesRequest { all: true, labels: filters.values("label").to_vec(), ..Default::default() };
+    let mut unused = all(&client).await?;
+    unused.retain(|volume| {
+        is_pruned_by(volume, &selection) && !filters::is_protected(&filters, &volume.labels)
+    });
     let (found, spared): (Vec<_>, Vec<_>) =
-        unused(all(session).await?, &filters).partition(|volume| args.all || is_anonymous(volume));
+        unused.into_iter().partition(|volume| args.all || is_anonymous(volume));
     if !spared.is_empty() {
         let names: Vec<&str> = spared.iter().map(|volume| volume.name.as_str()).collect();
         session.printer.note(&format!("named volumes are kept unless --all is set: {}", names.join(", ")));
@@ -100,21 +125,21 @@ async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
         );
         confirmation::ask(&session.printer, &question)?;
     }
-    let mut node = session.client().await?.node();
     let mut refusals = Refusals::default();
     let mut freed_bytes = 0;
+    // One by one, so that no volume is removed that the prompt did not name.
     for LocalVolume { name, .. } in found {
-        match node.remove_volume(RemoveVolumeRequest { name: name.clone(), force: false }).await {
-            // Someone else was faster.
+        match client.node().remove_volume(RemoveVolumeRequest { name: name.clone(), force: false }).await {
+            // It was removed after it was listed.
             Err(status) if status.code() == Code::NotFound => {}
-            answer => {
-                if let Some(removed) = refusals.take(answer.map_err(CliError::node))? {
+            response => {
+                if let Some(removed) = refusals.take(response.map_err(CliError::node))? {
                     freed_bytes += removed.into_inner().freed_bytes;
                     session.printer.line(&name)?;
                 }
             }
         }
     }
-    session.printer.line(&format!("Total reclaimed space: {}", sizes::decimal(freed_bytes)))?;
+    session.printer.line(&sizes::reclaimed(freed_bytes))?;
     refusals.finish()
 }

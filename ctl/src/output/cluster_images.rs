@@ -28,6 +28,8 @@ pub const LISTING: Listing = Listing {
     quiet: "{{.Reference}}",
 };
 
+/// The filter keys of `image ls --cluster`.
+pub const FILTERS: &[&str] = &["dangling", "reference"];
 const NONE: &str = "<none>";
 
 /// Returns the name by which an image is run or removed: with its tag, or else with its digest.

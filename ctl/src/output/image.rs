@@ -21,6 +21,9 @@ pub const LISTING: Listing = Listing {
         ("CreatedSince", "CREATED"),
         ("CreatedAt", "CREATED AT"),
         ("Size", "SIZE"),
+        ("SharedSize", "SHARED SIZE"),
+        ("UniqueSize", "UNIQUE SIZE"),
+        ("Containers", "CONTAINERS"),
     ],
     table: "{{.Repository}}\t{{.Tag}}\t{{.ID}}\t{{.CreatedSince}}\t{{.Size}}",
     quiet: "{{.ID}}",
@@ -30,8 +33,6 @@ pub const LISTING: Listing = Listing {
 pub const DIGESTS_TABLE: &str =
     "table {{.Repository}}\t{{.Tag}}\t{{.Digest}}\t{{.ID}}\t{{.CreatedSince}}\t{{.Size}}";
 
-/// The keys a list of images can be filtered by.
-pub const FILTERS: &[&str] = &["dangling", "reference"];
 const NONE: &str = "<none>";
 
 /// Notes values of filters that can't match anything.
@@ -91,6 +92,9 @@ fn row(image: &ImageSummary, name: &str, shorten: bool, now_ms: i64) -> Row {
         ("CreatedSince", Value::from(times::ago(image.created_at, now_ms))),
         ("CreatedAt", Value::from(times::go_text(image.created_at))),
         ("Size", Value::from(sizes::decimal(image.size_bytes))),
+        ("SharedSize", Value::from(sizes::decimal(image.shared_size_bytes))),
+        ("UniqueSize", Value::from(sizes::decimal(image.size_bytes.saturating_sub(image.shared_size_bytes)))),
+        ("Containers", Value::from(image.containers.to_string())),
     ])
 }
 
@@ -109,6 +113,7 @@ mod tests {
             digests: vec!["docker.io/library/nginx@sha256:abc".into()],
             created_at: NOW_MS - age_ms,
             size_bytes: 142_300_000,
+            ..Default::default()
         };
         vec![
             image("beef", &[], 90 * 86_400_000),

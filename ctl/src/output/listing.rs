@@ -93,7 +93,8 @@ fn each(source: &str, rows: Vec<Row>) -> Result<String, FormatError> {
     Ok(text)
 }
 
-fn object(row: Row) -> Value {
+/// Converts a row to the value that a template sees.
+pub(super) fn object(row: Row) -> Value {
     Value::Map(Arc::new(row.into_iter().map(|(field, value)| (Arc::from(field), value)).collect()))
 }
 

@@ -9,6 +9,7 @@ pub mod cluster_settings;
 pub mod containers;
 pub mod contexts;
 pub mod disk_usage;
+pub mod disk_usage_details;
 pub mod drains;
 pub mod events;
 pub mod fits;

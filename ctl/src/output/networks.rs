@@ -4,12 +4,15 @@ use super::{
     listing::{Listing, Row},
     quote, times,
 };
-use crate::parse::since;
+use crate::parse::{filters::is_protected, since};
 use docker_core::filters::Filters;
 use docker_core::matching;
-use docker_core::network::{driver, scope};
+use docker_core::network::{driver, local::as_network, scope};
 use gotmpl::Value;
-use proto::{model::Problems, wire::Network};
+use proto::{
+    model::Problems,
+    wire::{LocalNetwork, Network},
+};
 use std::collections::HashMap;
 
 /// What a list of networks shows.
@@ -58,11 +61,14 @@ pub fn check_prune_filters(filters: &Filters, now_ms: i64, problems: &mut Proble
     }
 }
 
-/// The rows of the networks that match, by name.
-pub fn rows(mut networks: Vec<Network>, filters: &Filters, shorten: bool) -> Vec<Row> {
-    networks.retain(|network| matching::network(network, filters));
-    networks.sort_by(|a, b| name(a).cmp(name(b)));
-    networks.iter().map(|network| row(network, shorten)).collect()
+/// Returns the rows of the cluster and local networks that match, sorted by name.
+pub fn rows(cluster: Vec<Network>, local: &[LocalNetwork], filters: &Filters, shorten: bool) -> Vec<Row> {
+    let cluster = cluster.into_iter().filter(|network| matching::network(network, filters));
+    let local = local.iter().filter(|network| matching::local_network(network, filters)).map(as_network);
+    let mut networks: Vec<(Network, bool)> =
+        local.map(|network| (network, true)).chain(cluster.map(|network| (network, false))).collect();
+    networks.sort_by(|(a, _), (b, _)| name(a).cmp(name(b)));
+    networks.iter().map(|(network, is_local)| row(network, *is_local, shorten)).collect()
 }
 
 /// The networks that nobody uses and that match, by name. The ingress network is never among them. With
@@ -75,6 +81,7 @@ pub fn unused(networks: Vec<Network>, filters: &Filters, now_ms: i64) -> Vec<Net
     };
     let mut networks = matching::unused(networks, filters);
     networks.retain(is_old);
+    networks.retain(|network| !network.spec.as_ref().is_some_and(|spec| is_protected(filters, &spec.labels)));
     networks.sort_by(|a, b| name(a).cmp(name(b)));
     networks
 }
@@ -84,13 +91,13 @@ pub fn name(network: &Network) -> &str {
     network.spec.as_ref().map_or("", |spec| &spec.name)
 }
 
-fn row(network: &Network, shorten: bool) -> Row {
+fn row(network: &Network, is_local: bool, shorten: bool) -> Row {
     let spec = network.spec.clone().unwrap_or_default();
     Row::from([
         ("ID", Value::from(quote::id(&network.id, shorten))),
         ("Name", Value::from(spec.name.as_str())),
         ("Driver", Value::from(driver(&spec))),
-        ("Scope", Value::from(scope(&spec))),
+        ("Scope", Value::from(if is_local { "local" } else { scope(&spec) })),
         // Docker has texts in these fields.
         ("IPv4", Value::from("true")),
         ("IPv6", Value::from(spec.ipv6.to_string())),
@@ -131,7 +138,7 @@ mod tests {
     }
 
     fn listed(texts: &[&str], format: Option<&str>) -> String {
-        let rows = rows(networks(), &filters(texts), true);
+        let rows = rows(networks(), &[], &filters(texts), true);
         render(&LISTING, &Format::choose(&LISTING, format, false), rows).unwrap()
     }
 
@@ -184,7 +191,7 @@ networkingre   ingress   overlay   swarm
         };
         assert_eq!(names(&[]), "back");
         assert_eq!([names(&["label=team=b"]), names(&["label!=team=b"])], ["", "back"]);
-        assert_eq!(names(&["label!=team"]), "");
+        assert_eq!([names(&["label!=team"]), names(&["label!=team", "label!=other"])], ["", ""]);
         // They were made an hour before.
         assert_eq!([names(&["until=59m"]), names(&["until=61m"])], ["back", ""]);
         assert_eq!(names(&["until=59m", "until=2h"]), "");

@@ -22,6 +22,14 @@ pub fn in_words(ports: &[PublishedPort]) -> String {
     ranges.iter().map(text).collect::<Vec<_>>().join(", ")
 }
 
+/// Formats ports that are exposed but not published, given as protocol and number: `80-81/tcp, 53/udp`.
+pub fn exposed(mut ports: Vec<(&str, u32)>) -> String {
+    ports.sort_unstable();
+    let ranges = ports.chunk_by(|(protocol, port), next| (*protocol, port + 1) == *next);
+    let text = |ports: &[(&str, u32)]| format!("{}/{}", range(ports[0].1, ports.len() as u32), ports[0].0);
+    ranges.map(text).collect::<Vec<_>>().join(", ")
+}
+
 /// The notice for a service that updates start-first and publishes a fixed host-mode port.
 pub fn start_first_notice(service: &Service) -> Option<String> {
     let spec = service.spec.as_ref().filter(|_| service.job.is_none())?;
@@ -66,6 +74,14 @@ mod tests {
             [parse("90:80"), parse("8080-8082:80-82"), parse("53:53/udp"), parse("8083:90"), parse("443")]
                 .concat();
         assert_eq!(in_words(&ports), "*:90->80/tcp, *:8080-8082->80-82/tcp, *:8083->90/tcp, *:53->53/udp");
+    }
+
+    #[test]
+    fn consecutive_exposed_ports_form_a_range() {
+        assert_eq!(
+            exposed(vec![("udp", 82), ("tcp", 81), ("tcp", 80), ("tcp", 90)]),
+            "80-81/tcp, 90/tcp, 82/udp"
+        );
     }
 
     #[test]

@@ -10,6 +10,11 @@ pub fn decimal(bytes: u64) -> String {
     scaled(bytes, 1000.0, &["B", "kB", "MB", "GB", "TB", "PB"], 3)
 }
 
+/// Formats the last line of a prune.
+pub fn reclaimed(bytes: u64) -> String {
+    format!("Total reclaimed space: {}", decimal(bytes))
+}
+
 fn scaled(bytes: u64, base: f64, units: &[&str], digits: usize) -> String {
     let mut size = bytes as f64;
     let mut unit = 0;

@@ -8,6 +8,7 @@ pub mod cpus;
 pub mod csv;
 pub mod disk_rate;
 pub mod duration;
+pub mod endpoint;
 pub mod env;
 pub mod external_ca;
 pub mod filters;
@@ -18,6 +19,7 @@ pub mod payload_use;
 pub mod probe;
 pub mod publish;
 pub mod since;
+pub mod standalone;
 
 pub use compose::words;
 pub use docker_core::options::{bind, bytes, entrypoint, log_driver, log_options, number, tmpfs};

@@ -5,17 +5,14 @@ use ipnet::IpNet;
 use proto::wire::NetworkSpec;
 use std::net::IpAddr;
 
-/// Says why a network can't reach as far as asked.
+/// An invalid `--scope`.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum ScopeError {
-    /// Less far than all networks of the driver.
+    /// The driver has no local networks.
     #[error("`{0}` networks span all nodes: omit --scope, or use the bridge driver for a node-local network")]
     Spans(String),
-    /// Further than any network of the driver.
-    #[error("`{0}` networks are node-local: omit --scope, or use the overlay driver to span all nodes")]
-    Local(String),
     /// No such scope.
-    #[error("invalid scope `{0}`: expected swarm, or local with --driver bridge")]
+    #[error("invalid scope `{0}`: expected swarm or local")]
     Unknown(String),
 }
 
@@ -52,11 +49,9 @@ pub enum AddressError {
 /// Checks the value of `--scope` for networks of a driver.
 pub fn check_scope(text: &str, driver: &str) -> Result<(), ScopeError> {
     match (text, driver) {
-        ("local", "bridge") => Ok(()),
-        ("local", _) => Err(ScopeError::Spans(shown(driver))),
-        // Docker takes both for the whole cluster.
-        ("swarm" | "global", "bridge") => Err(ScopeError::Local(driver.to_owned())),
-        ("swarm" | "global", _) => Ok(()),
+        ("local", "overlay") => Err(ScopeError::Spans(shown(driver))),
+        // Docker accepts `global` for `swarm`.
+        ("local" | "swarm" | "global", _) => Ok(()),
         _ => Err(ScopeError::Unknown(shown(text))),
     }
 }
@@ -97,16 +92,15 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_scope_is_that_of_the_driver() {
-        for (scope, driver) in [("swarm", "overlay"), ("global", "macvlan"), ("local", "bridge")] {
+    fn only_overlay_networks_cannot_be_local() {
+        for (scope, driver) in
+            [("swarm", "overlay"), ("global", "macvlan"), ("local", "bridge"), ("swarm", "bridge")]
+        {
             assert_eq!(check_scope(scope, driver), Ok(()), "{scope} {driver}");
         }
-        for (scope, driver, says) in [
-            ("local", "overlay", "use the bridge driver"),
-            ("local", "macvlan", "`macvlan` networks span all nodes"),
-            ("swarm", "bridge", "use the overlay driver"),
-            ("galaxy", "overlay", "expected swarm"),
-        ] {
+        for (scope, driver, says) in
+            [("local", "overlay", "use the bridge driver"), ("galaxy", "overlay", "expected swarm")]
+        {
             let error = check_scope(scope, driver).unwrap_err().to_string();
             assert!(error.contains(says), "{scope} {driver}: {error}");
         }

@@ -48,7 +48,7 @@ fn put(rates: &mut Vec<DeviceRate>, new: DeviceRate) {
     }
 }
 
-fn swap_bytes(text: &str) -> Result<i64, String> {
+pub(super) fn swap_bytes(text: &str) -> Result<i64, String> {
     match text {
         NONE => Ok(-1),
         _ => {

@@ -1,42 +1,72 @@
 //! The spec of a new network, from the options of `network create`.
 
 use super::{add_refused, each, lists};
-use crate::{args::network::CreateArgs, parse::network};
+use crate::{
+    args::network::CreateArgs,
+    parse::{network, pairs},
+};
 use ipnet::IpNet;
 use proto::{
     model::{Name, NetworkSpec, Problems},
-    wire::{self, IpamPool},
+    wire::{self, CreateLocalNetworkRequest, IpamPool},
 };
 
 const SUBNET: &str = "--subnet";
 
-/// Makes the spec, or says everything that is wrong.
+/// Builds the spec of a cluster network, or returns all invalid options.
 pub fn create_network(args: &CreateArgs) -> Result<wire::NetworkSpec, Problems> {
     let mut problems = Problems::default();
+    let driver = args.driver.as_deref().unwrap_or("overlay");
+    let mut spec = common_spec(args, driver, &mut problems);
+    for option in &args.options {
+        problems.take("--opt", network::apply_option(option, &mut spec));
+    }
+    lists::put_labels(&mut spec.labels, "--label", &args.labels, &mut problems);
+    if !args.aux_addresses.is_empty() {
+        problems.add("--aux-address", "applies only to local networks: use --ip-range, or add --scope local");
+    }
+    add_refused(&mut problems, || NetworkSpec::try_from(spec.clone()));
+    problems.finish(spec)
+}
+
+/// Builds the request for a local network. The node validates the driver and its options.
+pub fn create_local_network(args: &CreateArgs) -> Result<CreateLocalNetworkRequest, Problems> {
+    let mut problems = Problems::default();
+    let mut spec = common_spec(args, args.driver.as_deref().unwrap_or("bridge"), &mut problems);
+    for (key, value) in each(&mut problems, "--opt", &args.options, pairs::label) {
+        let key = if key == "mtu" { "com.docker.network.driver.mtu".to_owned() } else { key };
+        spec.options.insert(key, value);
+    }
+    lists::put_labels(&mut spec.labels, "--label", &args.labels, &mut problems);
+    let reserved_addresses =
+        each(&mut problems, "--aux-address", &args.aux_addresses, named_address).into_iter().collect();
+    problems.finish(CreateLocalNetworkRequest { spec: Some(spec), reserved_addresses })
+}
+
+fn common_spec(args: &CreateArgs, driver: &str, problems: &mut Problems) -> wire::NetworkSpec {
     problems.take("NETWORK", args.name.parse::<Name>());
     if let Some(scope) = &args.scope {
-        problems.take("--scope", network::check_scope(scope, &args.driver));
+        problems.take("--scope", network::check_scope(scope, driver));
     }
     if !args.ipv4 {
-        let message = "IPv4 cannot be disabled: add --ipv6 for a dual-stack network";
-        problems.add("--ipv4", message);
+        problems.add("--ipv4", "IPv4 cannot be disabled: add --ipv6 for a dual-stack network");
     }
-    let mut spec = wire::NetworkSpec {
+    wire::NetworkSpec {
         name: args.name.clone(),
         ipv6: args.ipv6,
         internal: args.internal,
         attachable: args.attachable,
         ingress: args.ingress,
-        pools: pools(args, &mut problems),
-        driver: if args.driver == "overlay" { String::new() } else { args.driver.clone() },
+        pools: pools(args, problems),
+        driver: if driver == "overlay" { String::new() } else { driver.to_owned() },
         ..Default::default()
-    };
-    for option in &args.options {
-        problems.take("--opt", network::apply_option(option, &mut spec));
     }
-    lists::put_labels(&mut spec.labels, "--label", &args.labels, &mut problems);
-    add_refused(&mut problems, || NetworkSpec::try_from(spec.clone()));
-    problems.finish(spec)
+}
+
+fn named_address(text: &str) -> Result<(String, String), String> {
+    let (name, address) = pairs::label(text).map_err(|error| error.to_string())?;
+    let address = network::address(&address).map_err(|error| format!("{name}: {error}"))?;
+    Ok((name, address.to_string()))
 }
 
 /// The subnets, each with the gateway and the range that lie in it.
@@ -152,12 +182,12 @@ mod tests {
     fn every_problem_is_said_at_once() {
         let problems = created(
             "--subnet 10.5.0.0/24,10.6.0.1/24 --gateway 10.7.0.1 --gateway first --ip-range 10.5.0.0/16 \
-             -d macvlan --scope local --ipv4=false -o encrypted -o mtu=big -o mtu=60 --label =x front.",
+             -d macvlan --scope galaxy --ipv4=false -o encrypted -o mtu=big -o mtu=60 --label =x front.",
         )
         .unwrap_err();
         let expected = "\
 NETWORK: `front.` is not a valid name: use letters, digits, `-`, `_` and single dots between them, beginning with a letter or digit, at most 63 characters
---scope: `macvlan` networks span all nodes: omit --scope, or use the bridge driver for a node-local network
+--scope: invalid scope `galaxy`: expected swarm or local
 --ipv4: IPv4 cannot be disabled: add --ipv6 for a dual-stack network
 --gateway: invalid address `first`: expected an IP address such as 10.0.9.1 or fd00:9::1
 --gateway: 10.7.0.1 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24

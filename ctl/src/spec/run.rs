@@ -1,179 +1,207 @@
-//! The spec of a single container, from the options of `run`: that of a service of one task.
+//! The request that creates a standalone container, from the options of `run` and `create`.
 
-use super::{Surroundings, create, each, given};
+use super::{Surroundings, create, each, endpoints, given, resources, task::memory_bytes};
 use crate::{
     args::{
-        run::RunArgs,
-        service::{CreateArgs, ProcessArgs, TaskArgs, WaitArgs},
+        run::CreateArgs,
+        service::{self, ProcessArgs, TaskArgs, WaitArgs},
     },
-    parse::{bind, entrypoint, number, tmpfs},
+    parse::{bind, entrypoint, number, standalone, tmpfs},
 };
 use proto::{
-    model::{Alias, Problems},
-    wire::{ServiceSpec, TaskSpec},
+    model::Problems,
+    wire::{
+        CgroupOptions, ContainerOptions, ContainerSpec, ContainerStdin, CreateContainerRequest, ServiceSpec,
+        TaskSpec, container_restart_policy::Condition,
+    },
 };
 use std::path::Path;
 
-/// What an option is called here that `service create` has under another name.
-const NAMES: [(&str, &str); 6] = [
-    ("--container-label", "--label"),
-    ("--group", "--group-add"),
-    ("--host", "--add-host"),
-    ("--limit-cpu", "--cpus"),
-    ("--limit-memory", "--memory"),
-    ("--limit-pids", "--pids-limit"),
-];
+/// Options of `service create`, each with its name in `run`.
+const NAMES: [(&str, &str); 3] =
+    [("--container-label", "--label"), ("--group", "--group-add"), ("--host", "--add-host")];
 
-/// Makes the spec, or says everything that is wrong. Without `--name` its name is empty. Relative paths begin in `folder`.
-pub fn run(args: &RunArgs, folder: &Path, surroundings: &Surroundings) -> Result<ServiceSpec, Problems> {
+/// Builds the request, or returns all invalid options. Without `--name` the name is empty. Relative bind
+/// sources are resolved against `directory`.
+pub fn create_container(
+    args: &CreateArgs,
+    directory: &Path,
+    surroundings: &Surroundings,
+) -> Result<CreateContainerRequest, Problems> {
     let mut problems = Problems::default();
-    refuse_missing(args, &mut problems);
-    let volume = |text: &str| match text.starts_with('.') {
-        true => bind::parse(&format!("{}/{text}", folder.display())),
-        false => bind::parse(text),
-    };
-    let volumes = each(&mut problems, "--volume", &args.volumes, volume);
-    let memory = each(&mut problems, "--tmpfs", &args.tmpfs, tmpfs::parse);
+    let mut options = container_options(args, &mut problems);
+    let mut service = as_service(args, surroundings, &mut problems);
+    let namespaces = &mut service.task.container.confinement;
+    options.pid_container = take_container("--pid", &mut namespaces.pid, &mut problems);
+    options.ipc_container = take_container("--ipc", &mut namespaces.ipc, &mut problems);
+    // Every private IPC namespace can be joined.
+    namespaces.ipc.take_if(|mode| mode.as_str() == "shareable");
+
+    let created = service_spec(&service, surroundings, &mut problems);
+    let is_valid = created.is_some();
+    let mut spec = created.unwrap_or_default();
+    let task = spec.task.get_or_insert_default();
+    set_resources(args, task, &mut options, &mut problems);
+    let endpoints = endpoints::apply(&args.network, task, &mut options, &mut problems);
+    let container = task.container.get_or_insert_default();
+    add_mounts(args, directory, container, &mut problems);
     let grace = given(&mut problems, "--stop-timeout", &args.stop_timeout, number::count);
-    match create(&as_service(args), surroundings) {
-        Ok(mut spec) => {
-            let task = spec.task.get_or_insert_default();
-            name(&args.network_aliases, task, &mut problems);
-            let container = task.container.get_or_insert_default();
-            container.mounts.extend(volumes.into_iter().chain(memory));
-            container.stop_grace_period_ms = grace.map(|seconds| u64::from(seconds) * 1000);
-            // Of a service it would mean the image's own, as with docker.
-            if args.container.entrypoint.is_some() && container.entrypoint.is_empty() {
-                problems.take("--entrypoint", entrypoint::leave_out(container));
-            }
-            problems.finish(spec)
-        }
-        Err(more) => {
-            problems.0.extend(more.0.into_iter().map(|mut problem| {
-                if let Some((_, name)) = NAMES.iter().find(|(name, _)| *name == problem.field) {
-                    problem.field = (*name).to_owned();
-                }
-                problem
-            }));
-            Err(problems)
-        }
+    container.stop_grace_period_ms = grace.map(|seconds| u64::from(seconds) * 1000);
+    // For a service, an empty entrypoint selects the image's.
+    if is_valid && args.container.entrypoint.is_some() && container.entrypoint.is_empty() {
+        problems.take("--entrypoint", entrypoint::leave_out(container));
+    }
+    options.unset_env = unset_variables(&args.lists.env, &container.env);
+
+    let stdin = if args.interactive { ContainerStdin::Once } else { ContainerStdin::None };
+    problems.finish(CreateContainerRequest {
+        spec: Some(spec),
+        remove_when_ended: args.rm,
+        stdin: stdin.into(),
+        options: Some(options).filter(|options| *options != ContainerOptions::default()),
+        endpoints,
+    })
+}
+
+fn container_options(args: &CreateArgs, problems: &mut Problems) -> ContainerOptions {
+    let exposed = each(problems, "--expose", &args.network.expose, standalone::exposed_ports);
+    ContainerOptions {
+        volumes_from: args.volumes_from.clone(),
+        volume_driver: args.volume_driver.clone().unwrap_or_default(),
+        domainname: args.network.domainname.clone().unwrap_or_default(),
+        exposed_ports: exposed.concat(),
+        publish_all: args.network.publish_all,
+        host_port_ranges: args
+            .network
+            .publish
+            .iter()
+            .filter_map(|text| standalone::ephemeral_port(text).1)
+            .collect(),
+        ..Default::default()
     }
 }
 
-/// What docker has and this has not yet.
-fn refuse_missing(args: &RunArgs, problems: &mut Problems) {
-    if args.restart.as_deref().is_some_and(|policy| policy != "no") {
-        problems.add("--restart", "standalone containers are not restarted: use 'shoal service create'");
-    }
-}
-
-/// Gives the container its names in the first network, as docker does.
-fn name(names: &[String], task: &mut TaskSpec, problems: &mut Problems) {
-    let names = each(problems, "--network-alias", names, str::parse::<Alias>);
-    match task.attachments.first_mut() {
-        Some(first) => first.aliases.extend(names.iter().map(Alias::to_string)),
-        None if names.is_empty() => {}
-        None => problems.add("--network-alias", "aliases require a cluster network: add --network NETWORK"),
-    }
-}
-
-fn as_service(args: &RunArgs) -> CreateArgs {
-    let networks = args.networks.iter().map(|name| match name.as_str() {
-        "default" => "bridge".to_owned(),
-        _ => name.clone(),
-    });
-    CreateArgs {
+/// Converts the options that `service create` has too.
+fn as_service(
+    args: &CreateArgs,
+    surroundings: &Surroundings,
+    problems: &mut Problems,
+) -> service::CreateArgs {
+    let mut labels = file_labels(&args.label_files, surroundings, problems);
+    labels.extend_from_slice(&args.labels);
+    let mut lists = args.lists.clone();
+    lists
+        .confinement
+        .devices
+        .extend(given(problems, "--gpus", &args.gpus, standalone::gpus).unwrap_or_default());
+    // `--memory-swap` is validated against it. An invalid value is reported with the other limits.
+    let limit_memory = args.resources.memory.clone().filter(|size| memory_bytes(size).is_ok());
+    let process = ProcessArgs {
+        init: args.init,
+        tty: Some(args.tty),
+        isolation: args.isolation.clone(),
+        ..Default::default()
+    };
+    service::CreateArgs {
         name: args.name.clone(),
         labels: Vec::new(),
-        container_labels: args.labels.clone(),
+        container_labels: labels,
         mode: "replicated".to_owned(),
-        container: args.lists.clone(),
+        container: lists,
         groups: args.groups.clone(),
-        hosts: args.hosts.clone(),
+        hosts: args.network.hosts.clone(),
         secrets: Vec::new(),
         configs: Vec::new(),
         constraints: Vec::new(),
         preferences: Vec::new(),
         generic_resources: Vec::new(),
-        publish: args.publish.clone(),
-        networks: networks.collect(),
-        task: TaskArgs {
-            container: args.container.clone(),
-            limit_cpu: args.cpus.clone(),
-            limit_memory: args.memory.clone(),
-            limit_pids: args.pids_limit.clone(),
-            process: ProcessArgs { init: args.init, tty: Some(args.tty), ..Default::default() },
-            ..Default::default()
-        },
+        publish: args.network.publish.iter().map(|text| standalone::ephemeral_port(text).0).collect(),
+        networks: Vec::new(),
+        task: TaskArgs { container: args.container.clone(), limit_memory, process, ..Default::default() },
         wait: WaitArgs { detach: None, quiet: false },
         image_and_command: args.image_and_command.clone(),
     }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::args::{Cli, Command};
-    use clap::Parser;
-    use proto::wire::mount::Kind;
-    use std::io;
+fn file_labels(paths: &[String], surroundings: &Surroundings, problems: &mut Problems) -> Vec<String> {
+    let read =
+        |path: &str| (surroundings.read_file)(path).map_err(|error| format!("cannot read {path}: {error}"));
+    let files = each(problems, "--label-file", paths, read);
+    let lines = files.iter().flat_map(|file| file.lines()).map(str::trim_start);
+    lines.filter(|line| !line.is_empty() && !line.starts_with('#')).map(str::to_owned).collect()
+}
 
-    fn made(line: &str) -> Result<ServiceSpec, Problems> {
-        let words = crate::parse::words::split(line).unwrap();
-        let full = ["shoal", "run"].map(String::from).into_iter().chain(words);
-        let Command::Run(args) = Cli::try_parse_from(full).unwrap().command else { panic!("not a run") };
-        let read_file = |_: &str| Err(io::ErrorKind::NotFound.into());
-        run(&args, Path::new("/home"), &Surroundings { read_file: &read_file, variable: &|_| None })
+/// Removes `container:NAME` from a namespace mode and returns the name, which is empty for other modes.
+fn take_container(option: &str, mode: &mut Option<String>, problems: &mut Problems) -> String {
+    let Some(name) = mode.as_deref().and_then(|mode| mode.strip_prefix("container:")).map(str::to_owned)
+    else {
+        return String::new();
+    };
+    if name.is_empty() {
+        problems.add(option, "`container:` has no container: use container:NAME");
     }
+    *mode = None;
+    name
+}
 
-    #[test]
-    fn dockers_options_make_the_spec_of_one_task() {
-        let spec = made(
-            "-it --name web -v data:/data -v ./conf:/etc/app:ro --tmpfs /tmp:mode=700 -m 64m -p 8080:80 -e A=b --stop-timeout 3 \
-             nginx nginx -g x",
-        )
-        .unwrap();
-        assert_eq!((spec.name.as_str(), spec.ports[0].published), ("web", 8080));
-        let task = spec.task.unwrap();
-        assert_eq!(task.limits.unwrap().memory_bytes, 64 << 20);
-        let container = task.container.unwrap();
-        let mounts: Vec<_> =
-            container.mounts.iter().map(|mount| (mount.kind(), mount.source.as_str())).collect();
-        assert_eq!(mounts, [(Kind::Volume, "data"), (Kind::Bind, "/home/./conf"), (Kind::Tmpfs, "")]);
-        assert_eq!(container.mounts[2].tmpfs_mode, Some(0o700));
-        assert_eq!((container.args, container.tty), (["nginx", "-g", "x"].map(String::from).into(), true));
-        assert_eq!((container.env, container.stop_grace_period_ms), (vec!["A=b".to_owned()], Some(3000)));
-    }
-
-    #[test]
-    fn an_empty_entrypoint_leaves_the_images_out() {
-        let container = |line: &str| {
-            let container = made(line)?.task.unwrap().container.unwrap();
-            Ok::<_, Problems>((container.entrypoint.join(" "), container.args.join(" ")))
-        };
-        assert_eq!(container("--entrypoint '' nginx sh -c x").unwrap(), ("sh -c x".into(), String::new()));
-        assert_eq!(container("--entrypoint 'sh -c' nginx x").unwrap(), ("sh -c".into(), "x".into()));
-        let refused = container("--entrypoint '' nginx").unwrap_err().to_string();
-        assert!(refused.starts_with("--entrypoint: ") && refused.contains("after the image"), "{refused}");
-    }
-
-    #[test]
-    fn what_is_wrong_or_missing_is_told_at_once_in_the_words_of_this_command() {
-        let problems = made("--restart always --memory 5x -v a:b:c:d nginx").unwrap_err();
-        let fields: Vec<_> = problems.0.iter().map(|problem| problem.field.as_str()).collect();
-        assert_eq!(fields, ["--restart", "--volume", "--memory"]);
-        assert!(made("--restart no --network default nginx").is_ok());
-    }
-
-    #[test]
-    fn a_container_is_in_networks_of_the_cluster_and_has_its_aliases_in_the_first() {
-        let spec = made("--network front --network name=back,alias=db --network-alias www nginx").unwrap();
-        let attachments = spec.task.unwrap().attachments;
-        let attachments: Vec<_> =
-            attachments.iter().map(|it| (it.network.as_str(), it.aliases.join(" "))).collect();
-        assert_eq!(attachments, [("front", "www".to_owned()), ("back", "db".to_owned())]);
-        for bad in ["--network-alias www nginx", "--network host --network front nginx"] {
-            assert_eq!(made(bad).unwrap_err().0.len(), 1, "{bad}");
+fn service_spec(
+    args: &service::CreateArgs,
+    surroundings: &Surroundings,
+    problems: &mut Problems,
+) -> Option<ServiceSpec> {
+    match create(args, surroundings) {
+        Ok(spec) => Some(spec),
+        Err(more) => {
+            for problem in more.0 {
+                let renamed = NAMES.iter().find(|(name, _)| *name == problem.field);
+                problems.add(renamed.map_or(problem.field.as_str(), |(_, name)| *name), &problem.message);
+            }
+            None
         }
     }
 }
+
+fn set_resources(
+    args: &CreateArgs,
+    task: &mut TaskSpec,
+    options: &mut ContainerOptions,
+    problems: &mut Problems,
+) {
+    let parsed = resources::parse(&args.resources, problems);
+    let (requested, pids) = (parsed.limits.unwrap_or_default(), parsed.pids_limit.unwrap_or(0));
+    if requested.memory_bytes > 0 || requested.nano_cpus > 0 || pids > 0 {
+        let limits = task.limits.get_or_insert_default();
+        (limits.memory_bytes, limits.nano_cpus, limits.pids) =
+            (requested.memory_bytes, requested.nano_cpus, pids);
+    }
+    if parsed.memory_reservation_bytes > 0 {
+        task.reservations.get_or_insert_default().memory_bytes = parsed.memory_reservation_bytes;
+    }
+    let mut cgroup = parsed.cgroup.unwrap_or_default();
+    cgroup.oom_kill_disable = args.oom_kill_disable;
+    cgroup.device_weights =
+        each(problems, "--blkio-weight-device", &args.blkio_weight_device, standalone::device_weight);
+    options.cgroup = Some(cgroup).filter(|cgroup| *cgroup != CgroupOptions::default());
+    options.restart = parsed.restart.filter(|policy| policy.condition() != Condition::No);
+    if args.rm && options.restart.is_some() {
+        problems.add("--restart", "conflicts with --rm: omit one of them");
+    }
+}
+
+fn add_mounts(args: &CreateArgs, directory: &Path, container: &mut ContainerSpec, problems: &mut Problems) {
+    let volume = |text: &str| match text.starts_with('.') {
+        true => bind::parse(&format!("{}/{text}", directory.display())),
+        false => bind::parse(text),
+    };
+    container.mounts.extend(each(problems, "--volume", &args.volumes, volume));
+    container.mounts.extend(each(problems, "--tmpfs", &args.tmpfs, tmpfs::parse));
+}
+
+/// Returns the names given as `-e NAME` that got no value. As in Docker, they remove the image's variable.
+fn unset_variables(given: &[String], env: &[String]) -> Vec<String> {
+    let has_value = |name: &str| env.iter().any(|variable| variable.split('=').next() == Some(name));
+    given.iter().filter(|name| !name.contains('=') && !has_value(name)).cloned().collect()
+}
+
+#[cfg(test)]
+mod tests;

@@ -137,13 +137,13 @@ fn container(args: &TaskArgs, container: &mut wire::ContainerSpec, problems: &mu
 }
 
 /// Reads a share of processors that is zero or large enough to be carried out.
-fn nano_cpus(text: &str) -> Result<u64, String> {
+pub(super) fn nano_cpus(text: &str) -> Result<u64, String> {
     let nanos = cpus::parse_nanos(text).map_err(|error| error.to_string())?;
     resources::check_nano_cpus(nanos).map(Option::unwrap_or_default).map_err(|error| error.to_string())
 }
 
 /// Reads a memory size that is zero or large enough to be carried out.
-fn memory_bytes(text: &str) -> Result<u64, String> {
+pub(super) fn memory_bytes(text: &str) -> Result<u64, String> {
     let size = bytes::parse(text).map_err(|error| error.to_string())?;
     resources::check_memory_bytes(size).map(Option::unwrap_or_default).map_err(|error| error.to_string())
 }

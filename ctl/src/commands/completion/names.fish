@@ -19,7 +19,7 @@ function __shoal_has_names
         switch $word
             case service job stack network secret config user node volume context image
                 # The verb comes first.
-                set -q words[1]; and test "$word $words[1]" != 'image build'
+                set -q words[1]; and not contains -- "$word $words[1]" 'image build' 'image import'
                 or return 1
         end
         switch $word
@@ -33,9 +33,9 @@ function __shoal_has_names
                 set list $word ls --quiet
             case image rmi save push tag history
                 set list image ls --format '{{.Repository}}:{{.Tag}}'
-            case stop rm wait
+            case start stop rm wait rename update
                 set list ps --all --filter is-task=false --format '{{.Names}}'
-            case inspect
+            case inspect restart kill pause unpause port diff export commit
                 set list ps --all --format '{{.Names}}'
             case container
                 continue

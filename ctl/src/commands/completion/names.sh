@@ -5,7 +5,7 @@ _shoal_names() {
     local program=$1 word option
     local -a list cluster
     shift
-    [[ " $* " != *" image build "* ]] || return 1
+    [[ " $* " != *" image build "* && " $* " != *" image import "* ]] || return 1
     for word in "$@"; do
         # Options that stand before a command say which cluster is meant.
         if [[ $word == -* || $option == -[Hc] || $option == --host || $option == --context ]]; then
@@ -19,8 +19,8 @@ _shoal_names() {
             node) list=(node ls --format '{{.Hostname}}') ;;
             volume|context) list=("$word" ls --quiet) ;;
             image|rmi|save|push|tag|history) list=(image ls --format '{{.Repository}}:{{.Tag}}') ;;
-            stop|rm|wait) list=(ps --all --filter is-task=false --format '{{.Names}}') ;;
-            inspect) list=(ps --all --format '{{.Names}}') ;;
+            start|stop|rm|wait|rename|update) list=(ps --all --filter is-task=false --format '{{.Names}}') ;;
+            inspect|restart|kill|pause|unpause|port|diff|export|commit) list=(ps --all --format '{{.Names}}') ;;
             container) continue ;;
             # As `run`, which would run what comes after it.
             *) return 1 ;;

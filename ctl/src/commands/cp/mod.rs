@@ -4,7 +4,7 @@ mod place;
 mod side;
 mod transfer;
 
-use super::{Session, container_stream::open, resolve_target};
+use super::{Session, container_stream::open_task, resolve_target};
 use crate::{args::cp::CpArgs, error::CliError, output::sizes};
 use docker_core::container::file::base;
 use place::{End, Landing, landing};
@@ -82,7 +82,7 @@ async fn copy_out(
     }
     let client = session.client().await?;
     // All is asked of the same container, whatever its service does meanwhile.
-    let task = resolve_target::one(&client, container).await?.id;
+    let task = resolve_target::one(&client, container).await?;
     let there = Side::There { client: &client, task: &task };
     let (path, name) = (there.source(path.clone(), args.follow_link).await?, base(&path).to_owned());
     let found = there.look(&path).await?.ok_or_else(|| CopyFailed::Missing(args.source.clone()))?;
@@ -95,11 +95,11 @@ async fn copy_out(
             let Landing { folder, name } =
                 landing(&name, found.is_folder(), &target, at.map(|at| at.is_folder()))?;
             let (folder, owners) = (Root::open(Path::new(&folder)).map_err(CopyFailed::from)?, owners(args));
-            let sent = open(&client, &task, request(name, args.archive)).await?;
+            let sent = open_task(&client, &task, request(name, args.archive)).await?;
             receive(sent, move |pieces| folder.unpack(Path::new("."), owners, pieces)).await
         }
         _ => {
-            let sent = open(&client, &task, request(name, true)).await?;
+            let sent = open_task(&client, &task, request(name, true)).await?;
             let out = |mut pieces: Archive| {
                 // A reader that has gone has what it wants.
                 let _ = io::copy(&mut pieces, &mut io::stdout().lock()).and_then(|_| io::stdout().flush());
@@ -118,11 +118,13 @@ async fn copy_in(
     path: String,
 ) -> Result<u64, CliError> {
     let client = session.client().await?;
-    let task = resolve_target::one(&client, container).await?.id;
+    let task = resolve_target::one(&client, container).await?;
     let there = Side::There { client: &client, task: &task };
     let (target, at) = there.follow(path).await?;
     let at = at.map(|at| at.is_folder());
-    let request = |path| Action::CopyIn(CopyInRequest { path });
+    // Docker's --archive assigns the files to the container's user, while Shoal's keeps their numeric owners.
+    let as_container_user = args.archive && session.is_docker();
+    let request = |path| Action::CopyIn(CopyInRequest { path, as_container_user, ..Default::default() });
     match from {
         End::Here(source) => {
             let here = Side::Here(files()?);
@@ -130,14 +132,14 @@ async fn copy_in(
             let found = here.look(&path).await?.ok_or_else(|| CopyFailed::Missing(source.clone()))?;
             let Landing { folder, name } = landing(base(&source), found.is_folder(), &target, at)?;
             let (files, owners) = (files()?, owners(args));
-            let taken = open(&client, &task, request(folder)).await?;
+            let taken = open_task(&client, &task, request(folder)).await?;
             let pack =
                 move |to: &mut dyn Write| Ok(files.pack(Path::new(&path), Path::new(&name), owners, to)?);
             send(taken, pack).await
         }
         _ if at != Some(true) => Err(CopyFailed::NoFolder(args.target.clone()).into()),
         _ => {
-            let taken = open(&client, &task, request(target)).await?;
+            let taken = open_task(&client, &task, request(target)).await?;
             let pass_on = |to: &mut dyn Write| {
                 io::copy(&mut io::stdin().lock(), to).and_then(|_| to.flush()).map_err(CopyFailed::Input)
             };

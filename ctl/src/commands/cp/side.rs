@@ -3,10 +3,10 @@
 use super::{CopyFailed, place::parent};
 use crate::{
     client::Client,
-    commands::{container_stream::open, exec::ExecFailed},
+    commands::{container_stream::open_task, exec::ExecFailed},
     error::CliError,
 };
-use proto::wire::{LookRequest, container_output::Kind, container_request::Action};
+use proto::wire::{LookRequest, Task, container_output::Kind, container_request::Action};
 use std::{env, path::Path};
 use worker_files::{FileStat, Root};
 
@@ -22,7 +22,7 @@ pub enum Side<'a> {
         /// The way to it.
         client: &'a Client,
         /// Its task.
-        task: &'a str,
+        task: &'a Task,
     },
 }
 
@@ -48,7 +48,7 @@ impl Side<'_> {
             Side::There { client, task } => (client, task),
         };
         let look = Action::Look(LookRequest { path: path.to_owned() });
-        let Some(Kind::File(file)) = open(client, task, look).await?.next().await? else {
+        let Some(Kind::File(file)) = open_task(client, task, look).await?.next().await? else {
             return Err(ExecFailed::Lost.into());
         };
         Ok((file.mode != 0).then(|| FileStat {

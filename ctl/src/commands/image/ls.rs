@@ -7,13 +7,15 @@ use crate::{
     output::{cluster_images, image, listing, times},
     parse::filters,
 };
+use docker_core::image::{FILTERS, matching};
 use proto::wire::{ListClusterImagesRequest, ListImagesRequest};
 
 /// Lists images.
 pub async fn run(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let mut texts = args.list.filters;
     texts.extend(args.reference.map(|reference| format!("reference={reference}")));
-    let filters = filters::checked(&texts, image::FILTERS, image::check_filters)?;
+    let keys = if args.cluster { cluster_images::FILTERS } else { FILTERS };
+    let filters = filters::checked(&texts, keys, image::check_filters)?;
     let client = session.client().await?;
     if args.cluster {
         let listed = client.cluster_images().list_cluster_images(ListClusterImagesRequest {}).await;
@@ -29,6 +31,7 @@ pub async fn run(session: &Session, args: LsArgs) -> Result<(), CliError> {
     let digests = args.digests && !args.list.quiet;
     let format = args.list.format.as_deref().or(digests.then_some(image::DIGESTS_TABLE));
     let format = listing::Format::choose(&image::LISTING, format, args.list.quiet);
-    let rows = image::rows(all.images, &filters, !args.no_trunc, times::now_ms());
+    let images = matching(all.images, &filters, times::now_ms()).map_err(filters::invalid)?;
+    let rows = image::rows(images, &filters, !args.no_trunc, times::now_ms());
     Ok(session.printer.data(listing::render(&image::LISTING, &format, rows)?)?)
 }

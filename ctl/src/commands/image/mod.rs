@@ -1,6 +1,7 @@
 //! `shoal image`, and its short forms.
 
 pub mod history;
+pub mod import;
 mod inspect;
 pub mod load;
 pub mod ls;
@@ -12,6 +13,7 @@ pub mod rm;
 pub mod save;
 mod source;
 pub mod tag;
+mod upload;
 
 pub use save::SaveError;
 pub use source::SourceError;
@@ -25,6 +27,7 @@ pub async fn run(session: &Session, command: ImageCommand) -> Result<(), CliErro
     match command {
         ImageCommand::Build(args) => super::build::run(session, *args).await,
         ImageCommand::Load(args) => load::run(session, args).await,
+        ImageCommand::Import(args) => import::run(session, args).await,
         ImageCommand::Pull(args) => pull::run(session, args).await,
         ImageCommand::Ls(args) => ls::run(session, args).await,
         ImageCommand::Inspect(args) => inspect::run(session, args).await,

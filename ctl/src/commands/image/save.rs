@@ -2,7 +2,7 @@
 
 use super::Session;
 use crate::{args::image::SaveArgs, error::CliError};
-use proto::wire::{SaveImagesRequest, SaveImagesResponse};
+use proto::wire::SaveImagesRequest;
 use std::{
     fs::{self, File},
     io::{self, IsTerminal, Write},
@@ -29,39 +29,52 @@ pub enum SaveError {
 
 /// Writes images to an archive.
 pub async fn run(session: &Session, args: SaveArgs) -> Result<(), CliError> {
-    if args.output.is_none() && io::stdout().is_terminal() {
-        return Err(SaveError::Terminal.into());
-    }
+    check_output(args.output.as_deref())?;
     let mut node = session.client().await?.node();
     let request = SaveImagesRequest { images: args.images };
-    let mut pieces = node.save_images(request).await.map_err(CliError::node)?.into_inner();
-    match &args.output {
-        Some(path) => to_file(path, &mut pieces).await,
-        None => {
-            while let Some(piece) = pieces.message().await.map_err(CliError::node)? {
-                session.printer.data(piece.data)?;
-            }
-            Ok(())
-        }
-    }
+    let chunks = node.save_images(request).await.map_err(CliError::node)?.into_inner();
+    write_archive(session, args.output.as_deref(), chunks, |chunk| chunk.data).await
 }
 
-/// Writes beside the file first, so that it is there whole or as it was.
-async fn to_file(path: &Path, pieces: &mut Streaming<SaveImagesResponse>) -> Result<(), CliError> {
-    let failed = |source| SaveError::Write { path: path.to_owned(), source };
-    let mut beside = path.as_os_str().to_owned();
-    beside.push(".part");
-    let mut file = File::create(&beside).map_err(failed)?;
-    let written = async {
-        while let Some(piece) = pieces.message().await.map_err(CliError::node)? {
-            file.write_all(&piece.data).map_err(failed)?;
+/// Fails if the archive would go to a terminal.
+pub fn check_output(output: Option<&Path>) -> Result<(), SaveError> {
+    if output.is_none() && io::stdout().is_terminal() { Err(SaveError::Terminal) } else { Ok(()) }
+}
+
+/// Writes the `data` of each message to a file or to stdout. A regular file is replaced atomically.
+pub async fn write_archive<M>(
+    session: &Session,
+    output: Option<&Path>,
+    mut chunks: Streaming<M>,
+    data: fn(M) -> Vec<u8>,
+) -> Result<(), CliError> {
+    let Some(path) = output else {
+        while let Some(chunk) = chunks.message().await.map_err(CliError::node)? {
+            session.printer.data(data(chunk))?;
         }
-        Ok(fs::rename(&beside, path).map_err(failed)?)
+        return Ok(());
+    };
+    let failed = |source: io::Error| SaveError::Write { path: path.to_owned(), source };
+    // A rename would replace a device or a pipe, such as /dev/null.
+    let is_special = fs::metadata(path).is_ok_and(|metadata| !metadata.is_file());
+    let mut target = path.as_os_str().to_owned();
+    if !is_special {
+        target.push(".part");
+    }
+    let mut file = File::create(&target).map_err(failed)?;
+    let written = async {
+        while let Some(chunk) = chunks.message().await.map_err(CliError::node)? {
+            file.write_all(&data(chunk)).map_err(failed)?;
+        }
+        if !is_special {
+            fs::rename(&target, path).map_err(failed)?;
+        }
+        Ok::<(), CliError>(())
     };
     let written = written.await;
-    if written.is_err() {
-        // What matters more is why it was not written.
-        let _ = fs::remove_file(&beside);
+    if written.is_err() && !is_special {
+        // The first error is the one to report.
+        let _ = fs::remove_file(&target);
     }
     written
 }

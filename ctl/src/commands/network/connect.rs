@@ -10,24 +10,39 @@ use crate::{
     commands::service::{converge, edit::edit},
     error::CliError,
     output::{networks, progress::Goal},
+    parse::endpoint,
 };
 use proto::{
     model::{Alias, Problems},
-    wire::{ConnectContainerRequest, ConnectTaskRequest, Network, NetworkAttachment, ServiceSpec},
+    wire::{
+        ConnectContainerRequest, ConnectTaskRequest, EndpointOptions, Network, NetworkAttachment, ServiceSpec,
+    },
 };
 
 /// Connects a container of this node, a service, whose tasks are replaced one after the other, or one task that runs.
 pub async fn run(session: &Session, args: ConnectArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
     problems.take_all("--alias", args.aliases.iter().map(|alias| alias.parse::<Alias>()));
-    problems.finish(())?;
+    let ipv4 = args.ip.as_deref().and_then(|text| problems.take("--ip", endpoint::ipv4(text)));
+    let ipv6 = args.ip6.as_deref().and_then(|text| problems.take("--ip6", endpoint::ipv6(text)));
+    let options = problems.finish(EndpointOptions {
+        ipv4_address: ipv4.unwrap_or_default(),
+        ipv6_address: ipv6.unwrap_or_default(),
+        links: args.links,
+        ..Default::default()
+    })?;
+    let options = Some(options).filter(|options| *options != EndpointOptions::default());
     let client = session.client().await?;
     if let Some(container) = target::own_container(&client, &args.target).await {
         let network = Some(NetworkAttachment { network: args.network, aliases: args.aliases });
-        let request = ConnectContainerRequest { container, network };
+        let request = ConnectContainerRequest { container, network, options };
         return client.node().connect_container(request).await.map(drop).map_err(CliError::node);
     }
-    let network = target::network(&client, &args.network).await?;
+    let network = target::network(&client, &args.network, &args.target).await?;
+    if options.is_some() {
+        let message = "--ip, --ip6 and --link apply only to standalone containers: omit them";
+        return Err(Problems::one("CONTAINER", message).into());
+    }
     match target::find(&client, &args.target).await? {
         Target::Service(service) => {
             let change = |spec: &mut ServiceSpec| attach(spec, &network, &args.aliases);

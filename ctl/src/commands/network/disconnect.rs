@@ -23,7 +23,7 @@ pub async fn run(session: &Session, args: DisconnectArgs) -> Result<(), CliError
         let request = DisconnectContainerRequest { container, network: args.network };
         return client.node().disconnect_container(request).await.map(drop).map_err(CliError::node);
     }
-    let network = target::network(&client, &args.network).await?;
+    let network = target::network(&client, &args.network, &args.target).await?;
     match target::find(&client, &args.target).await? {
         Target::Service(service) => {
             let change = |spec: &mut ServiceSpec| detach(spec, &network, args.force);

@@ -1,6 +1,9 @@
 //! `network inspect`.
 
-use super::Session;
+use super::{
+    Session,
+    scope::{ScopedNetwork, Scopes},
+};
 use crate::{
     args::network::NetworkInspectArgs,
     client::Client,
@@ -8,23 +11,38 @@ use crate::{
     error::CliError,
 };
 use docker_core::network::{InspectedNetwork, Surroundings};
-use proto::wire::{GetNetworkRequest, ListNodesRequest, ListServicesRequest, ListTasksRequest};
+use proto::wire::{ListNodesRequest, ListServicesRequest, ListTasksRequest};
 
-/// Shows everything about networks.
+/// Prints local and cluster networks in Docker's JSON format.
 pub async fn run(session: &Session, args: NetworkInspectArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let mut control = client.control();
+    let scopes = Scopes::load(&client).await?;
     let mut refusals = Refusals::default();
     let mut found = Vec::new();
-    for network in args.networks {
-        let answer = control.get_network(GetNetworkRequest { network }).await.map_err(CliError::cluster);
-        found.extend(refusals.take(answer)?.map(tonic::Response::into_inner));
+    for name in &args.networks {
+        found.extend(refusals.take(scopes.find(&client, name).await)?);
     }
-    let ids = found.iter().map(|network| network.id.clone()).collect();
-    let around = if found.is_empty() { Surroundings::default() } else { surroundings(&client, ids).await? };
-    let shown = found.into_iter().map(|network| InspectedNetwork::new(network, &around, args.verbose));
-    inspection::print(session, &shown.collect::<Vec<_>>(), args.format.as_deref())?;
+    inspection::print(session, &describe(&client, found, args.verbose).await?, args.format.as_deref())?;
     refusals.finish()
+}
+
+/// Describes each network. With `verbose`, cluster networks include their services and tasks.
+pub async fn describe(
+    client: &Client,
+    networks: Vec<ScopedNetwork>,
+    verbose: bool,
+) -> Result<Vec<InspectedNetwork>, CliError> {
+    let cluster_id = |network: &ScopedNetwork| match network {
+        ScopedNetwork::Cluster(network) => Some(network.id.clone()),
+        ScopedNetwork::Local(_) => None,
+    };
+    let ids: Vec<String> = networks.iter().filter_map(cluster_id).collect();
+    let around = if ids.is_empty() { Surroundings::default() } else { surroundings(client, ids).await? };
+    let inspected = |network: ScopedNetwork| match network {
+        ScopedNetwork::Cluster(network) => InspectedNetwork::new(*network, &around, verbose),
+        ScopedNetwork::Local(network) => InspectedNetwork::local(*network),
+    };
+    Ok(networks.into_iter().map(inspected).collect())
 }
 
 async fn surroundings(client: &Client, networks: Vec<String>) -> Result<Surroundings, CliError> {

@@ -4,10 +4,11 @@ mod check;
 mod connect;
 mod create;
 mod disconnect;
-mod inspect;
+pub(super) mod inspect;
 mod ls;
-mod prune;
+pub(super) mod prune;
 mod rm;
+pub(super) mod scope;
 mod target;
 mod task_wait;
 

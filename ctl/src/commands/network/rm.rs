@@ -1,23 +1,45 @@
 //! `network rm`.
 
-use super::Session;
-use crate::{args::network::RmArgs, commands::several::Refusals, error::CliError};
-use proto::wire::RemoveNetworkRequest;
+use super::{
+    Session,
+    scope::{ScopedNetwork, Scopes},
+};
+use crate::{args::network::RmArgs, client::Client, commands::several::Refusals, error::CliError};
+use proto::wire::{RemoveLocalNetworkRequest, RemoveNetworkRequest};
 use tonic::Code;
 
 /// Removes networks.
 pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
-    let mut control = session.client().await?.control();
+    let client = session.client().await?;
+    let scopes = Scopes::load(&client).await?;
     let mut refusals = Refusals::default();
-    for network in args.networks {
-        match control.remove_network(RemoveNetworkRequest { network: network.clone() }).await {
-            Err(missing) if args.force && missing.code() == Code::NotFound => {}
-            answer => {
-                if refusals.take(answer.map_err(CliError::cluster))?.is_some() {
-                    session.printer.line(&network)?;
+    for name in args.networks {
+        let removed = match scopes.find(&client, &name).await {
+            Ok(network) => remove(&client, &network).await,
+            Err(error) => Err(error),
+        };
+        match removed {
+            Err(error) if args.force && error.has_code(Code::NotFound) => {}
+            removed => {
+                if refusals.take(removed)?.is_some() {
+                    session.printer.line(&name)?;
                 }
             }
         }
     }
     refusals.finish()
+}
+
+/// Removes a network by its ID, because its name may have been reused.
+pub(super) async fn remove(client: &Client, network: &ScopedNetwork) -> Result<(), CliError> {
+    match network {
+        ScopedNetwork::Local(network) => {
+            let request = RemoveLocalNetworkRequest { network: network.id.clone() };
+            client.engine().remove_local_network(request).await.map(drop).map_err(CliError::node)
+        }
+        ScopedNetwork::Cluster(network) => {
+            let request = RemoveNetworkRequest { network: network.id.clone() };
+            client.control().remove_network(request).await.map(drop).map_err(CliError::cluster)
+        }
+    }
 }

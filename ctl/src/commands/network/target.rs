@@ -1,6 +1,6 @@
 //! What a network is connected with: a service, or one task.
 
-use crate::{client::Client, error::CliError};
+use crate::{client::Client, commands::resolve_target::explain_missing, error::CliError};
 use docker_core::container::names;
 use proto::wire::{
     GetNetworkRequest, GetServiceRequest, GetTaskRequest, ListContainersRequest, Network, Service, Task,
@@ -15,10 +15,12 @@ pub enum Target {
     Task(Box<Task>),
 }
 
-/// Finds a network by its name or id.
-pub async fn network(client: &Client, name: &str) -> Result<Network, CliError> {
-    let request = GetNetworkRequest { network: name.to_owned() };
-    Ok(client.control().get_network(request).await.map_err(CliError::cluster)?.into_inner())
+/// Finds the cluster network for a `target` that is not a standalone container.
+pub async fn network(client: &Client, name: &str, target: &str) -> Result<Network, CliError> {
+    match client.control().get_network(GetNetworkRequest { network: name.to_owned() }).await {
+        Ok(network) => Ok(network.into_inner()),
+        Err(status) => Err(explain_missing(client, target, CliError::cluster(status)).await),
+    }
 }
 
 /// The id of the container that people run on this node under a name or id, if there is one.

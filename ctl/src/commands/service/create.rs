@@ -12,6 +12,7 @@ use crate::{
 use docker_core::names;
 use proto::{
     model::Problems,
+    network_promotion::promote_for,
     wire::{CreateServiceRequest, RegistryLogin, Service, ServiceSpec},
 };
 use tonic::Code;
@@ -42,9 +43,10 @@ pub fn spec_of(args: &CreateArgs) -> Result<ServiceSpec, Problems> {
 pub async fn made(
     client: &Client,
     is_named: bool,
-    spec: ServiceSpec,
+    mut spec: ServiceSpec,
     registry_login: Option<RegistryLogin>,
 ) -> Result<Service, CliError> {
+    promote_for(&mut client.engine(), &mut client.control(), &mut spec).await.map_err(CliError::cluster)?;
     let request = CreateServiceRequest { spec: Some(spec), registry_login };
     match is_named {
         true => create(client, request).await,

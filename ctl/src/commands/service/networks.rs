@@ -5,18 +5,32 @@ use crate::{
     client::Client,
     commands::several::Refusals,
     error::CliError,
+    parse::attachment::{self, Connection},
     spec::{self, NetworkIds},
 };
-use proto::wire::{GetNetworkRequest, ListNetworksRequest, Network, Service, control_client::ControlClient};
+use proto::{
+    network_promotion::promote,
+    wire::{GetNetworkRequest, ListNetworksRequest, Network, Service, control_client::ControlClient},
+};
+use std::collections::HashMap;
 use tonic::transport::Channel;
 
-/// The ids of the networks that an update names. All that are not there are told at once.
+/// Returns the IDs of the networks that an update names, or an error for all missing ones. A local network that it adds
+/// becomes a cluster network.
 pub async fn ids(client: &Client, args: &UpdateArgs) -> Result<NetworkIds, CliError> {
     let mut control = client.control();
+    let added = args.network_add.iter().filter_map(|text| match attachment::parse(text) {
+        Ok(Connection::Cluster(attachment)) => Some(attachment.network),
+        Ok(Connection::Own(_)) | Err(_) => None,
+    });
+    let added: Vec<String> = added.collect();
+    let mut promoted = added.clone();
+    promote(&mut client.engine(), &mut control, &mut promoted).await.map_err(CliError::cluster)?;
+    let promoted: HashMap<String, String> = added.into_iter().zip(promoted).collect();
     let mut refusals = Refusals::default();
     let mut ids = NetworkIds::new();
     for name in spec::networks_named(args) {
-        let request = GetNetworkRequest { network: name.clone() };
+        let request = GetNetworkRequest { network: promoted.get(&name).unwrap_or(&name).clone() };
         let answer = control.get_network(request).await.map_err(CliError::cluster);
         ids.extend(refusals.take(answer)?.map(|network| (name, network.into_inner().id)));
     }

@@ -8,11 +8,15 @@ use super::{
 use crate::{
     args::stack::DeployArgs,
     builds::ProgressMode,
+    client::Client,
     commands::image::resolve,
     error::CliError,
     output::{ports, stack_changes},
 };
-use proto::wire::ApplyStackRequest;
+use proto::{
+    network_promotion::promote,
+    wire::{ApplyStackRequest, StackSpec},
+};
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
 pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
@@ -22,6 +26,9 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     if args.with_registry_auth {
         request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
+    }
+    if !args.dry_run {
+        promote_external_networks(&client, request.spec.get_or_insert_default()).await?;
     }
     let mut plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     if args.dry_run {
@@ -66,6 +73,17 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     let name = applied.stack.and_then(|stack| stack.spec).unwrap_or_default().name;
     converge::wait(session, client, &name, &applied.services, args.wait.quiet).await
+}
+
+/// Converts the stack's external networks to cluster networks if they are local to this node.
+async fn promote_external_networks(client: &Client, spec: &StackSpec) -> Result<(), CliError> {
+    let tasks = spec.services.iter().filter_map(|service| service.spec.as_ref()?.task.as_ref());
+    let mut external: Vec<String> =
+        tasks.flat_map(|task| &task.attachments).map(|it| it.network.clone()).collect();
+    external.retain(|name| !spec.networks.iter().any(|network| network.name == *name));
+    external.sort();
+    external.dedup();
+    promote(&mut client.engine(), &mut client.control(), &mut external).await.map_err(CliError::cluster)
 }
 
 fn overrides(args: &DeployArgs) -> Overrides {

@@ -3,17 +3,25 @@
 use super::Session;
 use crate::{
     args::system::DfArgs,
+    builds::BuildError,
+    commands::{container, volume},
     error::CliError,
     output::{
         disk_usage::{LISTING, rows},
+        disk_usage_details::Details,
         listing::{Format, render},
+        times,
     },
 };
-use proto::wire::GetDiskUsageRequest;
+use proto::wire::{GetDiskUsageRequest, ListBuildCacheRequest, ListImagesRequest, MeasureVolumesRequest};
 use tonic::{Code, Status};
 
 /// Shows the node's disk usage.
 pub async fn run(session: &Session, args: DfArgs) -> Result<(), CliError> {
+    if args.verbose {
+        let text = details(session).await?.render(args.format.as_deref(), times::now_ms())?;
+        return Ok(session.printer.data(text)?);
+    }
     let usage = session.client().await?.node().get_disk_usage(GetDiskUsageRequest {}).await;
     let usage = usage.map_err(|status| match status.code() {
         Code::Unimplemented => Status::unimplemented("this daemon cannot report its disk usage: upgrade it"),
@@ -22,4 +30,25 @@ pub async fn run(session: &Session, args: DfArgs) -> Result<(), CliError> {
     let usage = usage.map_err(CliError::node)?.into_inner();
     let format = Format::choose(&LISTING, args.format.as_deref(), false);
     Ok(session.printer.data(render(&LISTING, &format, rows(&usage))?)?)
+}
+
+async fn details(session: &Session) -> Result<Details, CliError> {
+    let client = session.client().await?;
+    let images = client.node().list_images(ListImagesRequest {}).await.map_err(CliError::node)?;
+    let containers = container::all(&client).await?;
+    let volume_sizes =
+        client.engine().measure_volumes(MeasureVolumesRequest {}).await.map_err(CliError::node)?;
+    let cache = client
+        .builds()
+        .list_build_cache(ListBuildCacheRequest::default())
+        .await
+        .map_err(BuildError::from_status)?;
+    Ok(Details {
+        images: images.into_inner().images,
+        container_sizes: container::sizes(&client, &containers).await?,
+        containers,
+        volumes: volume::all(&client).await?,
+        volume_sizes: volume_sizes.into_inner().size_bytes,
+        build_cache: cache.into_inner().records,
+    })
 }

@@ -4,6 +4,7 @@ pub mod check;
 mod df;
 mod dial_stdio;
 pub mod info;
+mod prune;
 pub mod version;
 
 use super::Session;
@@ -15,6 +16,8 @@ pub async fn run(session: &Session, command: SystemCommand) -> Result<(), CliErr
         SystemCommand::Info(args) => info::run(session, args).await,
         SystemCommand::Version(args) => version::run(session, args).await,
         SystemCommand::Df(args) => df::run(session, args).await,
+        SystemCommand::Prune(args) => prune::run(session, args).await,
+        SystemCommand::Events(args) => super::events::run(session, args).await,
         SystemCommand::Check(args) => check::run(session, args).await,
         SystemCommand::DialStdio => dial_stdio::run(session).await,
     }
