@@ -1,10 +1,11 @@
 //! A daemon that answers as a test tells it to, and remembers what it was asked.
 
-use crate::fake_builds::BuildScript;
+use crate::{fake_builds::BuildScript, fake_engine::EngineScript};
 use proto::wire::{
     UnlockRequest, UnlockResponse,
     builds_server::BuildsServer,
     control_server::{Control, ControlServer},
+    node_engine_server::NodeEngineServer,
     node_local_server::{NodeLocal, NodeLocalServer},
     *,
 };
@@ -55,6 +56,8 @@ pub struct Script {
     pub loaded: Vec<u8>,
     /// The builder.
     pub builds: BuildScript,
+    /// The container engine.
+    pub engine: EngineScript,
 }
 
 impl Script {
@@ -84,6 +87,7 @@ impl Fake {
         let router = Server::builder()
             .add_service(BuildsServer::new(Daemon(script.clone())))
             .add_service(ControlServer::new(Daemon(script.clone())))
+            .add_service(NodeEngineServer::new(Daemon(script.clone())))
             .add_service(NodeLocalServer::new(Daemon(script.clone())));
         let server = tokio::spawn(async move {
             router.serve_with_incoming(UnixListenerStream::new(listener)).await.expect("serve");
@@ -142,6 +146,11 @@ impl From<Output> for Ran {
 pub struct Daemon(Arc<Mutex<Script>>);
 
 impl Daemon {
+    /// Returns the script without recording a call, and regardless of `refusal`.
+    pub fn script(&self) -> MutexGuard<'_, Script> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
     pub fn called(&self, name: &'static str) -> Result<MutexGuard<'_, Script>, Status> {
         let mut script = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         script.calls.push(name);
@@ -149,8 +158,8 @@ impl Daemon {
     }
 }
 
-type RpcResult<T> = Result<Response<T>, Status>;
-type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
+pub type RpcResult<T> = Result<Response<T>, Status>;
+pub type Answers<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
 /// Calls that no test makes, in the form `async_trait` gives to methods: it does not look into macros.
 macro_rules! not_scripted {
@@ -167,6 +176,7 @@ macro_rules! not_scripted {
         }
     )*};
 }
+pub(crate) use not_scripted;
 
 #[tonic::async_trait]
 impl Control for Daemon {
@@ -356,6 +366,48 @@ impl NodeLocal for Daemon {
         Ok(Response::new(resolved.unwrap_or(ResolveImageResponse { reference, ..Default::default() })))
     }
 
+    async fn inspect_image(&self, _: Request<InspectImageRequest>) -> RpcResult<InspectImageResponse> {
+        Ok(Response::new(InspectImageResponse::default()))
+    }
+
+    async fn list_containers(&self, _: Request<ListContainersRequest>) -> RpcResult<ListContainersResponse> {
+        let containers = self.script().engine.containers.clone();
+        Ok(Response::new(ListContainersResponse { containers, ..Default::default() }))
+    }
+
+    async fn create_container(
+        &self,
+        request: Request<CreateContainerRequest>,
+    ) -> RpcResult<CreateContainerResponse> {
+        self.script().engine.created.push(request.into_inner());
+        Ok(Response::new(CreateContainerResponse { id: "c".repeat(25), warnings: vec!["no swap".into()] }))
+    }
+
+    async fn start_container(
+        &self,
+        request: Request<StartContainerRequest>,
+    ) -> RpcResult<Self::StartContainerStream> {
+        self.script().engine.act::<()>("start", &request.into_inner().container)?;
+        let started =
+            ContainerOutput { kind: Some(container_output::Kind::Started(ProgramStarted::default())) };
+        Ok(Response::new(Box::pin(tokio_stream::once(Ok(started)))))
+    }
+
+    async fn stop_container(
+        &self,
+        request: Request<StopContainerRequest>,
+    ) -> RpcResult<StopContainerResponse> {
+        let StopContainerRequest { container, grace_ms, signal } = request.into_inner();
+        self.script().engine.act(&format!("stop {signal} {grace_ms:?}"), &container)
+    }
+
+    async fn remove_container(
+        &self,
+        request: Request<RemoveContainerRequest>,
+    ) -> RpcResult<RemoveContainerResponse> {
+        self.script().engine.act("remove", &request.into_inner().container)
+    }
+
     not_scripted! {
         init(InitRequest) -> InitResponse;
         join(SwarmJoinRequest) -> SwarmJoinResponse;
@@ -364,23 +416,18 @@ impl NodeLocal for Daemon {
         get_disk_usage(GetDiskUsageRequest) -> GetDiskUsageResponse;
         pull_image(PullImageRequest) -> Self::PullImageStream;
         list_images(ListImagesRequest) -> ListImagesResponse;
-        inspect_image(InspectImageRequest) -> InspectImageResponse;
-        create_container(CreateContainerRequest) -> CreateContainerResponse;
-        start_container(StartContainerRequest) -> Self::StartContainerStream;
-        stop_container(StopContainerRequest) -> StopContainerResponse;
         wait_container(WaitContainerRequest) -> WaitContainerResponse;
-        remove_container(RemoveContainerRequest) -> RemoveContainerResponse;
         connect_container(ConnectContainerRequest) -> ConnectContainerResponse;
         disconnect_container(DisconnectContainerRequest) -> DisconnectContainerResponse;
         watch_containers(WatchEventsRequest) -> Self::WatchContainersStream;
         remove_image(RemoveImageRequest) -> RemoveImageResponse;
-        list_containers(ListContainersRequest) -> ListContainersResponse;
         open_container(Streaming<ContainerInput>) -> Self::OpenContainerStream;
         prune_images(PruneImagesRequest) -> PruneImagesResponse;
         tag_image(TagImageRequest) -> TagImageResponse;
         save_images(SaveImagesRequest) -> Self::SaveImagesStream;
         push_image(PushImageRequest) -> Self::PushImageStream;
         check_login(CheckLoginRequest) -> CheckLoginResponse;
+        prune_volumes(PruneVolumesRequest) -> PruneVolumesResponse;
         list_volumes(ListVolumesRequest) -> ListVolumesResponse;
         create_volume(CreateVolumeRequest) -> LocalVolume;
         remove_volume(RemoveVolumeRequest) -> RemoveVolumeResponse;
