@@ -120,10 +120,10 @@ fn networks_that_every_node_has_are_used_and_not_made() -> Result<()> {
         create(&cluster, network, &["--network", network, "test:1"])?;
         let refused = cluster.refused(&["network", "create", network])?;
         ensure!(refused.contains("is reserved for a predefined network"), "{refused}");
-        for verb in ["inspect", "rm"] {
-            let refused = cluster.refused(&["network", verb, network])?;
-            ensure!(refused.contains("node-local network and cannot be inspected or changed"), "{refused}");
-        }
+        let scope = cluster.shoal(&["network", "inspect", "--format", "{{.Scope}}", network])?;
+        ensure!(scope == "local\n", "{scope}");
+        let refused = cluster.refused(&["network", "rm", network])?;
+        ensure!(refused.replace('-', "").contains("predefined"), "{refused}");
     }
     for (args, says) in [
         (&["-d", "host"][..], "service create --network host"),
