@@ -220,7 +220,7 @@ impl Worker {
         node.pull.cluster.clone_from(&facilities.cluster_images);
         let node = Arc::new(node);
         let this = node.clone();
-        blocking(move || this.networks.restore_local(&this.ledger, &this.description)).await?;
+        blocking(move || this.networks.restore_local(&this.ledger)).await?;
         join_all(strays.into_iter().map(|id| {
             warn!(task = %id, "removing orphaned container");
             remove(&node, id)
