@@ -1,6 +1,5 @@
 //! Programs that clients run in containers: what they send, and what they are told.
 
-use crate::fields::null_is_default;
 use proto::wire::{ContainerRefusal, ExecRequest, TerminalSize};
 use serde::{Deserialize, Serialize};
 
@@ -21,19 +20,14 @@ pub struct ExecConfig {
     /// Whether its standard error is wanted.
     pub attach_stderr: bool,
     /// The keys that leave it.
-    #[serde(deserialize_with = "null_is_default")]
     pub detach_keys: String,
     /// Whether it has a terminal.
     pub tty: bool,
     console_size: Option<[u32; 2]>,
-    #[serde(deserialize_with = "null_is_default")]
     env: Vec<String>,
-    #[serde(deserialize_with = "null_is_default")]
     cmd: Vec<String>,
     privileged: bool,
-    #[serde(deserialize_with = "null_is_default")]
     user: String,
-    #[serde(deserialize_with = "null_is_default")]
     working_dir: String,
 }
 
@@ -43,6 +37,8 @@ pub struct ExecConfig {
 pub struct ExecStart {
     /// Whether nobody listens.
     pub detach: bool,
+    /// Whether the client expects a raw stream instead of frames, regardless of whether the process has a terminal.
+    pub tty: bool,
     /// The terminal's height and width.
     pub console_size: Option<[u32; 2]>,
 }
@@ -62,10 +58,11 @@ impl ExecConfig {
         format!("OCI runtime exec failed: exec failed: {missing}{}", refused.reason)
     }
 
-    /// What the container's node is told.
-    pub fn request(&self, start: &ExecStart) -> ExecRequest {
+    /// Builds the request for the container's node.
+    pub fn request(&self, id: &str, start: &ExecStart) -> ExecRequest {
         let [rows, columns] = start.console_size.or(self.console_size).unwrap_or_default();
         ExecRequest {
+            id: id.to_owned(),
             args: self.cmd.clone(),
             env: self.env.clone(),
             user: self.user.clone(),
@@ -169,12 +166,12 @@ mod tests {
             "WorkingDir": "/tmp", "Cmd": ["ls", "/"]
         }))
         .unwrap();
-        let request = config.request(&ExecStart { console_size: Some([30, 100]), ..Default::default() });
+        let request = config.request("", &ExecStart { console_size: Some([30, 100]), ..Default::default() });
         let terminal = Some(TerminalSize { columns: 100, rows: 30 });
         let (args, env) = (vec!["ls".into(), "/".into()], vec!["A=b".into()]);
         let expected = ExecRequest { args, env, workdir: "/tmp".into(), terminal, ..Default::default() };
         assert_eq!(request, expected);
-        assert!(serde_json::from_value::<ExecConfig>(json!({"Env": null})).unwrap().problem().is_some());
+        assert!(serde_json::from_value::<ExecConfig>(json!({})).unwrap().problem().is_some());
     }
 
     #[test]

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 mod read;
 
 /// Docker's health check; its `Test` is `HTTP`, `HTTPS`, `TCP` or `GRPC` with a place for what docker lacks.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Healthcheck {
     #[serde(skip_serializing_if = "Vec::is_empty")]
@@ -22,6 +22,20 @@ pub struct Healthcheck {
     start_period: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     start_interval: Option<u64>,
+}
+
+impl Healthcheck {
+    /// Fills the unset fields from the image's health check.
+    pub(crate) fn or(self, image: Healthcheck) -> Self {
+        Healthcheck {
+            test: if self.test.is_empty() { image.test } else { self.test },
+            interval: self.interval.or(image.interval),
+            timeout: self.timeout.or(image.timeout),
+            retries: self.retries.or(image.retries),
+            start_period: self.start_period.or(image.start_period),
+            start_interval: self.start_interval.or(image.start_interval),
+        }
+    }
 }
 
 impl From<wire::Probe> for Healthcheck {

@@ -12,20 +12,21 @@ use serde::{Deserialize, Serialize};
 #[serde(rename_all = "PascalCase", default)]
 pub struct IoLimits {
     #[serde(skip_serializing_if = "is_none")]
-    blkio_weight: u32,
+    pub(crate) blkio_weight: u32,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    blkio_device_read_bps: Vec<Rate>,
+    pub(crate) blkio_device_read_bps: Vec<Rate>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
-    blkio_device_write_bps: Vec<Rate>,
+    pub(crate) blkio_device_write_bps: Vec<Rate>,
     #[serde(rename = "BlkioDeviceReadIOps", skip_serializing_if = "Vec::is_empty")]
-    blkio_device_read_iops: Vec<Rate>,
+    pub(crate) blkio_device_read_iops: Vec<Rate>,
     #[serde(rename = "BlkioDeviceWriteIOps", skip_serializing_if = "Vec::is_empty")]
-    blkio_device_write_iops: Vec<Rate>,
+    pub(crate) blkio_device_write_iops: Vec<Rate>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// A rate limit on one block device, per second.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
-struct Rate {
+pub(crate) struct Rate {
     path: String,
     rate: u64,
 }

@@ -8,7 +8,7 @@ use std::{borrow::Cow, collections::BTreeMap, ops::Not};
 mod read;
 
 /// A mount.
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Mount {
     r#type: Cow<'static, str>,
@@ -17,6 +17,9 @@ pub struct Mount {
     target: String,
     #[serde(skip_serializing_if = "Not::not")]
     read_only: bool,
+    /// A hint for Docker Desktop, which has no effect on Linux.
+    #[serde(skip_serializing_if = "String::is_empty")]
+    consistency: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     bind_options: Option<BindOptions>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -25,7 +28,7 @@ pub struct Mount {
     tmpfs_options: Option<TmpfsOptions>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct BindOptions {
     #[serde(skip_serializing_if = "String::is_empty")]
@@ -40,7 +43,7 @@ struct BindOptions {
     read_only_force_recursive: bool,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct VolumeOptions {
     #[serde(skip_serializing_if = "Not::not")]
@@ -53,14 +56,14 @@ struct VolumeOptions {
     driver_config: Option<DriverConfig>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct DriverConfig {
     name: Cow<'static, str>,
     options: BTreeMap<String, String>,
 }
 
-#[derive(Debug, Default, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 struct TmpfsOptions {
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -82,6 +85,7 @@ impl From<wire::Mount> for Mount {
             source: mount.source,
             target: mount.target,
             read_only: mount.read_only,
+            consistency: String::new(),
             bind_options: mount.bind.map(Into::into),
             volume_options: mount.volume.map(Into::into),
             tmpfs_options: (size_bytes.is_some() || mode.is_some() || !options.is_empty())

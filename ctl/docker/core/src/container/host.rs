@@ -1,192 +1,185 @@
-//! Docker's `HostConfig`: the node resources that a container may use.
+//! Docker's `HostConfig`, as create and update requests send it and inspect returns it.
 
 use crate::{
-    container::{Ulimit, capabilities, parts::port_name, setting, ulimit},
-    io_limits::IoLimits,
-    options::tmpfs,
-    task_template::log_options,
-    words,
+    container::{Ulimit, ports::PortMap, restart_policy::RestartPolicy},
+    io_limits::Rate,
+    mount::Mount,
 };
-use proto::wire::{self, PublishedPort, TaskSpec};
-use serde::Serialize;
-use std::{borrow::Cow, collections::BTreeMap};
+use serde::{Deserialize, Serialize};
+use std::collections::BTreeMap;
 
-/// What a container may use of its node. A number of zero is no limit, an empty mode the usual one.
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
+mod inspect;
+mod resources;
+
+/// The default size of `/dev/shm`, in bytes.
+pub(crate) const SHM_SIZE: u64 = 64 << 20;
+
+/// The host-dependent configuration of a container. Zero is no limit, and an empty mode is the default.
+///
+/// A list is optional where Docker returns null for one that the client did not send.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
 pub struct HostConfig {
-    network_mode: &'static str,
-    log_config: LogConfig,
-    restart_policy: RestartPolicy,
-    port_bindings: BTreeMap<String, Vec<PortBinding>>,
-    publish_all_ports: bool,
-    auto_remove: bool,
-    memory: u64,
-    memory_reservation: u64,
-    memory_swap: i64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    memory_swappiness: Option<u32>,
-    #[serde(flatten)]
-    io: IoLimits,
-    nano_cpus: u64,
-    pids_limit: Option<u64>,
-    ulimits: Vec<Ulimit>,
-    oom_score_adj: i32,
-    shm_size: u64,
+    pub(crate) binds: Option<Vec<String>>,
+    #[serde(rename = "ContainerIDFile")]
+    container_id_file: String,
+    pub(crate) log_config: LogConfig,
+    pub(crate) network_mode: String,
+    pub(crate) port_bindings: PortMap,
+    pub(crate) restart_policy: RestartPolicy,
+    pub(crate) auto_remove: bool,
+    pub(crate) volume_driver: String,
+    pub(crate) volumes_from: Option<Vec<String>>,
+    /// Rows and columns.
+    pub(crate) console_size: [u32; 2],
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
-    tmpfs: BTreeMap<String, String>,
-    cap_add: Vec<String>,
-    cap_drop: Vec<String>,
-    group_add: Vec<String>,
-    security_opt: Vec<String>,
-    sysctls: BTreeMap<String, String>,
-    device_cgroup_rules: Vec<String>,
-    dns: Vec<String>,
-    dns_search: Vec<String>,
-    dns_options: Vec<String>,
-    extra_hosts: Vec<String>,
-    init: bool,
-    privileged: bool,
-    readonly_rootfs: bool,
-    cgroup_parent: String,
-    cgroupns_mode: String,
-    ipc_mode: String,
-    pid_mode: String,
+    pub(crate) annotations: BTreeMap<String, String>,
+    pub(crate) cap_add: Option<Vec<String>>,
+    pub(crate) cap_drop: Option<Vec<String>>,
+    pub(crate) cgroupns_mode: String,
+    pub(crate) dns: Option<Vec<String>>,
+    pub(crate) dns_options: Option<Vec<String>>,
+    pub(crate) dns_search: Option<Vec<String>>,
+    pub(crate) extra_hosts: Option<Vec<String>>,
+    pub(crate) group_add: Option<Vec<String>>,
+    pub(crate) ipc_mode: String,
+    pub(crate) cgroup: String,
+    pub(crate) links: Option<Vec<String>>,
+    pub(crate) oom_score_adj: i32,
+    pub(crate) pid_mode: String,
+    pub(crate) privileged: bool,
+    pub(crate) publish_all_ports: bool,
+    pub(crate) readonly_rootfs: bool,
+    pub(crate) security_opt: Option<Vec<String>>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) storage_opt: BTreeMap<String, String>,
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub(crate) tmpfs: BTreeMap<String, String>,
     #[serde(rename = "UTSMode")]
-    uts_mode: String,
-    userns_mode: String,
-    runtime: String,
+    pub(crate) uts_mode: String,
+    pub(crate) userns_mode: String,
+    pub(crate) shm_size: u64,
+    pub(crate) sysctls: BTreeMap<String, String>,
+    pub(crate) runtime: String,
+    isolation: String,
+    cpu_shares: u64,
+    memory: u64,
+    nano_cpus: u64,
+    pub(crate) cgroup_parent: String,
+    pub(crate) blkio_weight: u32,
+    pub(crate) blkio_weight_device: Option<Vec<DeviceWeight>>,
+    pub(crate) blkio_device_read_bps: Option<Vec<Rate>>,
+    pub(crate) blkio_device_write_bps: Option<Vec<Rate>>,
+    #[serde(rename = "BlkioDeviceReadIOps")]
+    pub(crate) blkio_device_read_iops: Option<Vec<Rate>>,
+    #[serde(rename = "BlkioDeviceWriteIOps")]
+    pub(crate) blkio_device_write_iops: Option<Vec<Rate>>,
+    cpu_period: u64,
+    cpu_quota: i64,
+    cpu_realtime_period: u64,
+    cpu_realtime_runtime: i64,
+    cpuset_cpus: String,
+    cpuset_mems: String,
+    pub(crate) devices: Option<Vec<Device>>,
+    pub(crate) device_cgroup_rules: Option<Vec<String>>,
+    pub(crate) device_requests: Option<Vec<DeviceRequest>>,
+    kernel_memory: i64,
+    #[serde(rename = "KernelMemoryTCP")]
+    kernel_memory_tcp: i64,
+    pub(crate) memory_reservation: u64,
+    /// Memory plus swap; -1 is no limit.
+    memory_swap: i64,
+    pub(crate) memory_swappiness: Option<i64>,
+    pub(crate) oom_kill_disable: bool,
+    pub(crate) pids_limit: Option<i64>,
+    pub(crate) ulimits: Option<Vec<Ulimit>>,
+    cpu_count: i64,
+    cpu_percent: i64,
+    #[serde(rename = "IOMaximumIOps")]
+    io_maximum_iops: u64,
+    #[serde(rename = "IOMaximumBandwidth")]
+    io_maximum_bandwidth: u64,
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub(crate) mounts: Vec<Mount>,
+    /// Absent for the default paths.
+    pub(crate) masked_paths: Option<Vec<String>>,
+    /// Absent for the default paths.
+    pub(crate) readonly_paths: Option<Vec<String>>,
+    pub(crate) init: bool,
 }
 
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct LogConfig {
-    r#type: &'static str,
-    config: BTreeMap<Cow<'static, str>, String>,
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct LogConfig {
+    pub r#type: String,
+    pub config: BTreeMap<String, String>,
 }
 
-impl From<&wire::LogConfig> for LogConfig {
-    fn from(log: &wire::LogConfig) -> Self {
-        LogConfig { r#type: words::log_driver(log.driver()), config: log_options(log) }
-    }
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct DeviceWeight {
+    path: String,
+    weight: u32,
 }
 
-/// A task is started once; its service makes another one.
-#[derive(Debug, Default, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct RestartPolicy {
-    name: &'static str,
-    maximum_retry_count: u32,
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct Device {
+    pub path_on_host: String,
+    pub path_in_container: String,
+    pub cgroup_permissions: String,
 }
 
-/// A port of the node that leads to a container.
-#[derive(Debug, Clone, Serialize)]
-#[serde(rename_all = "PascalCase")]
-pub struct PortBinding {
-    host_ip: String,
-    host_port: String,
+/// A request for CDI devices, which the Docker CLI sends for `--gpus` and `--device KIND=NAME`.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "PascalCase", default)]
+pub(crate) struct DeviceRequest {
+    pub driver: String,
+    /// -1 is all.
+    pub count: i64,
+    #[serde(rename = "DeviceIDs")]
+    pub device_ids: Vec<String>,
+    pub capabilities: Vec<Vec<String>>,
+    pub options: BTreeMap<String, String>,
 }
-
-/// How large `/dev/shm` is if nothing else is asked for.
-const SHM_SIZE: u64 = 64 << 20;
 
 impl HostConfig {
-    /// What the container of a task may use, whose ports lead to it alone.
-    pub fn new(task: TaskSpec, port_bindings: BTreeMap<String, Vec<PortBinding>>) -> Self {
-        let (limits, reserved) = (task.limits.unwrap_or_default(), task.reservations.unwrap_or_default());
-        let container = task.container.unwrap_or_default();
-        let confinement = container.confinement.unwrap_or_default();
-        let dns = container.dns.unwrap_or_default();
-        let tmpfs_mounts = container.mounts.iter().filter(|mount| mount.kind() == wire::mount::Kind::Tmpfs);
-        HostConfig {
-            network_mode: "default",
-            log_config: LogConfig::from(&task.log.unwrap_or_default()),
-            restart_policy: RestartPolicy::default(),
-            port_bindings,
-            publish_all_ports: false,
-            auto_remove: false,
-            memory: limits.memory_bytes,
-            memory_reservation: reserved.memory_bytes,
-            memory_swap: match limits.memory_swap_bytes {
-                // There is no swap beside the memory.
-                0 => i64::try_from(limits.memory_bytes).unwrap_or(i64::MAX),
-                total => total,
-            },
-            memory_swappiness: limits.memory_swappiness,
-            io: task.io.into(),
-            nano_cpus: limits.nano_cpus,
-            pids_limit: (limits.pids > 0).then_some(limits.pids),
-            ulimits: container.ulimits.iter().filter_map(|text| text.parse().ok()).map(ulimit).collect(),
-            oom_score_adj: container.oom_score_adj,
-            shm_size: confinement.shm_size_bytes.unwrap_or(SHM_SIZE),
-            tmpfs: tmpfs_mounts.map(|mount| (mount.target.clone(), tmpfs::options(mount))).collect(),
-            cap_add: capabilities(&container.cap_add),
-            cap_drop: capabilities(&container.cap_drop),
-            group_add: container.groups,
-            security_opt: confinement.security_opts,
-            sysctls: container.sysctls.iter().filter_map(|text| setting(text)).collect(),
-            device_cgroup_rules: confinement.device_cgroup_rules,
-            dns: dns.servers,
-            dns_search: dns.searches,
-            dns_options: dns.options,
-            extra_hosts: container.hosts,
-            init: container.init,
-            privileged: confinement.privileged,
-            readonly_rootfs: container.read_only,
-            cgroup_parent: confinement.cgroup_parent,
-            cgroupns_mode: confinement.cgroupns,
-            ipc_mode: confinement.ipc,
-            pid_mode: confinement.pid,
-            uts_mode: confinement.uts,
-            userns_mode: confinement.userns,
-            runtime: confinement.runtime,
-        }
+    /// Returns the error for the Windows-only fields that are set, if there are any.
+    pub fn windows_error(&self) -> Option<String> {
+        let fields = set_fields(&[
+            ("Isolation", !["", "default"].contains(&self.isolation.as_str())),
+            ("CpuCount", self.cpu_count != 0),
+            ("CpuPercent", self.cpu_percent != 0),
+            ("IOMaximumIOps", self.io_maximum_iops != 0),
+            ("IOMaximumBandwidth", self.io_maximum_bandwidth != 0),
+        ]);
+        (!fields.is_empty()).then(|| {
+            format!(
+                "{}: only supported on Windows: remove the field; on Linux, limit CPU with NanoCpus (--cpus) and I/O with BlkioDeviceReadBps and the like",
+                fields.join(", ")
+            )
+        })
     }
 
-    /// The same for a container that is removed once it has ended, or is not.
-    pub fn removed_when_ended(self, auto_remove: bool) -> Self {
-        HostConfig { auto_remove, ..self }
+    /// Removes the kernel memory limits, which Linux has deprecated, and returns a warning for each.
+    pub(crate) fn discard_kernel_memory(&mut self) -> Vec<String> {
+        let fields = set_fields(&[
+            ("KernelMemory", std::mem::take(&mut self.kernel_memory) != 0),
+            ("KernelMemoryTCP", std::mem::take(&mut self.kernel_memory_tcp) != 0),
+        ]);
+        fields
+            .iter()
+            .map(|field| format!("{field} is ignored: use Memory, which includes kernel memory"))
+            .collect()
     }
 }
 
-/// Ports of a node by the container's port that each leads to.
-pub fn bindings<'a>(ports: impl Iterator<Item = &'a PublishedPort>) -> BTreeMap<String, Vec<PortBinding>> {
-    let binding = |port: &PublishedPort| {
-        let binding = PortBinding { host_ip: port.host_ip.clone(), host_port: port.published.to_string() };
-        (port_name(port), vec![binding])
-    };
-    ports.map(binding).collect()
+/// Returns the names of the fields that are set.
+pub(crate) fn set_fields(fields: &[(&'static str, bool)]) -> Vec<&'static str> {
+    fields.iter().filter(|(_, is_set)| *is_set).map(|(name, _)| *name).collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use proto::wire::{ContainerSpec, Resources};
-    use serde_json::json;
-
-    #[test]
-    fn limits_of_a_service_are_told_in_the_names_of_containers() {
-        let limits =
-            Resources { nano_cpus: 500_000_000, memory_bytes: 1 << 20, pids: 7, ..Default::default() };
-        let container = ContainerSpec {
-            cap_drop: vec!["CHOWN".into()],
-            ulimits: vec!["nofile=10:20".into()],
-            read_only: true,
-            ..Default::default()
-        };
-        let task = TaskSpec { limits: Some(limits), container: Some(container), ..Default::default() };
-        let told = serde_json::to_value(HostConfig::new(task, BTreeMap::new())).unwrap();
-        for (name, value) in [
-            ("NanoCpus", json!(500_000_000)),
-            ("Memory", json!(1 << 20)),
-            ("MemorySwap", json!(1 << 20)),
-            ("PidsLimit", json!(7)),
-            ("CapDrop", json!(["CAP_CHOWN"])),
-            ("Ulimits", json!([{"Name": "nofile", "Hard": 20, "Soft": 10}])),
-            ("ReadonlyRootfs", json!(true)),
-            ("ShmSize", json!(67_108_864)),
-        ] {
-            assert_eq!(told[name], value, "{name}");
-        }
-    }
+/// Copies an optional list.
+pub(crate) fn items<T: Clone>(list: &Option<Vec<T>>) -> Vec<T> {
+    list.clone().unwrap_or_default()
 }

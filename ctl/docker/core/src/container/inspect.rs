@@ -2,21 +2,27 @@
 
 use crate::{
     container::{
-        host::{HostConfig, PortBinding, bindings},
-        list::{Mount, image, mounts, program},
-        names::{is_own, runs},
-        parts::{Endpoint, KnownContainer, health, labels, own_ports, slashed_name, state},
+        config::{Config, command_line},
+        endpoint::NetworkSettings,
+        host::HostConfig,
+        mount_point::MountPoint,
+        parts::KnownContainer,
     },
     times::rfc3339,
+    version::ApiVersion,
 };
-use proto::wire::{ContainerSpec, ContainerStdin, Task, TaskStatus};
+use proto::wire::{ContainerSize, ContainerState, ProbeResult};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// What Go writes for a time that has not come.
+/// Go's zero time.
 const NEVER: &str = "0001-01-01T00:00:00Z";
+/// The storage driver that clients see.
+const DRIVER: &str = "overlay2";
+/// The first version whose network aliases do not include the short ID.
+const ID_ALIAS_REMOVED: ApiVersion = ApiVersion(1, 45);
 
-/// A container with all that is known of it.
+/// The full description of a container.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct InspectedContainer {
@@ -26,28 +32,41 @@ pub struct InspectedContainer {
     args: Vec<String>,
     state: State,
     image: String,
+    resolv_conf_path: String,
+    hostname_path: String,
+    hosts_path: String,
+    log_path: String,
     name: String,
     restart_count: u32,
     driver: &'static str,
     platform: &'static str,
-    #[serde(flatten)]
-    paths: Paths,
+    mount_label: &'static str,
+    process_label: &'static str,
+    app_armor_profile: String,
+    #[serde(rename = "ExecIDs")]
+    exec_ids: Option<Vec<String>>,
     host_config: HostConfig,
-    mounts: Vec<Mount>,
+    graph_driver: GraphDriver,
+    #[serde(flatten)]
+    size: Option<Size>,
+    mounts: Vec<MountPoint>,
     config: Config,
     network_settings: NetworkSettings,
 }
 
-/// Files of a container on its node, which are for nobody else, and labels of systems that are not used.
-#[derive(Debug, Default, Serialize)]
+/// The disk usage of a container, in bytes.
+#[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Paths {
-    log_path: &'static str,
-    hostname_path: &'static str,
-    hosts_path: &'static str,
-    resolv_conf_path: &'static str,
-    mount_label: &'static str,
-    process_label: &'static str,
+pub(crate) struct Size {
+    size_rw: u64,
+    size_root_fs: u64,
+}
+
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+struct GraphDriver {
+    name: &'static str,
+    data: BTreeMap<String, String>,
 }
 
 #[derive(Debug, Serialize)]
@@ -73,131 +92,112 @@ struct State {
 #[serde(rename_all = "PascalCase")]
 struct Health {
     status: &'static str,
-    failing_streak: u32,
-    log: Option<()>,
+    failing_streak: usize,
+    log: Vec<Probe>,
 }
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct Config {
-    hostname: String,
-    domainname: &'static str,
-    user: String,
-    attach_stdin: bool,
-    attach_stdout: bool,
-    attach_stderr: bool,
-    tty: bool,
-    open_stdin: bool,
-    stdin_once: bool,
-    env: Vec<String>,
-    cmd: Vec<String>,
-    image: String,
-    working_dir: String,
-    entrypoint: Option<Vec<String>>,
-    labels: BTreeMap<String, String>,
-    stop_signal: String,
-}
-
-#[derive(Debug, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct NetworkSettings {
-    ports: BTreeMap<String, Vec<PortBinding>>,
-    networks: BTreeMap<String, Endpoint>,
-    #[serde(flatten)]
-    of_bridge: OfBridge,
-}
-
-/// A container's place in docker's own bridge, in which tasks are not; templates of people ask for it all the same.
-#[derive(Debug, Default, Serialize)]
-#[serde(rename_all = "PascalCase")]
-struct OfBridge {
-    #[serde(rename = "IPAddress")]
-    ip_address: &'static str,
-    #[serde(rename = "IPPrefixLen")]
-    ip_prefix_len: u8,
-    gateway: &'static str,
-    mac_address: &'static str,
+struct Probe {
+    start: String,
+    end: String,
+    exit_code: i32,
+    output: String,
 }
 
 impl From<&KnownContainer> for InspectedContainer {
     fn from(known: &KnownContainer) -> Self {
-        let task = known.task();
-        let spec = task.spec.clone().and_then(|spec| spec.task).unwrap_or_default();
-        let config = Config::new(known, &task, spec.container.clone().unwrap_or_default());
-        let ports = bindings(own_ports(&task));
+        let details = known.details();
+        let mut command = command_line(known).into_iter();
+        let mut security = known.spec().confinement.iter().flat_map(|it| &it.security_opts);
+        let app_armor_profile = security.find_map(|option| option.strip_prefix("apparmor="));
         InspectedContainer {
-            created: rfc3339(task.created_at),
-            path: config.cmd.first().cloned().unwrap_or_default(),
-            args: config.cmd.iter().skip(1).cloned().collect(),
-            state: State::of(&task),
-            image: image(&task),
-            name: slashed_name(&task),
-            restart_count: 0,
-            driver: "overlay2",
+            id: known.id().to_owned(),
+            created: rfc3339(known.task_ref().created_at),
+            path: command.next().unwrap_or_default(),
+            args: command.collect(),
+            state: State::of(known),
+            // Managers know only the image's name.
+            image: if details.image_id.is_empty() { &known.spec().image } else { &details.image_id }.clone(),
+            resolv_conf_path: details.resolv_conf_path.clone(),
+            hostname_path: details.hostname_path.clone(),
+            hosts_path: details.hosts_path.clone(),
+            log_path: details.log_path.clone(),
+            name: format!("/{}", known.name()),
+            restart_count: details.restart_count,
+            driver: DRIVER,
             platform: "linux",
-            paths: Paths::default(),
-            host_config: HostConfig::new(spec, ports.clone())
-                .removed_when_ended(known.container.remove_when_ended),
-            mounts: mounts(&task),
-            config,
-            network_settings: NetworkSettings {
-                ports,
-                networks: known.endpoints(),
-                of_bridge: OfBridge::default(),
-            },
-            id: task.id,
+            mount_label: "",
+            process_label: "",
+            app_armor_profile: app_armor_profile.unwrap_or_default().to_owned(),
+            exec_ids: None,
+            host_config: HostConfig::of(known),
+            graph_driver: GraphDriver { name: DRIVER, data: BTreeMap::new() },
+            size: None,
+            mounts: known.mounts(),
+            config: Config::of(known),
+            network_settings: NetworkSettings::of(known),
         }
     }
 }
 
-impl Config {
-    fn new(known: &KnownContainer, task: &Task, spec: ContainerSpec) -> Self {
-        let program = program(known);
-        let stdin = known.container.stdin();
-        Config {
-            hostname: program.hostname,
-            domainname: "",
-            user: spec.user,
-            attach_stdin: false,
-            attach_stdout: false,
-            attach_stderr: false,
-            tty: spec.tty,
-            // Those of services can be typed to where they have a terminal.
-            open_stdin: stdin != ContainerStdin::None || spec.tty && !is_own(task),
-            stdin_once: stdin == ContainerStdin::Once,
-            env: program.env,
-            cmd: program.args,
-            image: image(task),
-            working_dir: program.workdir,
-            entrypoint: None,
-            labels: labels(task),
-            stop_signal: spec.stop_signal,
+impl InspectedContainer {
+    /// Adds the container's disk usage.
+    pub fn with_size(self, size: Option<&ContainerSize>) -> Self {
+        InspectedContainer { size: size.map(Size::from), ..self }
+    }
+
+    /// Adds the IDs of the container's unfinished execs.
+    pub fn with_execs(self, ids: Vec<String>) -> Self {
+        InspectedContainer { exec_ids: Some(ids).filter(|ids| !ids.is_empty()), ..self }
+    }
+
+    /// Adapts the response to a client's API version.
+    pub fn for_version(mut self, version: ApiVersion) -> Self {
+        if version < ID_ALIAS_REMOVED {
+            self.network_settings.add_id_alias(&self.id);
         }
+        self
+    }
+}
+
+impl From<&ContainerSize> for Size {
+    fn from(size: &ContainerSize) -> Self {
+        Size { size_rw: size.writable_bytes, size_root_fs: size.root_bytes }
     }
 }
 
 impl State {
-    fn of(task: &Task) -> Self {
-        let status: TaskStatus = task.status.clone().unwrap_or_default();
-        let is_running = runs(task);
-        let time = |at: Option<i64>| at.map_or_else(|| NEVER.to_owned(), rfc3339);
+    fn of(known: &KnownContainer) -> Self {
+        let (status, details) = (known.status(), known.details());
+        let probe = |result: &ProbeResult| Probe {
+            start: rfc3339(result.started_at),
+            end: rfc3339(result.finished_at),
+            exit_code: result.exit_code,
+            output: result.output.clone(),
+        };
         State {
-            status: state(task),
-            running: is_running,
-            paused: false,
-            restarting: false,
-            oom_killed: status.oom_killed,
+            status: known.state_name(),
+            running: known.is_running(),
+            paused: known.state() == ContainerState::Paused,
+            restarting: known.state() == ContainerState::Restarting,
+            oom_killed: details.oom_killed || status.oom_killed,
             dead: false,
-            pid: status.pid.filter(|_| is_running).unwrap_or_default(),
-            exit_code: status.exit_code.unwrap_or_default(),
-            started_at: time(status.running_at),
-            finished_at: time(status.exit_code.map(|_| status.at)),
+            pid: status.pid.filter(|_| known.has_process()).unwrap_or_default(),
+            exit_code: known.exit_code(),
+            error: if known.is_standalone() { details.error.clone() } else { status.error.clone() },
+            started_at: timestamp(known.started_at()),
+            finished_at: timestamp(known.finished_at()),
             health: status.health.as_ref().map(|_| Health {
-                status: health(&status),
-                failing_streak: 0,
-                log: None,
+                status: known.health(),
+                failing_streak: known.failing_streak(),
+                log: details.health_log.iter().map(probe).collect(),
             }),
-            error: status.error,
         }
     }
+}
+
+/// Formats milliseconds since 1970. An absent or zero time is Go's zero time.
+pub(crate) fn timestamp(at_ms: Option<i64>) -> String {
+    at_ms.filter(|at| *at != 0).map_or_else(|| NEVER.to_owned(), rfc3339)
 }

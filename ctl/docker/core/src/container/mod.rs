@@ -5,16 +5,28 @@ use proto::{model, wire};
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
+mod client_data;
+mod config;
 pub mod create;
+pub mod endpoint;
 pub mod file;
+mod filter;
 pub mod host;
 pub mod inspect;
 pub mod list;
+pub mod log_details;
+pub mod mount_point;
 pub mod names;
 pub mod parts;
 pub mod ports;
+pub mod prune;
 mod read;
+mod restart_policy;
+#[cfg(test)]
+mod tests;
+pub mod update;
 pub mod usage;
+pub mod websocket;
 
 /// What runs in each container.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -123,9 +135,8 @@ struct DnsConfig {
     options: Vec<String>,
 }
 
-/// A limit, where -1 is none.
-/// How much of something a process may have; -1 is no limit.
-#[derive(Debug, Default, Serialize, Deserialize)]
+/// A process resource limit; -1 is no limit.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub struct Ulimit {
     name: String,

@@ -1,6 +1,9 @@
 //! Container names and IDs: a container belongs to its task and has the task's ID.
 
-use crate::task::{full_name, name, service_name};
+use crate::{
+    container::parts::KnownContainer,
+    task::{full_name, name, service_name},
+};
 use proto::wire::{DesiredState, Task, TaskState, TaskStatus};
 
 /// Whether a task has, or had, a container.
@@ -23,6 +26,40 @@ pub fn runs(task: &Task) -> bool {
 /// The shortest beginning of an id that stands for it. Ids are letters as well: a shorter one may be the name of something
 /// else that clients look for among containers first.
 const PREFIX_MIN: usize = 4;
+
+/// A failed container lookup.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum LookupError {
+    /// No container has the name, the ID or the ID prefix.
+    #[error("No such container: {0}")]
+    Missing(String),
+    /// Several IDs start with the prefix.
+    #[error("No such container: {0} is a prefix of multiple IDs; use a longer prefix")]
+    Ambiguous(String),
+}
+
+/// Finds a container as Docker does: by its ID, its name, or a unique ID prefix of any length. `SERVICE.SLOT` is the
+/// newest container in that slot.
+pub fn resolve<'a>(all: &'a [KnownContainer], wanted: &str) -> Result<&'a KnownContainer, LookupError> {
+    let bare = wanted.strip_prefix('/').unwrap_or(wanted);
+    let containers = || all.iter().filter(|known| known.is_standalone() || has_container(known.task_ref()));
+    let exact = containers().find(|known| known.id() == bare);
+    let named = || containers().find(|known| known.name() == bare);
+    let newest_in_slot = || {
+        containers()
+            .filter(|known| !known.is_standalone() && name(known.task_ref(), true) == bare)
+            .max_by_key(|known| (is_wanted(known.task_ref()), known.task_ref().created_at))
+    };
+    if let Some(known) = exact.or_else(named).or_else(newest_in_slot) {
+        return Ok(known);
+    }
+    let mut by_prefix = containers().filter(|known| !bare.is_empty() && known.id().starts_with(bare));
+    match (by_prefix.next(), by_prefix.next()) {
+        (Some(known), None) => Ok(known),
+        (Some(_), Some(_)) => Err(LookupError::Ambiguous(wanted.to_owned())),
+        (None, _) => Err(LookupError::Missing(wanted.to_owned())),
+    }
+}
 
 /// Finds the task whose container has this name: an id or the beginning of one, `SERVICE.SLOT.ID`, or `SERVICE.SLOT`.
 pub fn find<'a>(tasks: &'a [Task], wanted: &str) -> Option<&'a Task> {
@@ -69,6 +106,24 @@ mod tests {
             desired: DesiredState::Running.into(),
             status: Some(TaskStatus { state: state.into(), ..Default::default() }),
             ..Default::default()
+        }
+    }
+
+    #[test]
+    fn a_name_wins_over_an_id_prefix_and_a_prefix_may_have_any_length() {
+        let standalone = |id: &str, name: &str| {
+            let spec = ServiceSpec { name: name.into(), ..Default::default() };
+            let task = Task { id: id.into(), spec: Some(spec), ..Default::default() };
+            let container = proto::wire::LocalContainer { task: Some(task), ..Default::default() };
+            KnownContainer { container, ..Default::default() }
+        };
+        let all = [standalone("db12", "web"), standalone("da34", "cache"), standalone("f567", "db")];
+        for (wanted, id) in [("db", "f567"), ("db1", "db12"), ("f", "f567"), ("/web", "db12")] {
+            assert_eq!(resolve(&all, wanted).map(KnownContainer::id), Ok(id), "{wanted}");
+        }
+        assert_eq!(resolve(&all, "d").unwrap_err(), LookupError::Ambiguous("d".into()));
+        for wanted in ["", "x", "web."] {
+            assert_eq!(resolve(&all, wanted).unwrap_err(), LookupError::Missing(wanted.into()));
         }
     }
 

@@ -104,7 +104,7 @@ impl From<DnsConfig> for wire::DnsConfig {
 }
 
 impl Ulimit {
-    fn into_text(self) -> String {
+    pub(super) fn into_text(self) -> String {
         format!("{}={}:{}", self.name, self.soft, self.hard)
     }
 }

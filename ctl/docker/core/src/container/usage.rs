@@ -1,28 +1,53 @@
 //! Processes (`top`) and resource usage (`stats`) of a container.
 
-use crate::times::rfc3339;
+use crate::container::inspect::timestamp;
 use jiff::{Timestamp, tz::TimeZone};
 use proto::wire::{ContainerProcess, ContainerUsage, InterfaceUsage, ProcessTable};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
-/// The processes of a container, as `ps -ef` shows them.
+/// The processes of a container, in the columns of `ps`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
 pub struct Top {
-    /// What is above the columns.
-    pub titles: [&'static str; 8],
-    /// A row each.
-    pub processes: Vec<[String; 8]>,
+    /// The column headers.
+    pub titles: Vec<String>,
+    /// One row for each process.
+    pub processes: Vec<Vec<String>>,
 }
 
 impl Top {
-    /// Describes the processes at this time.
+    /// Formats the processes as `ps -ef` does.
     pub fn new(table: ProcessTable, now_ms: i64) -> Self {
         Top {
-            titles: ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"],
-            processes: table.processes.into_iter().map(|process| row(process, now_ms)).collect(),
+            titles: ["UID", "PID", "PPID", "C", "STIME", "TTY", "TIME", "CMD"].map(str::to_owned).into(),
+            processes: table.processes.into_iter().map(|process| row(process, now_ms).into()).collect(),
         }
+    }
+
+    /// Selects the container's rows from the output of the host's `ps`. Returns `None` if it has no PID column.
+    pub fn from_ps(output: &str, table: &ProcessTable) -> Option<Self> {
+        let mut lines = output.lines();
+        let titles: Vec<String> = lines.next()?.split_ascii_whitespace().map(str::to_owned).collect();
+        let pid_column = titles.iter().position(|title| title == "PID")?;
+        let (mut processes, mut is_selected) = (Vec::new(), false);
+        for line in lines {
+            let fields: Vec<&str> = line.split_ascii_whitespace().collect();
+            let Some(&pid) = fields.get(pid_column) else { continue };
+            // With option `m`, a process is followed by its threads, which have no PID.
+            if pid != "-" {
+                is_selected = table.processes.iter().any(|process| pid.parse() == Ok(process.pid));
+            }
+            if is_selected {
+                // The last column is the command, which can contain spaces.
+                let (first, last) = fields.split_at(fields.len().min(titles.len() - 1));
+                let mut row: Vec<String> = first.iter().map(|field| (*field).to_owned()).collect();
+                row.push(last.join(" "));
+                row.resize(titles.len(), String::new());
+                processes.push(row);
+            }
+        }
+        Some(Top { titles, processes })
     }
 }
 
@@ -130,8 +155,8 @@ impl Stats {
             name: name.to_owned(),
             id: id.to_owned(),
             os_type: "linux",
-            read: rfc3339(now.at),
-            preread: before.map_or_else(|| "0001-01-01T00:00:00Z".to_owned(), |before| rfc3339(before.at)),
+            read: timestamp(Some(now.at)),
+            preread: timestamp(before.map(|before| before.at)),
             pids_stats: Processes { current: now.processes, limit: now.processes_limit },
             blkio_stats: Disks {
                 io_service_bytes_recursive: [disk("read", now.read_bytes), disk("write", now.written_bytes)],
@@ -181,6 +206,28 @@ impl From<&InterfaceUsage> for Interface {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
+
+    fn table(pid: u32) -> ProcessTable {
+        ProcessTable { processes: vec![ContainerProcess { pid, ..Default::default() }] }
+    }
+
+    #[test]
+    fn only_the_containers_rows_of_ps_are_kept() {
+        let output = "USER  PID COMMAND\nroot    1 init\nroot    - -\nroot    7 sleep  5\nroot    - -\n";
+        let top = Top::from_ps(output, &table(7)).unwrap();
+        assert_eq!(top.titles, ["USER", "PID", "COMMAND"]);
+        assert_eq!(top.processes, [["root", "7", "sleep 5"], ["root", "-", "-"]]);
+        assert!(Top::from_ps("USER\nroot\n", &table(7)).is_none());
+    }
+
+    proptest! {
+        #[test]
+        fn every_row_has_one_field_for_each_title(output in "(A )?PID( B)?\n[-7a \n]{0,60}") {
+            let top = Top::from_ps(&output, &table(7)).unwrap();
+            prop_assert!(top.processes.iter().all(|row| row.len() == top.titles.len()));
+        }
+    }
 
     #[test]
     fn processes_are_shown_as_by_ps() {

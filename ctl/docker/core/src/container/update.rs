@@ -1,0 +1,69 @@
+//! Request body of `/containers/{id}/update`, which has the resource fields and the restart policy of a `HostConfig`.
+
+use crate::container::host::{HostConfig, set_fields};
+use proto::{model::Problems, wire::UpdateContainerRequest};
+
+/// Converts an update. Also returns a warning for each field that is set but cannot change.
+pub fn read(
+    container: String,
+    mut sent: HostConfig,
+) -> Result<(UpdateContainerRequest, Vec<String>), Problems> {
+    let mut problems = Problems::default();
+    let mut warnings = sent.discard_kernel_memory();
+    // Docker ignores these without a warning.
+    let fixed = set_fields(&[
+        ("CgroupParent", !sent.cgroup_parent.is_empty()),
+        ("BlkioWeightDevice", has_items(&sent.blkio_weight_device)),
+        ("BlkioDeviceReadBps", has_items(&sent.blkio_device_read_bps)),
+        ("BlkioDeviceWriteBps", has_items(&sent.blkio_device_write_bps)),
+        ("BlkioDeviceReadIOps", has_items(&sent.blkio_device_read_iops)),
+        ("BlkioDeviceWriteIOps", has_items(&sent.blkio_device_write_iops)),
+        ("Devices", has_items(&sent.devices)),
+        ("DeviceCgroupRules", has_items(&sent.device_cgroup_rules)),
+        ("DeviceRequests", has_items(&sent.device_requests)),
+        ("MemorySwappiness", sent.memory_swappiness.take().is_some_and(|value| value != -1)),
+        ("OomKillDisable", sent.oom_kill_disable),
+        ("Ulimits", has_items(&sent.ulimits)),
+        ("Init", sent.init),
+    ]);
+    warnings
+        .extend(fixed.iter().map(|field| format!("{field} is ignored: recreate the container to change it")));
+    let limits = sent.limits(&mut problems);
+    let request = UpdateContainerRequest {
+        container,
+        restart: problems.take("RestartPolicy", sent.restart_policy.to_wire()).flatten(),
+        limits: Some(limits),
+        pids_limit: sent.pids_limit.map(|_| limits.pids),
+        memory_reservation_bytes: sent.memory_reservation,
+        blkio_weight: sent.blkio_weight,
+        cgroup: Some(sent.cpu_options()),
+        remove_links: Vec::new(),
+    };
+    problems.finish((request, warnings))
+}
+
+fn has_items<T>(list: &Option<Vec<T>>) -> bool {
+    list.as_ref().is_some_and(|items| !items.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use serde_json::{Value, json};
+
+    fn update(sent: Value) -> Result<(UpdateContainerRequest, Vec<String>), Problems> {
+        read("web".into(), serde_json::from_value(sent).unwrap())
+    }
+
+    #[test]
+    fn an_update_changes_only_what_it_sets() {
+        let sent =
+            json!({ "CpuShares": 512, "RestartPolicy": { "Name": "" }, "Ulimits": [{ "Name": "nofile" }] });
+        let (request, warnings) = update(sent).unwrap();
+        assert_eq!((request.restart, request.pids_limit), (None, None));
+        assert_eq!(request.cgroup.unwrap().cpu_shares, 512);
+        assert_eq!(warnings, ["Ulimits is ignored: recreate the container to change it"]);
+        assert_eq!(update(json!({ "PidsLimit": -1 })).unwrap().0.pids_limit, Some(0));
+        assert!(update(json!({ "RestartPolicy": { "Name": "always", "MaximumRetryCount": 2 } })).is_err());
+    }
+}
