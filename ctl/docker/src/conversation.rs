@@ -1,16 +1,20 @@
-//! The way to a container, wherever it is: through the managers, or where they need not or can't be asked to this node's own.
+//! Finds containers and opens streams to them: directly on this node, or through the managers.
 
 use crate::{ApiError, Backend, ClusterMembership, Door, absent};
 use docker_core::container::{
-    names::{find, has_container, is_own, is_prefix, runs},
+    names::{LookupError, has_container, is_own, is_prefix, resolve},
     parts::KnownContainer,
 };
+use http::StatusCode;
 use proto::wire::{
-    ContainerInput, ContainerOutput, ContainerRequest, GetTaskRequest, ListContainersRequest,
-    ListContainersResponse, ListNetworksRequest, LocalContainer, LogOptions, Task, WaitContainerRequest,
+    ContainerInput, ContainerOutput, ContainerRequest, ContainerSize, ContainerState, GetTaskRequest,
+    ListContainersRequest, ListNetworksRequest, LocalContainer, LogOptions, MeasureContainersRequest,
     container_input, container_output::Kind, container_request::Action, containers_client::ContainersClient,
 };
-use std::time::{Duration, Instant};
+use std::{
+    collections::HashMap,
+    time::{Duration, Instant},
+};
 use tokio::{sync::mpsc, time::sleep};
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Code, Status, Streaming};
@@ -41,24 +45,33 @@ pub struct Conversation {
     pub outputs: Streaming<ContainerOutput>,
 }
 
-/// The containers of this node, and tasks of it that have none.
+/// Returns the containers of this node, and its tasks that have none.
 pub async fn own(backend: &Backend) -> Result<Vec<KnownContainer>, ApiError> {
-    let own = backend.node().list_containers(ListContainersRequest {}).await?.into_inner();
-    let ListContainersResponse { containers, network_names } = own;
-    let known = |container| KnownContainer { container, network_names: network_names.clone() };
-    Ok(containers.into_iter().map(known).collect())
+    Ok(KnownContainer::all(backend.node().list_containers(ListContainersRequest {}).await?.into_inner()))
 }
 
-/// Finds a container by its id, the beginning of it, or its name.
+/// Measures containers of this node, and returns the sizes by ID.
+pub async fn measure(
+    backend: &Backend,
+    containers: &[KnownContainer],
+) -> Result<HashMap<String, ContainerSize>, ApiError> {
+    // A request without IDs would measure all.
+    if containers.is_empty() {
+        return Ok(HashMap::new());
+    }
+    let ids = containers.iter().map(|known| known.id().to_owned()).collect();
+    Ok(backend.engine().measure_containers(MeasureContainersRequest { ids }).await?.into_inner().sizes)
+}
+
+/// Finds a container by its name, its ID or a unique prefix. A manager also finds those of services on other nodes.
 pub async fn find_container(backend: &Backend, name: &str) -> Result<ResolvedContainer, ApiError> {
-    let mut own = own(backend).await?;
-    let tasks: Vec<Task> = own.iter().map(KnownContainer::task).collect();
-    if let Some(task) = find(&tasks, name).filter(|task| has_container(task) || is_own(task)) {
-        own.retain(|known| known.task().id == task.id);
-        return own
-            .pop()
-            .map(|known| ResolvedContainer { known, is_here: true })
-            .ok_or_else(|| absent::container(name));
+    match resolve(&own(backend).await?, name) {
+        Ok(known) => return Ok(ResolvedContainer { known: known.clone(), is_here: true }),
+        // `docker inspect` tries the other object types only after a 404.
+        Err(error @ LookupError::Ambiguous(_)) => {
+            return Err(ApiError::new(StatusCode::NOT_FOUND, error.to_string()));
+        }
+        Err(LookupError::Missing(_)) => {}
     }
     let wanted = name.strip_prefix('/').unwrap_or(name);
     if (backend.place)() != ClusterMembership::Manager || !(is_prefix(wanted) || wanted.contains('.')) {
@@ -67,7 +80,10 @@ pub async fn find_container(backend: &Backend, name: &str) -> Result<ResolvedCon
     let mut control = backend.control()?;
     let task = match control.get_task(GetTaskRequest { task: wanted.to_owned() }).await {
         Ok(task) => task.into_inner(),
-        Err(status) if status.code() == Code::NotFound => return Err(absent::container(name)),
+        // Without a quorum, clients must still learn that this node has no such container.
+        Err(status) if matches!(status.code(), Code::NotFound | Code::Unavailable) => {
+            return Err(absent::container(name));
+        }
         Err(status) => return Err(status.into()),
     };
     if !has_container(&task) {
@@ -126,36 +142,39 @@ pub async fn first(conversation: &mut Conversation) -> Result<Option<Kind>, ApiE
     }
 }
 
-/// Waits until a container that was run on this node by itself is gone, and others can have its name and its ports.
-pub async fn gone(backend: &Backend, found: &ResolvedContainer) {
-    let request = WaitContainerRequest { container: found.known.task().id, next_end: true, removed: true };
-    // One that can't be asked for any more is gone.
-    let _ = backend.node().wait_container(request).await;
+/// Converts the error of a lifecycle RPC, where a failed precondition is a conflict with the container's state.
+pub fn conflict(status: Status) -> ApiError {
+    match status.code() {
+        Code::FailedPrecondition => ApiError::conflict(status.message()),
+        _ => status.into(),
+    }
 }
 
-/// Waits until a container has ended, and says its exit code. One that was not started yet is waited for if `is_start_awaited`;
-/// else its code is 0.
-pub async fn ended(
-    backend: &Backend,
-    found: &ResolvedContainer,
-    is_start_awaited: bool,
-) -> Result<i32, ApiError> {
-    let id = found.known.task().id;
-    if is_own(&found.known.task()) {
-        let request = WaitContainerRequest { container: id, next_end: is_start_awaited, removed: false };
-        return Ok(backend.node().wait_container(request).await?.into_inner().code);
-    }
+/// Returns Docker's error for a container that has no process.
+pub fn not_running(known: &KnownContainer) -> ApiError {
+    let id = known.id();
+    ApiError::conflict(match known.state() {
+        ContainerState::Restarting => {
+            format!("Container {id} is restarting, wait until the container is running")
+        }
+        _ => format!("Container {id} is not running"),
+    })
+}
+
+/// Waits until the container of a service's task has exited, on any node, and returns its exit code.
+pub async fn task_exit(backend: &Backend, found: &ResolvedContainer) -> Result<i32, ApiError> {
+    let id = found.known.id();
     // A log that is followed ends with its container; none of it is wanted.
     let nothing = LogOptions { follow: true, tail: Some(0), ..LogOptions::default() };
     let mut log = open(backend, found, Action::Logs(nothing)).await?;
     while log.outputs.message().await?.is_some() {}
     let (mut pause, mut ran_at) = (LOOK, Instant::now());
     loop {
-        let task = find_container(backend, &id).await?.known.task();
-        if let Some(code) = task.status.as_ref().and_then(|status| status.exit_code) {
+        let known = find_container(backend, id).await?.known;
+        if let Some(code) = known.task().status.and_then(|status| status.exit_code) {
             return Ok(code);
         }
-        if runs(&task) {
+        if known.is_running() {
             // It may run for long yet: its log is not kept.
             (pause, ran_at) = ((pause * 2).min(LOOK_MAX), Instant::now());
         } else if ran_at.elapsed() >= WRITTEN_DOWN {

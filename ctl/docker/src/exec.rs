@@ -3,26 +3,28 @@
 use crate::{
     ApiError, ApiResponse, Backend, Call,
     attach::{piece, size},
-    conversation::{Conversation, find_container, first, open},
+    conversation::{Conversation, ResolvedContainer, find_container, first, not_running, open},
     execs::{Exec, Execs},
-    hijack::{Said, take_over},
+    hijack::take_over,
     logs::media_type,
 };
 use bytes::Bytes;
 use docker_core::{
-    container::names::runs,
     detach_keys::{DetachKeys, Typed},
     exec_config::{ExecConfig, ExecStart, InspectedExec, NOT_RUN, Progress},
 };
 use futures::StreamExt;
 use http::{StatusCode, header};
 use proto::wire::{
-    ContainerInput, StdinEnd, container_input, container_output::Kind, container_request::Action,
-    log_line::Stream,
+    ContainerInput, ContainerState, StdinEnd, container_input, container_output::Kind,
+    container_request::Action, log_line::Stream,
 };
 use serde::Serialize;
 use std::{future::pending, sync::Arc};
-use tokio::{io::AsyncReadExt, sync::mpsc};
+use tokio::{
+    io::{AsyncRead, AsyncReadExt},
+    sync::mpsc,
+};
 use tokio_stream::wrappers::ReceiverStream;
 
 /// Pieces that may wait for the client; then the program waits.
@@ -36,35 +38,55 @@ struct Created {
     id: String,
 }
 
-/// Notes what is to be run in a container that runs.
+/// Creates an exec instance in a running container.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let config: ExecConfig = call.json().await?;
     if let Some(problem) = config.problem() {
         return Err(ApiError::bad_request(problem));
     }
     DetachKeys::parse(&config.detach_keys).map_err(|error| ApiError::bad_request(error.to_string()))?;
-    let container = find_container(backend, &call.name).await?;
-    if !runs(&container.known.task()) {
-        return Err(ApiError::conflict(format!("Container {} is not running", call.name)));
-    }
-    let id = backend.execs.add(Exec { container, config, progress: Progress::Created, inputs: None })?;
+    let container_id = find_running(backend, &call.name).await?.known.id().to_owned();
+    let id = backend.execs.add(Exec { container_id, config, progress: Progress::Created, inputs: None })?;
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id }))
 }
 
-/// Runs it, and joins it with the client.
+async fn find_running(backend: &Backend, name: &str) -> Result<ResolvedContainer, ApiError> {
+    let found = find_container(backend, name).await?;
+    match found.known.state() {
+        ContainerState::Running => Ok(found),
+        ContainerState::Paused => {
+            Err(ApiError::conflict(format!("Container {name} is paused, unpause the container before exec")))
+        }
+        _ => Err(not_running(&found.known)),
+    }
+}
+
+/// Starts an exec instance, and attaches the client unless it detaches.
 pub async fn start(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
     let start: ExecStart = call.json().await?;
-    let Exec { container, config, .. } = backend.execs.begin(&call.name)?;
+    let container_id = backend.execs.get(&call.name)?.container_id;
+    let container = find_running(backend, &container_id).await?;
+    let Exec { config, .. } = backend.execs.begin(&call.name)?;
     let (pieces, to_send) = mpsc::channel(PIECES_MAX);
-    let run = Run { execs: backend.execs.clone(), id: call.name.clone(), config: config.clone(), pieces };
+    // As in Docker, the start request decides the framing, and the create request whether there is a terminal.
+    let has_headers = !start.tty;
+    let run = Run {
+        execs: backend.execs.clone(),
+        id: call.name.clone(),
+        config: config.clone(),
+        has_headers,
+        pieces,
+    };
     let not_run = |_: &ApiError| backend.execs.progressed(&call.name, Progress::Ended(NOT_RUN));
-    let opened = open(backend, &container, Action::Exec(config.request(&start))).await.inspect_err(not_run);
+    let opened = open(backend, &container, Action::Exec(config.request(&call.name, &start)))
+        .await
+        .inspect_err(not_run);
     let mut conversation = match opened {
         Err(refusal) if !start.detach && call.headers.contains_key(header::UPGRADE) => {
             // Of a refused take-over docker's client shows the status only, so the reason comes where the output would.
-            let reason = piece(!config.tty, Stream::Stderr, format!("{refusal}\r\n").as_bytes());
+            let reason = piece(has_headers, Stream::Stderr, format!("{refusal}\r\n").as_bytes());
             let said = futures::stream::iter([Ok(reason)]);
-            let media_type = media_type(!config.tty, call.version);
+            let media_type = media_type(has_headers, call.version);
             return Ok(take_over(&mut call, media_type, said, |_| pending()));
         }
         opened => opened?,
@@ -85,7 +107,7 @@ pub async fn start(backend: &Backend, mut call: Call) -> Result<ApiResponse, Api
     }
     let keys = config.tty.then(|| DetachKeys::parse(&config.detach_keys).ok()).flatten();
     let hear = move |said| hear(said, inputs, config.attach_stdin, keys);
-    let media_type = media_type(!config.tty, call.version);
+    let media_type = media_type(has_headers, call.version);
     Ok(take_over(&mut call, media_type, ReceiverStream::new(to_send).map(Ok), hear))
 }
 
@@ -94,6 +116,7 @@ struct Run {
     execs: Arc<Execs>,
     id: String,
     config: ExecConfig,
+    has_headers: bool,
     pieces: mpsc::Sender<Bytes>,
 }
 
@@ -127,7 +150,7 @@ impl Run {
     }
 
     async fn send(&self, stream: Stream, bytes: &[u8]) {
-        let _ = self.pieces.send(piece(!self.config.tty, stream, bytes)).await;
+        let _ = self.pieces.send(piece(self.has_headers, stream, bytes)).await;
     }
 
     fn note(&self, kind: Option<&Kind>) {
@@ -146,9 +169,9 @@ impl Drop for Run {
     }
 }
 
-/// Hands on what the client says; returns only when it has typed the keys that leave.
+/// Forwards the client's input. Returns only when it types the detach keys.
 pub async fn hear(
-    mut said: Said,
+    mut said: impl AsyncRead + Unpin,
     inputs: mpsc::Sender<ContainerInput>,
     is_wanted: bool,
     mut keys: Option<DetachKeys>,
@@ -176,9 +199,8 @@ async fn say(inputs: &mpsc::Sender<ContainerInput>, kind: container_input::Kind)
 
 /// Says how far a program has come.
 pub fn inspect(backend: &Backend, call: &Call) -> Result<ApiResponse, ApiError> {
-    let Exec { container, config, progress, .. } = backend.execs.get(&call.name)?;
-    let container = container.known.task().id;
-    Ok(ApiResponse::ok(&InspectedExec::new(call.name.clone(), container, &config, progress)))
+    let Exec { container_id, config, progress, .. } = backend.execs.get(&call.name)?;
+    Ok(ApiResponse::ok(&InspectedExec::new(call.name.clone(), container_id, &config, progress)))
 }
 
 /// Makes a program's terminal as large as the client's.

@@ -1,6 +1,6 @@
 //! The programs that clients run in containers, by the ids under which they ask for them.
 
-use crate::{ApiError, conversation::ResolvedContainer};
+use crate::ApiError;
 use docker_core::exec_config::{ExecConfig, Progress};
 use http::StatusCode;
 use proto::wire::ContainerInput;
@@ -19,8 +19,8 @@ const KNOWN_MAX: usize = 10_000;
 /// One program.
 #[derive(Debug, Clone)]
 pub struct Exec {
-    /// Where it runs.
-    pub container: ResolvedContainer,
+    /// The ID of its container.
+    pub container_id: String,
     /// What it is.
     pub config: ExecConfig,
     /// How far it has come.
@@ -55,6 +55,13 @@ impl Execs {
     pub fn get(&self, id: &str) -> Result<Exec, ApiError> {
         let known = self.known().get(id).map(|(exec, _)| exec.clone());
         known.ok_or_else(|| missing(id))
+    }
+
+    /// Returns the IDs of a container's execs that have not exited.
+    pub fn unfinished(&self, container_id: &str) -> Vec<String> {
+        let is_listed =
+            |exec: &Exec| exec.container_id == container_id && !matches!(exec.progress, Progress::Ended(_));
+        self.known().iter().filter(|(_, (exec, _))| is_listed(exec)).map(|(id, _)| id.clone()).collect()
     }
 
     /// Notes that one is started, which can be done once.

@@ -7,6 +7,7 @@ use crate::{
 };
 use bytes::Bytes;
 use docker_core::{
+    container::log_details::LogDetails,
     log_frames::{LogFrames, Source, Style},
     log_order::{LogOrder, PAUSE},
     query::Query,
@@ -18,8 +19,9 @@ use futures::{
     future::ready,
     stream::{self, BoxStream},
 };
+use http::StatusCode;
 use proto::wire::{
-    GetServiceRequest, GetTaskRequest, LogChunk, LogOptions, LogsRequest, ServiceSpec,
+    ContainerState, GetServiceRequest, GetTaskRequest, LogChunk, LogOptions, LogsRequest, ServiceSpec,
     container_output::Kind, container_request::Action, control_client::ControlClient,
 };
 use tonic::Status;
@@ -35,37 +37,53 @@ pub async fn of_service(backend: &Backend, call: Call) -> Result<ApiResponse, Ap
     answer(backend, call, service.id, service.spec, false).await
 }
 
-/// What a container writes, on whichever node.
+/// Returns the log of a container on any node.
 pub async fn of_container(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
+    let options = options(&call.query)?;
     let found = find_container(backend, &call.name).await?;
-    let has_headers = !has_terminal(&found);
-    let style = Style { timestamps: call.query.flag("timestamps"), details: false, headers: has_headers };
-    let pieces = pieces(backend, &found, options(&call.query)?, style).await?;
-    Ok(ApiResponse::stream(media_type(has_headers, call.version), pieces))
+    if found.known.is_standalone() && found.known.discards_logs() {
+        return Err(ApiError::new(
+            StatusCode::NOT_IMPLEMENTED,
+            "configured logging driver does not support reading",
+        ));
+    }
+    let details = call.query.flag("details").then(|| LogDetails::of(&found.known));
+    let style = Style {
+        timestamps: call.query.flag("timestamps"),
+        details: false,
+        headers: !found.known.has_terminal(),
+    };
+    let pieces = pieces(backend, &found, options, style, details).await?;
+    Ok(ApiResponse::stream(media_type(style.headers, call.version), pieces))
 }
 
-/// What a container writes, as it comes from its node.
+/// Streams a container's log from its node.
 pub async fn pieces(
     backend: &Backend,
     found: &ResolvedContainer,
     options: LogOptions,
     style: Style,
-) -> Result<impl FutureStream<Item = Result<Bytes, BoxError>> + Send + use<>, ApiError> {
+    mut details: Option<LogDetails>,
+) -> Result<BoxStream<'static, Result<Bytes, BoxError>>, ApiError> {
+    if found.known.state() == ContainerState::Created {
+        return Ok(stream::empty().boxed());
+    }
     let Conversation { outputs, .. } = open(backend, found, Action::Logs(options)).await?;
-    let chunks = outputs.filter_map(async |output| match output.map(|output| output.kind) {
-        Ok(Some(Kind::Log(chunk))) => Some(Ok(chunk)),
-        Ok(Some(Kind::Refused(refused))) => Some(Err(Status::aborted(refused.reason))),
-        Ok(_) => None,
-        Err(status) => Some(Err(status)),
+    let chunks = outputs.filter_map(move |output| {
+        ready(match output.map(|output| output.kind) {
+            Ok(Some(Kind::Log(mut chunk))) => {
+                if let Some(details) = &mut details {
+                    chunk.lines.iter_mut().for_each(|line| details.add(line));
+                }
+                Some(Ok(chunk))
+            }
+            Ok(Some(Kind::Refused(refused))) => Some(Err(Status::aborted(refused.reason))),
+            Ok(_) => None,
+            Err(status) => Some(Err(status)),
+        })
     });
     let log = Log { control: None, chunks: chunks.boxed(), frames: LogFrames::new(style) };
-    Ok(stream::try_unfold(Some(log), next))
-}
-
-/// Whether a container's program has a terminal, and so one stream only.
-pub fn has_terminal(found: &ResolvedContainer) -> bool {
-    let spec = found.known.task().spec.and_then(|spec| spec.task?.container);
-    spec.is_some_and(|container| container.tty)
+    Ok(stream::try_unfold(Some(log), next).boxed())
 }
 
 /// The media type of a stream whose pieces have headers, or that is as it was written.
