@@ -2,6 +2,7 @@
 
 use crate::{
     dns::{Names, Zones},
+    network::local::LocalNetworks,
     tables::{Row, Tables, TablesUpdate, UnknownNetwork},
 };
 use proto::model::{NetworkId, NetworkTable};
@@ -14,6 +15,8 @@ pub struct Known {
     zones: Zones,
     source: Source,
     edition: u64,
+    /// The local networks, which the managers neither know nor remove.
+    pub local: LocalNetworks,
 }
 
 /// Where it is known from.
@@ -36,6 +39,7 @@ impl Known {
             tables,
             source: Source::Ledger,
             edition: 0,
+            local: LocalNetworks::default(),
         });
         known.unwrap_or_default()
     }
@@ -61,18 +65,23 @@ impl Known {
         self.edition
     }
 
-    /// The tables of all networks.
+    /// Returns the tables of the cluster networks.
     pub fn tables(&self) -> &Tables {
         &self.tables
     }
 
-    /// What is known of a network.
+    /// Returns the tables of the cluster networks and the local networks.
+    pub fn all_tables(&self) -> impl Iterator<Item = (NetworkId, &Arc<NetworkTable>)> {
+        self.local.tables().chain(self.tables.iter())
+    }
+
+    /// Returns the table of a cluster network or a local network.
     pub fn get(&self, id: NetworkId) -> Option<&Arc<NetworkTable>> {
-        self.tables.get(id)
+        self.tables.get(id).or_else(|| self.local.table(id))
     }
 
     /// The names that a container in these networks can ask for.
     pub fn names_of(&self, networks: &[NetworkId]) -> Names {
-        self.zones.of_container(networks, self.is_all())
+        self.zones.with_local(&self.local, networks, self.is_all())
     }
 }

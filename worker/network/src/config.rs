@@ -10,8 +10,11 @@ use worker_core::overlay::names::sandbox_file;
 /// The settings of one daemon's network.
 #[derive(Debug, Clone)]
 pub struct NetworkConfig {
-    /// The node's id; its first 8 characters go into names in the kernel, all of it into the uplink's alias.
+    /// The node's ID in the tables of cluster networks. It changes when the node joins or leaves a cluster.
     pub node_id: String,
+    /// The engine's ID, which does not change while containers run. Its first 8 characters go into names in the kernel, and
+    /// all of it into the uplink's alias.
+    pub engine_id: String,
     /// The daemon's run folder; namespaces are bound below `netns/` in it.
     pub run_dir: PathBuf,
     /// The namespace that plays the host; `None` means the one the daemon runs in.
@@ -29,8 +32,10 @@ pub struct NetworkConfig {
 impl NetworkConfig {
     /// Uses the defaults for all but the node's id and the daemon's run folder.
     pub fn new(node_id: impl Into<String>, run_dir: impl Into<PathBuf>) -> Self {
+        let node_id: String = node_id.into();
         Self {
-            node_id: node_id.into(),
+            engine_id: node_id.clone(),
+            node_id,
             run_dir: run_dir.into(),
             host_netns: None,
             ipv4: Ipv4Subnet::default(),
@@ -41,7 +46,7 @@ impl NetworkConfig {
     }
 
     pub(crate) fn node(&self) -> Result<NodeShort, NameError> {
-        NodeShort::of(&self.node_id)
+        NodeShort::of(&self.engine_id)
     }
 
     pub(crate) fn netns_dir(&self) -> PathBuf {
@@ -59,7 +64,7 @@ impl NetworkConfig {
 
     /// The alias of the uplink, which tells whose it is when two nodes share the first 8 characters.
     pub(crate) fn uplink_alias(&self) -> String {
-        format!("shoal node {}", self.node_id)
+        format!("shoal node {}", self.engine_id)
     }
 
     pub(crate) fn netns_of_network(&self, network: NetworkId) -> PathBuf {

@@ -5,7 +5,7 @@ use std::net::IpAddr;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use worker_core::network::names::CONTAINER_LINK;
-use worker_core::network::{Access, Attachment, InterfaceAddress, TaskShort};
+use worker_core::network::{Attachment, InterfaceAddress, TaskShort};
 
 use crate::error::NetworkError;
 use crate::link_error::LinkError;
@@ -44,8 +44,9 @@ pub(crate) async fn make(
     spare: &Spare,
 ) -> Result<Namespace, NetworkError> {
     let namespace = spare.namespace_at(&attachment.netns).await?;
-    let link = join(&namespace, short, sandbox_links, (mtu, attachment.access)).await?;
+    let link = join(&namespace, short, sandbox_links, (mtu, attachment.link_group())).await?;
     sandbox::settle(sandbox_links, &link, &addresses_of(attachment)).await?;
+    put_indirect_routes(attachment, sandbox_links, &link).await?;
     furnish(&namespace, CONTAINER_LINK, &attachment.addresses, Reach::Everything).await?;
     Ok(namespace)
 }
@@ -69,8 +70,9 @@ pub(crate) async fn rejoin(
                     links.set_mtu(end, mtu).await?;
                 }
             }
-            sandbox_links.set_group(&link, attachment.access.link_group()).await?;
-            sandbox::settle(sandbox_links, &link, &addresses_of(attachment)).await
+            sandbox_links.set_group(&link, attachment.link_group()).await?;
+            sandbox::settle(sandbox_links, &link, &addresses_of(attachment)).await?;
+            put_indirect_routes(attachment, sandbox_links, &link).await
         }
         _ => {
             // Whatever has the name leads elsewhere.
@@ -80,13 +82,24 @@ pub(crate) async fn rejoin(
     }
 }
 
+/// Routes a container's addresses in local networks to the sandbox's end of its link.
+pub(crate) async fn put_indirect_routes(
+    attachment: &Attachment,
+    sandbox_links: &Links,
+    link: &Link,
+) -> Result<(), NetworkError> {
+    for (address, next_hop) in attachment.indirect_routes() {
+        sandbox_links.put_route(Route::to_address(address, next_hop, link)).await?;
+    }
+    Ok(())
+}
+
 async fn join(
     namespace: &Namespace,
     short: &TaskShort,
     sandbox_links: &Links,
-    (mtu, access): (u32, Access),
+    (mtu, group): (u32, u32),
 ) -> Result<Link, NetworkError> {
-    let group = access.link_group();
     if let Some(link) = sandbox_links.find(&short.link()).await? {
         return Ok(link);
     }

@@ -36,7 +36,7 @@ impl Network {
                 links.delete(&name).await?;
             }
         }
-        remove_vlans(&links, &config.node_id).await?;
+        remove_vlans(&links, &config.engine_id).await?;
         // Before the guard is removed, so that foreign traffic is never forwarded.
         forwarding::release(&host, &links).await?;
         let nft = Nft::new(&config.nft);

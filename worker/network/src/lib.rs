@@ -8,7 +8,7 @@
 //!
 //! # Layout
 //!
-//! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `node_access`, `destroy`
+//! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `rewire`, `node_access`, `destroy`
 //! - its parts: `sandbox`, `uplink`, `container`, `forwarding`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
 //! - [`macvlan`]: networks on a link of the node, without a sandbox
@@ -22,7 +22,7 @@
 //! # What is never done
 //!
 //! - Nothing enters a namespace on a thread of the runtime.
-//! - The host gets no route to a container.
+//! - The host gets no route to a service task.
 //! - The text of rules is never read back from the kernel, only compared by its hash.
 //! - What is not ours is never touched; ours are links, tables and namespaces of our names, and all that hangs on them.
 
@@ -63,6 +63,7 @@ mod policy;
 mod preflight;
 mod present;
 mod repairs;
+mod rewire;
 mod routes;
 mod sandbox;
 mod sock_diag;

@@ -8,7 +8,7 @@ use proto::model::NetworkId;
 use tracing::{info, warn};
 use worker_core::network::{
     Access, Attachment, ConntrackQuery, Flow, Forward, HostPort, Ledger, LedgerError, Opening, PortChange,
-    PortKey, Protocol, Ruleset, TaskShort, UplinkAddresses,
+    PortKey, Protocol, Ruleset, Subnets, TaskShort, UplinkAddresses,
 };
 use worker_core::overlay::{Container, Interface, Mac};
 
@@ -159,12 +159,13 @@ impl Network {
         }
     }
 
-    /// Takes back what others may be waiting for: a task's published ports, and its places in networks that it shares with
-    /// others; nothing happens when it has none.
+    /// Releases what others may be waiting for: a task's published ports, the host's routes to it, and its interfaces in
+    /// user-defined networks. Idempotent.
     pub async fn withdraw(&self, task: &str) -> Result<(), NetworkError> {
         let short = TaskShort::of(task)?;
         if self.ledger().attachment(task).is_some() {
             self.publish(task, &[]).await?;
+            self.set_routed(task, Vec::new()).await?;
         } else if let Some(holder) = self.holder_of(&short) {
             let task = task.to_owned();
             return Err(LedgerError::ShortTaken { task, short, holder }.into());
@@ -244,6 +245,11 @@ impl Network {
         let Ruleset { subnets, uplink, .. } = self.tables.lock().await.rules.clone();
         let ipv6 = subnets.ipv6.map(|_| uplink.host_ipv6().into());
         [uplink.host_ipv4().into()].into_iter().chain(ipv6).collect()
+    }
+
+    /// Returns the subnets of the node-local network.
+    pub async fn subnets(&self) -> Subnets {
+        self.tables.lock().await.rules.subnets
     }
 
     /// Returns the namespace that routes between containers and the host.

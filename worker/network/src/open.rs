@@ -114,6 +114,8 @@ impl Network {
             watches: tokio::sync::Mutex::new(watches),
         };
         network.apply_forwarding(&mut *network.tables.lock().await).await?;
+        let rules = network.tables.lock().await.rules.clone();
+        network.sync_host_routes(&rules).await?;
         Ok(Opened { network, lost })
     }
 }

@@ -115,6 +115,7 @@ impl Network {
                 warn!(task = attachment.task, error = full_chain(&error), "cannot recreate container link");
             }
         }
+        self.sync_host_routes(&tables.rules).await?;
         let wanted = self.inside(tables);
         self.sandbox_links.remove_foreign(&wanted).await?;
         Ok(sandbox::settle_settings(&self.sandbox, ipv6, routed(&wanted)).await?)

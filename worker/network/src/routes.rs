@@ -52,6 +52,15 @@ impl Route {
         Self { destination: address, prefix: host_prefix(address), way: NextHop::Link(link.index) }
     }
 
+    /// The route to a single address behind a neighbour.
+    pub(crate) fn to_address(address: IpAddr, next_hop: IpAddr, link: &Link) -> Self {
+        Self {
+            destination: address,
+            prefix: host_prefix(address),
+            way: NextHop::Gateway(next_hop, link.index),
+        }
+    }
+
     pub(crate) fn message(&self) -> RouteMessage {
         let mut message = match self.destination {
             IpAddr::V4(_) => RouteMessageBuilder::<Ipv4Addr>::new().build(),

@@ -7,6 +7,7 @@ use super::question::{Kind, Question};
 use super::reverse;
 use super::service::Owner;
 use super::zone::{Zone, ZoneLookup};
+use crate::network::EndpointLink;
 
 /// The names one container can ask for: those of its networks, in the order of its attachments.
 #[derive(Debug, Clone, Default)]
@@ -14,24 +15,32 @@ pub struct Names {
     zones: Vec<Arc<Zone>>,
     /// Whether a network of the container is still to be told.
     is_partial: bool,
+    /// The container's own aliases for other containers.
+    links: Vec<EndpointLink>,
 }
 
 impl Names {
     /// Makes the networks' names those of a container; where two networks know a name, the first is asked.
     pub fn new(zones: Vec<Arc<Zone>>) -> Self {
-        Self { zones, is_partial: false }
+        Self { zones, is_partial: false, links: Vec::new() }
     }
 
     /// The same for a container of whose networks some are still to be told. A name that is none of the others' might be
     /// theirs: asked outside, a stranger would say that there is no such name, and be believed.
     pub fn partial(zones: Vec<Arc<Zone>>) -> Self {
-        Self { zones, is_partial: true }
+        Self { zones, is_partial: true, links: Vec::new() }
+    }
+
+    /// Adds the container's links, whose aliases take precedence over all other names.
+    pub fn with_links(self, links: Vec<EndpointLink>) -> Self {
+        Self { links, ..self }
     }
 
     /// Whether these are the very same names, without looking into them.
     pub fn are(&self, others: &Names) -> bool {
         let zones = self.zones.iter().zip(&others.zones);
         self.is_partial == others.is_partial
+            && self.links == others.links
             && self.zones.len() == others.zones.len()
             && zones.into_iter().all(|(zone, other)| Arc::ptr_eq(zone, other))
     }
@@ -43,7 +52,7 @@ impl Names {
         if let Some(address) = reverse::address(&labels) {
             return self.pointer(address, question.kind);
         }
-        match self.find(&labels) {
+        match self.find_linked(&labels).or_else(|| self.find(&labels)) {
             Some((zone, ZoneLookup::Numbers(numbers))) => {
                 let records = match question.kind {
                     Kind::Ipv4 => zone.addresses(&numbers, false),
@@ -66,12 +75,23 @@ impl Names {
         if self.is_partial { DnsResponse::NotYet } else { DnsResponse::Forward }
     }
 
+    /// Finds the container that the alias of a link stands for.
+    fn find_linked(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
+        let is_asked = |link: &&EndpointLink| link.alias.as_str().eq_ignore_ascii_case(&labels.join("."));
+        self.links.iter().filter(is_asked).find_map(|link| {
+            let target = link.container.as_str().to_ascii_lowercase();
+            let labels: Vec<&str> = target.split('.').collect();
+            self.find(&labels)
+        })
+    }
+
     /// Finds the owner of a name. Services and their tasks in all networks come before standalone containers, which must
     /// not receive traffic that is meant for a service.
     fn find(&self, labels: &[&str]) -> Option<(&Zone, ZoneLookup)> {
-        // A network whose table is missing may have a service of this name.
+        // A network whose table is missing may have a service of this name. Local networks do not wait for it.
         if self.is_partial {
-            return self.find_of(Owner::Service, labels);
+            let local = || self.find_of(Owner::Container, labels).filter(|(zone, _)| zone.is_local);
+            return self.find_of(Owner::Service, labels).or_else(local);
         }
         [Owner::Service, Owner::Container].into_iter().find_map(|of| match self.find_of(of, labels) {
             missing @ (None | Some((_, ZoneLookup::Nobody))) => self.find_hostname(of, labels).or(missing),

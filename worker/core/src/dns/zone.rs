@@ -1,6 +1,7 @@
 //! The names of one network, kept up to date service by service.
 
-use std::net::IpAddr;
+use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
 use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, ServiceId, SlotKey};
@@ -24,6 +25,10 @@ pub struct Zone {
     /// Which service has a number.
     holders: Map<u32, ServiceId>,
     hostnames: HostnameIndex,
+    /// Whether it is the zone of a local network.
+    pub(super) is_local: bool,
+    /// The fixed IPv6 addresses in a local network, by host index.
+    fixed_ipv6: BTreeMap<u32, Ipv6Addr>,
 }
 
 /// What a zone knows of a name.
@@ -44,10 +49,24 @@ impl Zone {
         zone
     }
 
+    /// Builds the names of a local network, whose members may have fixed IPv6 addresses.
+    pub fn local(table: &NetworkTable, fixed_ipv6: BTreeMap<u32, Ipv6Addr>) -> Self {
+        Self { is_local: true, fixed_ipv6, ..Self::new(table) }
+    }
+
     pub(super) fn empty(info: &NetworkInfo) -> Self {
         let label = info.name.as_str().to_ascii_lowercase();
         let (services, owners, holders) = (Map::new_sync(), Map::new_sync(), Map::new_sync());
-        Self { info: info.clone(), label, services, owners, holders, hostnames: HostnameIndex::new() }
+        Self {
+            info: info.clone(),
+            label,
+            services,
+            owners,
+            holders,
+            hostnames: HostnameIndex::new(),
+            is_local: false,
+            fixed_ipv6: BTreeMap::new(),
+        }
     }
 
     pub(super) fn describe(&mut self, info: &NetworkInfo) {
@@ -253,7 +272,7 @@ impl Zone {
     /// The addresses of numbers in one family.
     pub(super) fn addresses(&self, numbers: &[u32], of_ipv6: bool) -> Vec<Record> {
         let address = |&number: &u32| match of_ipv6 {
-            true => self.info.ipv6_address(number).map(IpAddr::V6),
+            true => self.fixed_ipv6.get(&number).copied().or(self.info.ipv6_address(number)).map(IpAddr::V6),
             false => Some(IpAddr::V4(self.info.ipv4_address(number))),
         };
         numbers.iter().filter_map(address).map(Record::Address).collect()
@@ -271,15 +290,21 @@ impl Zone {
     pub(super) fn name_of(&self, address: IpAddr) -> Option<String> {
         let number = self.number_of(address)?;
         let service = self.services.get(self.holders.get(&number)?)?;
-        Some(format!("{}.{}", service.name_of(number)?, self.label))
+        let name = if self.is_local { service.name.clone() } else { service.name_of(number)? };
+        Some(format!("{name}.{}", self.label))
     }
 
     fn number_of(&self, address: IpAddr) -> Option<u32> {
         match address {
             IpAddr::V4(address) => u32::from(address).checked_sub(u32::from(self.info.ipv4.subnet.network())),
             IpAddr::V6(address) => {
+                if let Some((number, _)) = self.fixed_ipv6.iter().find(|(_, fixed)| **fixed == address) {
+                    return Some(*number);
+                }
                 let first = u128::from(self.info.ipv6?.subnet.network());
-                u32::try_from(u128::from(address).checked_sub(first)?).ok()
+                u32::try_from(u128::from(address).checked_sub(first)?)
+                    .ok()
+                    .filter(|number| !self.fixed_ipv6.contains_key(number))
             }
         }
     }

@@ -7,6 +7,7 @@ use proto::model::NetworkId;
 
 use super::names::Names;
 use super::zone::Zone;
+use crate::network::local::LocalNetworks;
 use crate::tables::{Row, Tables};
 
 /// The names of all networks of a node, of which each container has those of its own. Clones share them.
@@ -44,7 +45,13 @@ impl Zones {
     /// The names that a container in these networks can ask for, in their order. `all_told` says whether a network that
     /// is not there will not be told any more.
     pub fn of_container(&self, networks: &[NetworkId], all_told: bool) -> Names {
-        let zones: Vec<Arc<Zone>> = networks.iter().filter_map(|id| self.0.get(id)).cloned().collect();
+        self.with_local(&LocalNetworks::default(), networks, all_told)
+    }
+
+    /// The same for a container that may also be in local networks.
+    pub fn with_local(&self, local: &LocalNetworks, networks: &[NetworkId], all_told: bool) -> Names {
+        let zones = networks.iter().filter_map(|id| self.0.get(id).or_else(|| local.zone(*id)));
+        let zones: Vec<Arc<Zone>> = zones.cloned().collect();
         if all_told || zones.len() == networks.len() { Names::new(zones) } else { Names::partial(zones) }
     }
 }

@@ -28,28 +28,20 @@ pub struct Access {
 impl Access {
     /// That of a container whose only network is the node's own.
     pub const SIBLINGS: Self = Self { siblings: true, host: false };
+}
 
-    /// Returns the group of the sandbox's end of the link, by which rules know it.
-    pub fn link_group(self) -> u32 {
-        u32::from(self.siblings) + 2 * u32::from(self.host)
-    }
+/// The bit of a link group for [`Access::siblings`].
+pub(super) const SIBLINGS_BIT: u32 = 1;
+/// The bit of a link group for [`Access::host`].
+pub(super) const HOST_BIT: u32 = 2;
+/// The bit of a link group for a container that the host has routes to.
+pub(super) const ROUTED_BIT: u32 = 4;
 
-    /// Returns the groups of all links whose containers may reach their siblings, as text of a set.
-    pub(super) fn groups_with_siblings() -> String {
-        Self::groups(|access| access.siblings)
-    }
-
-    /// Returns the groups of all links whose containers may reach the host, as text of a set.
-    pub(super) fn groups_with_host() -> String {
-        Self::groups(|access| access.host)
-    }
-
-    fn groups(may: impl Fn(Self) -> bool) -> String {
-        let all = [(false, false), (true, false), (false, true), (true, true)];
-        let all = all.map(|(siblings, host)| Self { siblings, host }).into_iter();
-        let groups: Vec<_> = all.filter(|it| may(*it)).map(|it| it.link_group().to_string()).collect();
-        format!("{{ {} }}", groups.join(", "))
-    }
+/// Returns the link groups that have a bit, as an nftables set.
+pub(super) fn groups_with(bit: u32) -> String {
+    let all = 0..=(SIBLINGS_BIT | HOST_BIT | ROUTED_BIT);
+    let groups: Vec<String> = all.filter(|group| group & bit != 0).map(|group| group.to_string()).collect();
+    format!("{{ {} }}", groups.join(", "))
 }
 
 /// A container's place in the network; a ledger on disk keeps it across restarts of the daemon.
@@ -67,9 +59,30 @@ pub struct Attachment {
     /// Whether it leads out by another network than the node's own.
     #[serde(default)]
     pub has_other_way_out: bool,
+    /// The addresses at which the host reaches the container through `eth0`: that of `eth0` itself, and those in local
+    /// networks. Published TCP ports lead to the first. Empty for service tasks.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routed: Vec<Ipv4Addr>,
 }
 
 impl Attachment {
+    /// Returns the group of the sandbox's end of the link, which the rules match.
+    pub fn link_group(&self) -> u32 {
+        let bits = [
+            (SIBLINGS_BIT, self.access.siblings),
+            (HOST_BIT, self.access.host),
+            (ROUTED_BIT, !self.routed.is_empty()),
+        ];
+        bits.into_iter().filter(|(_, is_set)| *is_set).map(|(bit, _)| bit).sum()
+    }
+
+    /// Returns the routed addresses of other interfaces, each with the address of `eth0` as its next hop.
+    pub fn indirect_routes(&self) -> Vec<(IpAddr, IpAddr)> {
+        let Some(next_hop) = self.ipv4() else { return Vec::new() };
+        let others = self.routed.iter().filter(|address| **address != next_hop);
+        others.map(|address| (IpAddr::V4(*address), IpAddr::V4(next_hop))).collect()
+    }
+
     /// Tells whether the container reaches anything outside of the cluster.
     pub fn has_way_out(&self) -> bool {
         !self.addresses.is_empty() || self.has_other_way_out

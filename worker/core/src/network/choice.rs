@@ -61,7 +61,7 @@ fn first_free<T: std::str::FromStr>(candidates: &[&str], around: &[IpNet]) -> Op
     candidates.iter().find(is_free)?.parse().ok()
 }
 
-fn overlap(one: &IpNet, other: &IpNet) -> bool {
+pub(super) fn overlap(one: &IpNet, other: &IpNet) -> bool {
     one.contains(other) || other.contains(one)
 }
 

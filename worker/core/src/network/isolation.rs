@@ -1,6 +1,6 @@
 //! The rules that keep containers from what is not theirs: the host, each other, and other people's addresses.
 
-use super::attachment::Access;
+use super::attachment::{HOST_BIT, ROUTED_BIT, SIBLINGS_BIT, groups_with};
 use super::names::{CONTAINER_LINKS, SANDBOX_UPLINK, VXLAN_PORT};
 use super::ruleset::Ruleset;
 use crate::macvlan::VLAN_GROUP;
@@ -40,16 +40,24 @@ impl Ruleset {
         rules
     }
 
-    /// Who may send where: in by published ports, out by the uplink, to siblings.
+    /// Renders the sandbox's forward chain. It passes published ports, the host's connections to routed containers,
+    /// outbound traffic, and traffic between siblings.
     pub(super) fn reach_rules(&self) -> Vec<String> {
         let reject = "reject with icmpx admin-prohibited";
-        let (siblings, host) = (Access::groups_with_siblings(), Access::groups_with_host());
+        let (siblings, host) = (groups_with(SIBLINGS_BIT), groups_with(HOST_BIT));
+        let (host_address, routed) = (self.uplink.host_ipv4(), groups_with(ROUTED_BIT));
         let mut rules = vec![
             // It is not translated, and has neither direction nor state that the rules below could go by.
             "ct state invalid drop".to_owned(),
             // Its first packet came past the rules below.
             "ct state established accept".to_owned(),
+            format!("iifname {SANDBOX_UPLINK:?} ip saddr {host_address} meta oifgroup {routed} accept"),
             format!("iifname {SANDBOX_UPLINK:?} ct state new ct status & dnat == 0 drop"),
+            // The routes to addresses in local networks are for the host only.
+            format!(
+                "iifname {CONTAINER_LINKS:?} oifname {CONTAINER_LINKS:?} ip daddr != {} {reject}",
+                self.subnets.ipv4
+            ),
             format!(
                 "iifname {CONTAINER_LINKS:?} oifname {CONTAINER_LINKS:?} meta iifgroup {siblings} meta oifgroup {siblings} accept"
             ),

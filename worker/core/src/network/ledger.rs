@@ -1,13 +1,14 @@
 //! What each task of this node holds of its network: a namespace, addresses, published ports. Never two owners.
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use super::addressing::Subnets;
 use super::attachment::{Access, Attachment};
 use super::lease::LeasePool;
 use super::names::{NameError, TaskShort};
-use super::ports::{Forward, HostPort, PortChange, PortKey};
+use super::ports::{Forward, HostPort, PortChange, PortKey, Protocol};
 use super::refusal::LedgerError;
 
 #[derive(Debug, Clone)]
@@ -45,17 +46,14 @@ impl Ledger {
             }
             return Ok(held.attachment.clone());
         }
-        let number = self.pool.take().ok_or_else(|| LedgerError::Exhausted {
-            task: task.to_owned(),
-            subnet: self.subnets.ipv4.to_string(),
-            size: self.pool.size(),
-        })?;
+        let number = self.lease(task)?;
         let attachment = Attachment {
             task: task.to_owned(),
             netns: netns_dir.join(short.as_str()),
             addresses: self.subnets.addresses(number),
             access,
             has_other_way_out: false,
+            routed: Vec::new(),
         };
         self.hold(short, attachment.clone(), Some(number));
         Ok(attachment)
@@ -81,9 +79,38 @@ impl Ledger {
             addresses: Vec::new(),
             access: Access::default(),
             has_other_way_out,
+            routed: Vec::new(),
         };
         self.hold(short, attachment.clone(), None);
         Ok(attachment)
+    }
+
+    /// Changes the access of an attached task, which gets an address if it has none. With `None` it loses its address, so it
+    /// must publish no ports.
+    pub fn set_access(&mut self, task: &str, access: Option<Access>) -> Result<Attachment, LedgerError> {
+        let previous = self.holding_mut(task)?.number;
+        let number = match (access, previous) {
+            (Some(_), Some(number)) => Some(number),
+            (Some(_), None) => Some(self.lease(task)?),
+            (None, Some(number)) => {
+                self.pool.give_back(number);
+                None
+            }
+            (None, None) => None,
+        };
+        let addresses = number.map(|number| self.subnets.addresses(number)).unwrap_or_default();
+        let held = self.holding_mut(task)?;
+        held.number = number;
+        held.attachment.addresses = addresses;
+        held.attachment.access = access.unwrap_or_default();
+        Ok(held.attachment.clone())
+    }
+
+    /// Sets [`Attachment::routed`]. Published ports follow when they are set again.
+    pub fn set_routed(&mut self, task: &str, routed: Vec<Ipv4Addr>) -> Result<Attachment, LedgerError> {
+        let held = self.holding_mut(task)?;
+        held.attachment.routed = routed;
+        Ok(held.attachment.clone())
     }
 
     /// Takes over what a task held before the daemon restarted; refuses an address or port that has an owner.
@@ -146,6 +173,19 @@ impl Ledger {
         self.holdings.values().flat_map(|held| held.forwards.values()).collect()
     }
 
+    fn lease(&mut self, task: &str) -> Result<u32, LedgerError> {
+        self.pool.take().ok_or_else(|| LedgerError::Exhausted {
+            task: task.to_owned(),
+            subnet: self.subnets.ipv4.to_string(),
+            size: self.pool.size(),
+        })
+    }
+
+    fn holding_mut(&mut self, task: &str) -> Result<&mut Holding, LedgerError> {
+        let held = self.holdings.get_mut(&TaskShort::of(task)?).filter(|held| held.attachment.task == task);
+        held.ok_or_else(|| LedgerError::Unknown { task: task.to_owned() })
+    }
+
     fn held_by(&self, task: &str, short: &TaskShort) -> Result<Option<&Holding>, LedgerError> {
         match self.holdings.get(short) {
             Some(held) if held.attachment.task != task => Err(LedgerError::ShortTaken {
@@ -198,7 +238,7 @@ impl Ledger {
             if let Some(holder) = self.publisher_besides(&short, &key) {
                 return Err(LedgerError::PortTaken { task: task.to_owned(), port: key, holder });
             }
-            if wanted.insert(key, Forward::new(port, &held.attachment.addresses)).is_some() {
+            if wanted.insert(key, forward(port, &held.attachment)).is_some() {
                 return Err(LedgerError::PortTwice { task: task.to_owned(), port: key });
             }
         }
@@ -210,6 +250,18 @@ impl Ledger {
             |(holder, held): &(&TaskShort, &Holding)| *holder != short && held.forwards.contains_key(key);
         self.holdings.iter().find(other).map(|(_, held)| held.attachment.task.clone())
     }
+}
+
+/// Leads a port to a container. TCP goes to its first routed address, so that a server which binds to the address of its
+/// host name is reached. Other protocols stay on `eth0`, because their replies have the address of `eth0` as their source.
+fn forward(port: &HostPort, attachment: &Attachment) -> Forward {
+    let mut forward = Forward::new(port, &attachment.addresses);
+    if let Some(address) = attachment.routed.first().filter(|_| port.protocol == Protocol::Tcp) {
+        for target in forward.targets.iter_mut().filter(|target| target.is_ipv4()) {
+            target.set_ip(IpAddr::V4(*address));
+        }
+    }
+    forward
 }
 
 #[cfg(test)]

@@ -20,6 +20,19 @@ fn tcp(published: u16, target: u16) -> HostPort {
 }
 
 #[test]
+fn a_bare_task_gains_and_loses_an_address_and_tcp_ports_follow_its_first_route() {
+    let mut ledger = ledger();
+    ledger.attach_bare("web", dir(), false).unwrap();
+    assert_eq!(ledger.set_access("web", Some(Access::SIBLINGS)).unwrap().link_group(), 1);
+    assert_eq!(ledger.set_routed("web", vec!["172.18.0.2".parse().unwrap()]).unwrap().link_group(), 5);
+    let ports = [tcp(80, 80), HostPort { protocol: Protocol::Udp, ..tcp(53, 53) }];
+    let change = ledger.plan_ports("web", &ports).unwrap();
+    let targets: Vec<String> = change.add.iter().map(|forward| forward.targets[0].to_string()).collect();
+    assert_eq!(targets, ["172.18.0.2:80", "10.0.0.2:53"]);
+    assert!(ledger.set_access("web", None).unwrap().addresses.is_empty());
+}
+
+#[test]
 fn attaching_again_returns_the_same_addresses() {
     let mut ledger = ledger();
     let first = ledger.attach("web", dir(), Access::SIBLINGS).unwrap();

@@ -1,13 +1,16 @@
 //! What a node decides about its own network: names, addresses, leases, published ports and the nft rules that carry them.
 //!
 //! One sandbox namespace per daemon is a router with a link to each container and one uplink to the host. The subnet of
-//! the containers exists only inside the sandbox; the host sees a pair of link addresses and holds no route to containers.
+//! the containers exists only inside the sandbox; the host sees a pair of link addresses, and has routes only to standalone
+//! containers.
 //!
 //! | module | decides |
 //! | --- | --- |
 //! | [`names`] | what links, tables and namespaces are called |
 //! | [`subnet`], [`addressing`] | which addresses containers have |
 //! | [`choice`] | which subnets the node's own containers have |
+//! | [`local`] | subnets, addresses and DNS names of user-defined local networks |
+//! | [`endpoint`] | a container's stored configuration in each network |
 //! | [`uplink`] | which link addresses join the sandbox to the host |
 //! | [`lease`] | which host number a task gets |
 //! | [`ports`] | which published ports are added and removed |
@@ -25,12 +28,14 @@ pub mod addressing;
 pub mod attachment;
 pub mod choice;
 pub mod conntrack_query;
+pub mod endpoint;
 pub mod flow;
 pub mod forwarding;
 pub mod guard;
 mod isolation;
 pub mod lease;
 pub mod ledger;
+pub mod local;
 pub mod names;
 pub(crate) mod nft_table;
 pub mod node_access;
@@ -47,6 +52,7 @@ pub use addressing::Subnets;
 pub use attachment::{Access, Attachment, InterfaceAddress};
 pub use choice::OwnSubnets;
 pub use conntrack_query::ConntrackQuery;
+pub use endpoint::{EndpointConfig, EndpointLink, EndpointNetwork};
 pub use flow::Flow;
 pub use forwarding::Exempt;
 pub use guard::Guard;

@@ -152,12 +152,15 @@ impl Wiring {
             return;
         };
         let name = short.link();
-        self.link(&name, PairEnd { mtu, group: attachment.access.link_group() });
+        self.link(&name, PairEnd { mtu, group: attachment.link_group() });
         for held in &attachment.addresses {
             if held.address.is_ipv6() {
                 self.address(&name, GATEWAY_IPV6.into(), GATEWAY_IPV6_PREFIX);
             }
             self.routes.insert(LedRoute::new(held.address.into(), Leads::To(name.clone())));
+        }
+        for (address, next_hop) in attachment.indirect_routes() {
+            self.routes.insert(LedRoute::new(address.into(), Leads::Through(next_hop, name.clone())));
         }
     }
 

@@ -44,7 +44,8 @@ pub fn short(task: TaskId) -> TaskShort {
 
 /// Says in a link's alias whom it belongs to, for the daemon that comes next.
 pub fn alias(task: TaskId, container: &Container) -> String {
-    format!("shoal task {task} number {} interface {}", container.number, container.interface)
+    let ipv6 = container.ipv6.map(|address| format!(" ipv6 {address}")).unwrap_or_default();
+    format!("shoal task {task} number {} interface {}{ipv6}", container.number, container.interface)
 }
 
 /// Reads what [`alias`] wrote.
@@ -52,7 +53,11 @@ pub fn parse_alias(alias: &str) -> Option<(TaskId, Container)> {
     let rest = alias.strip_prefix("shoal task ")?;
     let (task, rest) = rest.split_once(" number ")?;
     let (number, interface) = rest.split_once(" interface ")?;
-    let container = Container { number: number.parse().ok()?, interface: interface.parse().ok()? };
+    let (interface, ipv6) = match interface.split_once(" ipv6 ") {
+        Some((interface, address)) => (interface, Some(address.parse().ok()?)),
+        None => (interface, None),
+    };
+    let container = Container { number: number.parse().ok()?, interface: interface.parse().ok()?, ipv6 };
     Some((task.parse().ok()?, container))
 }
 
@@ -98,8 +103,11 @@ mod tests {
 
     #[test]
     fn an_alias_tells_whom_a_link_belongs_to() {
-        let (task, container) = (TaskId::from_bits(9), Container { number: 33, interface: Interface(2) });
-        assert_eq!(parse_alias(&alias(task, &container)), Some((task, container)));
+        for ipv6 in [None, "fd00::f00d".parse().ok()] {
+            let (task, container) =
+                (TaskId::from_bits(9), Container { number: 33, interface: Interface(2), ipv6 });
+            assert_eq!(parse_alias(&alias(task, &container)), Some((task, container)));
+        }
         assert_eq!(parse_alias("shoal task x number 3 interface eth1"), None);
         assert_eq!(parse_alias(""), None);
     }

@@ -21,6 +21,7 @@ use super::plan::{PlanError, View};
 use super::rules::{Rules, Side};
 use super::state::{Container, ContainerLink, Desired, Kernel, RouteTarget, Tunnel};
 use crate::network::addressing::GATEWAY_IPV6;
+use crate::network::local::LOCAL_PEER;
 use crate::network::{NodeShort, UplinkAddresses};
 
 /// The prefix of an aligned block of 16 IPv4 addresses.
@@ -54,7 +55,8 @@ pub(super) struct Assembly {
 impl<'a> PartsContext<'a> {
     pub(super) fn of(view: &View<'a>) -> Result<Self, PlanError> {
         let (node, network) = (view.node, view.table.info.id);
-        let me = view.table.peers.get(&node).ok_or(PlanError::NoPart { node, network })?;
+        let local = || view.table.peers.get(&LOCAL_PEER).filter(|_| view.table.info.kind.is_local());
+        let me = view.table.peers.get(&node).or_else(local).ok_or(PlanError::NoPart { node, network })?;
         Ok(Self { table: view.table, me, mtu: view.mtu(me)?, uplink: view.uplink })
     }
 
@@ -176,7 +178,8 @@ impl Assembly {
     /// Adds a container's link.
     pub(super) fn add_container(&mut self, place: &PartsContext<'_>, task: TaskId, container: Container) {
         let (info, name) = (&place.table.info, container_link(task));
-        for address in info.addresses(container.number) {
+        let addresses: BTreeSet<IpAddr> = container.addresses(info).iter().map(|held| held.address).collect();
+        for &address in &addresses {
             self.put_route(address.into(), RouteTarget::Link(name.clone()));
         }
         if info.ipv6.is_some() {
@@ -184,7 +187,6 @@ impl Assembly {
                 IpNet::new(GATEWAY_IPV6.into(), GATEWAY_IPV6_PREFIX).expect("64 is a prefix length of IPv6");
             self.is_disjoint &= self.desired.kernel.addresses.insert((name.clone(), gateway));
         }
-        let addresses = info.addresses(container.number).collect();
         self.put(|desired| &mut desired.rules.containers, name.clone(), addresses);
         let link = ContainerLink { task, container, mtu: place.mtu };
         self.put(|desired| &mut desired.kernel.links, name, link);

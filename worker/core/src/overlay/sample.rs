@@ -88,7 +88,8 @@ pub(super) fn table(ipv6: bool) -> NetworkTable {
 }
 
 pub(super) fn containers(numbers: &[u32]) -> BTreeMap<TaskId, Container> {
-    let container = |number: &u32| (task(*number), Container { number: *number, interface: Interface(1) });
+    let container =
+        |number: &u32| (task(*number), Container { number: *number, interface: Interface(1), ipv6: None });
     numbers.iter().map(container).collect()
 }
 

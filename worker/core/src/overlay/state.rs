@@ -1,15 +1,17 @@
 //! What one network's sandbox holds on one node.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv6Addr};
 
 use ipnet::IpNet;
-use proto::model::{NodeId, TaskId};
+use proto::model::{NetworkInfo, NodeId, TaskId};
 
 use super::hold::Held;
 use super::mac::Mac;
 use super::names::{Interface, TUNNEL};
+use super::plan::container_addresses;
 use super::rules::Rules;
+use crate::network::InterfaceAddress;
 
 /// A container of this node in a network.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -18,6 +20,19 @@ pub struct Container {
     pub number: u32,
     /// What its end of the link is called.
     pub interface: Interface,
+    /// Its fixed IPv6 address in a local network, which replaces that of its host index.
+    pub ipv6: Option<Ipv6Addr>,
+}
+
+impl Container {
+    /// Returns the addresses of its interface, IPv4 first.
+    pub fn addresses(&self, info: &NetworkInfo) -> Vec<InterfaceAddress> {
+        let mut addresses = container_addresses(info, self.number);
+        for held in addresses.iter_mut().filter(|held| held.address.is_ipv6()) {
+            held.address = self.ipv6.map_or(held.address, IpAddr::V6);
+        }
+        addresses
+    }
 }
 
 /// All that a sandbox should hold.

@@ -40,7 +40,7 @@ impl Macvlans {
         nft: Nft,
         ipv6: bool,
     ) -> Result<Self, MacvlanError> {
-        let known = Parents { links: &host, node: &config.node_id }.networks().await?;
+        let known = Parents { links: &host, node: &config.engine_id }.networks().await?;
         let (known, changing) = (Mutex::new(known), tokio::sync::Mutex::default());
         Ok(Self { config: config.clone(), host, nft, ipv6, known, changing })
     }
@@ -115,7 +115,7 @@ impl Macvlans {
     }
 
     fn parents(&self) -> Parents<'_> {
-        Parents { links: &self.host, node: &self.config.node_id }
+        Parents { links: &self.host, node: &self.config.engine_id }
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeSet<NetworkId>> {

@@ -10,7 +10,7 @@ use tokio::sync::OwnedMutexGuard;
 use tracing::{info, warn};
 use worker_core::network::InterfaceAddress;
 use worker_core::overlay::names::network_of_file;
-use worker_core::overlay::{Container, Interface, container_addresses};
+use worker_core::overlay::{Container, Interface};
 
 use crate::config::NetworkConfig;
 use crate::inbound::Addresses;
@@ -127,13 +127,24 @@ impl Overlays {
         number: u32,
         interface: Interface,
     ) -> Result<Vec<InterfaceAddress>, OverlayError> {
+        self.join_as(task, network, Container { number, interface, ipv6: None }).await
+    }
+
+    /// Like [`Overlays::join`], for a container that may have a fixed IPv6 address.
+    pub async fn join_as(
+        &self,
+        task: TaskId,
+        network: NetworkId,
+        container: Container,
+    ) -> Result<Vec<InterfaceAddress>, OverlayError> {
+        let Container { number, interface, .. } = container;
         let ground = self.ground();
         let mut overlay = self.lock(network).await;
         let Some(table) = &overlay.table else {
             return Err(OverlayError::Unknown { task, network });
         };
-        let addresses = container_addresses(&table.info, number);
-        let before = overlay.containers.insert(task, Container { number, interface });
+        let addresses = container.addresses(&table.info);
+        let before = overlay.containers.insert(task, container);
         if let Err(error) = overlay.settle(ground).await {
             if let Err(error) = overlay.let_go(task, ground).await {
                 warn!(%task, %network, %error, "cannot roll back failed join");
@@ -247,7 +258,7 @@ impl Overlays {
             let (Some(sandbox), Some(table)) = (&overlay.sandbox, &overlay.table) else { continue };
             let containers = overlay.containers.iter().filter(|(task, _)| tasks.contains(*task));
             let addresses = containers.flat_map(|(task, container)| {
-                table.info.addresses(container.number).map(move |address| (address, *task))
+                container.addresses(&table.info).into_iter().map(move |held| (held.address, *task))
             });
             found.push((sandbox.namespace.clone(), addresses.collect()));
         }

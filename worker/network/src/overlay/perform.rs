@@ -10,7 +10,7 @@ use proto::model::{NetworkId, NetworkInfo};
 use tracing::{info, warn};
 use worker_core::network::{ConntrackQuery, Flow};
 use worker_core::overlay::names::{TUNNEL, alias, short};
-use worker_core::overlay::{self, ContainerLink, Plan, RouteTarget, Step};
+use worker_core::overlay::{ContainerLink, Plan, RouteTarget, Step};
 
 use crate::challenge::challenge;
 use crate::config::NetworkConfig;
@@ -174,7 +174,7 @@ impl<'a> Hands<'a> {
             }
             link => link?,
         };
-        let addresses = overlay::container_addresses(self.info, held.container.number);
+        let addresses = held.container.addresses(self.info);
         let reach = if self.info.ingress { Reach::Nothing } else { Reach::Subnets };
         furnish(&namespace, &interface, &addresses, reach).await.map_err(Box::new)?;
         if self.info.ingress {

@@ -278,7 +278,7 @@ async fn a_daemon_makes_links_again_that_were_lost_with_all_that_told_of_them() 
                 Namespace::remove(&file).unwrap();
             }
         }
-        let container = Container { number: client.number, interface: Interface(0) };
+        let container = Container { number: client.number, interface: Interface(0), ipv6: None };
         let joined = BTreeMap::from([(table.info.id, container)]);
         let held = worker_network::Adopted { joined, ..adopted(attachment, Vec::new()) };
         host.network = Some(Network::open(host.config.clone(), vec![held]).await.unwrap().network);
