@@ -1,17 +1,26 @@
-//! Connects a task's container: to the node's own network, and to those of the cluster.
+//! Connects a task's container to the node-local network and to its user-defined networks.
 
-use super::{name_lookup::name_lookup, node::Node};
+use super::{
+    endpoint_settings::{join_sandbox, route_from_host, set_node_mac, stored_endpoints},
+    name_lookup::name_lookup,
+    node::Node,
+};
 use crate::{
     executor::task_files::{NameLookup, TaskFilesError},
+    ledger::LedgerError,
     network::{dns_servers::Client, host_dns::RESOLV_CONF, networks::NetworkFault},
 };
 use futures::future::try_join_all;
-use proto::model::{
-    NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork,
-    network::NETWORKS_MAX,
+use proto::{
+    error_chain::Chain,
+    model::{
+        NetworkAddress, NetworkId, NetworkInfo, NetworkKind, NetworkTable, Task, TaskNetwork,
+        network::NETWORKS_MAX,
+    },
 };
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
-use worker_core::tables::Tables;
+use tracing::warn;
+use worker_core::{network::EndpointConfig, tables::Tables};
 use worker_dns::ResolverError;
 use worker_network::{
     Access, Attachment, Container, Interface, Mac, MacvlanError, NetworkError, OverlayError,
@@ -33,7 +42,7 @@ pub(super) struct Connection {
 pub(crate) enum ConnectError {
     #[error("cannot connect the container to the node's network")]
     Node(#[from] NetworkError),
-    #[error("cannot connect the container to an overlay network")]
+    #[error("cannot connect the container to an overlay or bridge network")]
     Overlay(#[from] OverlayError),
     #[error("cannot connect the container to a macvlan network")]
     Macvlan(#[from] MacvlanError),
@@ -43,6 +52,8 @@ pub(crate) enum ConnectError {
     ResolvConf(#[source] std::io::Error),
     #[error(transparent)]
     Files(#[from] TaskFilesError),
+    #[error(transparent)]
+    Ledger(#[from] LedgerError),
     #[error("the task has no address in network {0}; recreate it with `shoal service update --force`")]
     NoAddress(NetworkId),
     #[error("{0} networks exceed the limit of {NETWORKS_MAX} per container: attach the service to fewer")]
@@ -56,7 +67,7 @@ pub(crate) enum ConnectError {
 
 /// How a container reaches what is outside of its networks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum WayOut {
+pub(super) enum WayOut {
     /// By the node's own network, which it is in besides.
     Node,
     /// By the gateway of this network, which is on a link of the node.
@@ -66,6 +77,17 @@ enum WayOut {
 }
 
 impl WayOut {
+    /// Decides for a container with these stored endpoints, whose user-defined networks are `networks`.
+    pub(super) fn with_endpoints(endpoints: &[EndpointConfig], networks: &[&NetworkInfo]) -> Self {
+        if endpoints.iter().any(|it| it.is_bridge() || (it.is_detached() && !it.internal)) {
+            Self::Node
+        } else if networks.is_empty() && !endpoints.is_empty() {
+            Self::None
+        } else {
+            Self::of(networks.iter().copied())
+        }
+    }
+
     /// Decides for a container in these networks: by the node, unless all of them are internal or on a link.
     fn of<'a>(networks: impl Iterator<Item = &'a NetworkInfo>) -> Self {
         let mut link = None;
@@ -99,23 +121,13 @@ pub(super) async fn connect(
     task: &Task,
     networks: &[Arc<NetworkTable>],
 ) -> Result<Connection, ConnectError> {
-    let id = task.id.to_string();
     let attachment = match task.spec.task.network {
-        TaskNetwork::Node if !networks.is_empty() => return connect_all(node, task, networks).await,
-        TaskNetwork::Node => {
-            let host = task.spec.task.container.wants_host();
-            let attachment = node.network.attach_with(&id, Access { siblings: true, host }).await?;
-            if let Some(mac) = mac_of(task) {
-                node.network.set_mac(&attachment, Interface(0), mac).await?;
-            }
-            Some(attachment)
-        }
-        TaskNetwork::None => Some(node.network.none(&id).await?),
+        TaskNetwork::Node => return connect_all(node, task, networks).await,
+        TaskNetwork::None => Some(node.network.none(&task.id.to_string()).await?),
         TaskNetwork::Host => None,
     };
-    let addresses = addresses_of(attachment.as_ref());
-    let names = start_name_lookup(node, task, attachment.as_ref()).await?;
-    Ok(Connection { attachment, addresses, names })
+    let names = start_name_lookup(node, task, attachment.as_ref(), &[]).await?;
+    Ok(Connection { attachment, addresses: Vec::new(), names })
 }
 
 async fn connect_all(
@@ -123,52 +135,65 @@ async fn connect_all(
     task: &Task,
     networks: &[Arc<NetworkTable>],
 ) -> Result<Connection, ConnectError> {
-    let named = networks_of(task);
-    let is_named = |network: &NetworkTable| named.contains(&network.info.id);
-    let way_out = WayOut::of(networks.iter().filter(|it| is_named(it)).map(|network| &network.info));
+    let (named, endpoints) = (networks_of(task), stored_endpoints(node, task).await?);
+    let infos: Vec<&NetworkInfo> =
+        networks.iter().map(|it| &it.info).filter(|it| named.contains(&it.id)).collect();
+    let way_out = WayOut::with_endpoints(&endpoints, &infos);
     let interfaces = interfaces(way_out == WayOut::Node, networks.len())?;
-    let (id, wants_host) = (task.id.to_string(), task.spec.task.container.wants_host());
+    let (id, access) = (task.id.to_string(), access_of(task, &endpoints));
     let attachment = match way_out {
-        // Containers of other networks are no neighbours, though all of them go out by the node's own.
-        WayOut::Node => {
-            let access = Access { siblings: named.is_empty(), host: wants_host };
-            node.network.attach_with(&id, access).await?
-        }
-        _ if wants_host => return Err(ConnectError::NoWayToHost),
+        WayOut::Node => node.network.attach_with(&id, access).await?,
+        _ if access.host => return Err(ConnectError::NoWayToHost),
         WayOut::Link(_) => node.network.none_but(&id, true).await?,
         WayOut::None => node.network.none(&id).await?,
     };
-    let (mut addresses, mut mac) = (Vec::new(), mac_of(task));
-    if named.is_empty() {
-        addresses.extend(addresses_of(Some(&attachment)));
+    set_node_mac(node, &attachment, &endpoints).await?;
+    let mut addresses: Vec<IpAddr> = Vec::new();
+    if access.siblings {
+        addresses.extend(attachment.addresses.iter().map(|held| held.address));
     }
+    // A standalone container has its MAC addresses in its endpoints.
+    let mut mac = mac_of(task).filter(|_| endpoints.is_empty());
     // The ingress network comes last: how it is linked depends on whether there is a way out.
     for (interface, network) in interfaces.zip(networks) {
         let id = network.info.id;
-        let held = task.addresses.iter().find(|held| held.network == id);
-        let number = held.ok_or(ConnectError::NoAddress(id))?.number;
         let joined = match network.info.kind {
             NetworkKind::Overlay | NetworkKind::Bridge => {
-                node.network.overlays().join(task.id, id, number, interface).await?
+                join_sandbox(node, (task, &attachment), &endpoints, id, interface).await?
             }
             NetworkKind::Macvlan(_) => {
+                let held = task.addresses.iter().find(|held| held.network == id);
+                let number = held.ok_or(ConnectError::NoAddress(id))?.number;
+                let fixed = endpoints.iter().find(|it| it.id() == Some(id)).and_then(|it| it.mac);
+                // The address of a service belongs on this link, where other hosts see it.
+                let mac = fixed.map(|address| Mac(address.bytes())).or(mac.take());
                 let (macvlans, leads_out) = (node.network.macvlans(), way_out == WayOut::Link(id));
-                // Others on the link see it.
-                macvlans.join(task.id, &network.info, number, interface, leads_out, mac.take()).await?
+                macvlans.join(task.id, &network.info, number, interface, leads_out, mac).await?
             }
         };
-        if is_named(network) {
+        if named.contains(&id) {
             addresses.extend(joined.iter().map(|held| held.address));
         }
     }
     if let Some(mac) = mac {
         node.network.set_mac(&attachment, Interface(0), mac).await?;
     }
-    let names = start_name_lookup(node, task, Some(&attachment)).await?;
+    let attachment = route_from_host(node, task, &attachment, &endpoints).await?;
+    let names = start_name_lookup(node, task, Some(&attachment), &endpoints).await?;
     Ok(Connection { attachment: Some(attachment), addresses, names })
 }
 
-/// The hardware address that was asked for.
+/// Returns what a container may reach through the node-local network. Only the members of `bridge` are siblings there; for
+/// the others it is merely the way out.
+pub(super) fn access_of(task: &Task, endpoints: &[EndpointConfig]) -> Access {
+    let siblings = match endpoints.is_empty() {
+        true => networks_of(task).is_empty(),
+        false => endpoints.iter().any(EndpointConfig::is_bridge),
+    };
+    Access { siblings, host: task.spec.task.container.wants_host() }
+}
+
+/// Returns the MAC address in a task's spec.
 fn mac_of(task: &Task) -> Option<Mac> {
     task.spec.task.container.confinement.mac_address.map(|address| Mac(address.bytes()))
 }
@@ -178,21 +203,13 @@ async fn start_name_lookup(
     node: &Node,
     task: &Task,
     attachment: Option<&Attachment>,
+    endpoints: &[EndpointConfig],
 ) -> Result<NameLookup, ConnectError> {
     let names = name_lookup(node, task, attachment).await?;
     if let Some(attachment) = attachment.filter(|_| names.has_own_server) {
-        open_name_server(node, task, attachment).await?;
+        node.name_servers.open(dns_client(task, attachment, endpoints), &node.networks).await?;
     }
     Ok(names)
-}
-
-/// Starts a container's embedded DNS server, replacing the one that it has.
-pub(super) async fn open_name_server(
-    node: &Node,
-    task: &Task,
-    attachment: &Attachment,
-) -> Result<(), ConnectError> {
-    Ok(node.name_servers.open(client(task, attachment, None), &node.networks).await?)
 }
 
 /// Restarts the embedded DNS server of a container that outlived the previous daemon.
@@ -202,15 +219,25 @@ pub(crate) async fn reopen_name_server(
     attachment: &Attachment,
     running: Option<Running>,
 ) {
-    node.name_servers.reopen(client(task, attachment, running), &node.networks).await;
+    let endpoints = stored_endpoints(node, task).await.unwrap_or_else(|error| {
+        warn!(task = %task.id, error = %Chain(&error), "cannot read container's links; their aliases will not resolve");
+        Vec::new()
+    });
+    let client = Client { running, ..dns_client(task, attachment, &endpoints) };
+    node.name_servers.reopen(client, &node.networks).await;
 }
 
-/// The container as its name server has to know it.
-fn client(task: &Task, attachment: &Attachment, running: Option<Running>) -> Client {
-    let has_way_out = attachment.has_way_out();
-    let (netns, networks) = (attachment.netns.clone(), networks_of(task));
-    let dns = task.spec.task.container.dns.clone();
-    Client { task: task.id, netns, networks, has_way_out, dns, running }
+/// Describes a container for its embedded DNS server.
+pub(super) fn dns_client(task: &Task, attachment: &Attachment, endpoints: &[EndpointConfig]) -> Client {
+    Client {
+        task: task.id,
+        netns: attachment.netns.clone(),
+        networks: networks_of(task),
+        links: endpoints.iter().flat_map(|endpoint| endpoint.links.clone()).collect(),
+        has_way_out: attachment.has_way_out(),
+        dns: task.spec.task.container.dns.clone(),
+        running: None,
+    }
 }
 
 /// The interfaces in as many networks; `eth0` is the node's own network's, if the container is in that.
@@ -254,14 +281,10 @@ pub(crate) fn containers_of(
         |network| table(network).is_some_and(|table| matches!(table.info.kind, NetworkKind::Macvlan(_)));
     let first = u8::from(!attachment.addresses.is_empty());
     let container = |(interface, held): (u8, &NetworkAddress)| {
-        (held.network, Container { number: held.number, interface: Interface(interface) })
+        (held.network, Container { number: held.number, interface: Interface(interface), ipv6: None })
     };
     let held = (first..=u8::MAX).zip(&task.addresses);
     held.filter(|(_, held)| !is_on_link(held.network)).map(container).collect()
-}
-
-fn addresses_of(attachment: Option<&Attachment>) -> Vec<IpAddr> {
-    attachment.iter().flat_map(|held| &held.addresses).map(|held| held.address).collect()
 }
 
 #[cfg(test)]
@@ -307,5 +330,8 @@ mod tests {
         assert_eq!(of(&[&internal, &open]), WayOut::Node);
         assert_eq!(of(&[&link, &internal]), WayOut::Link(link.id));
         assert_eq!(of(&[&link, &open]), WayOut::Node);
+        assert_eq!(WayOut::with_endpoints(&[EndpointConfig::bridge()], &[&internal]), WayOut::Node);
+        assert_eq!(WayOut::with_endpoints(&[EndpointConfig::detached(false)], &[]), WayOut::Node);
+        assert_eq!(WayOut::with_endpoints(&[EndpointConfig::detached(true)], &[]), WayOut::None);
     }
 }

@@ -1,17 +1,23 @@
-//! Networks that a container which runs is connected to, or disconnected from.
+//! Connects a running container to networks, and disconnects it.
 
 use super::{
-    connection::{ConnectError, networks_of, open_name_server},
+    connection::{ConnectError, WayOut, access_of, dns_client, networks_of},
+    endpoint_settings::{join_sandbox, route_from_host, set_node_mac, stored_endpoints},
     name_lookup::name_lookup,
     node::Node,
 };
-use crate::{blocking::blocking, network::networks::NetworkFault};
+use crate::{
+    blocking::blocking,
+    ledger::LedgerError,
+    network::{host_ports::host_ports, networks::NetworkFault},
+};
 use futures::future::try_join_all;
-use proto::model::{NetworkId, Task, TaskConnection};
+use proto::model::{NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
+use worker_core::{known::Known, network::EndpointConfig};
 use worker_network::{Attachment, Interface};
 
 /// Waits until the networks that a task was connected to can be used. It may be dropped.
@@ -41,17 +47,67 @@ pub(super) async fn reconnect(node: &Arc<Node>, task: &Task) -> Result<(), Conne
         }
     }
     // A task that was given a network of its own has an attachment for as long as its container runs.
-    let Some(attachment) = node.network.attachment(&task.id.to_string()) else { return Ok(()) };
+    let Some(mut attachment) = node.network.attachment(&task.id.to_string()) else { return Ok(()) };
+    let (endpoints, known) = (stored_endpoints(node, task).await?, node.networks.snapshot());
+    if !endpoints.is_empty() {
+        attachment = relink(node, task, &attachment, (&endpoints, &known), &mut joined).await?;
+    }
+    // Interfaces in macvlan networks do not change while a container runs.
+    let is_macvlan =
+        |id: NetworkId| known.get(id).is_some_and(|it| matches!(it.info.kind, NetworkKind::Macvlan(_)));
     let missing: Vec<NetworkId> =
-        wanted(task).map(|it| it.network).filter(|network| !joined.contains_key(network)).collect();
+        wanted(task).map(|it| it.network).filter(|id| !joined.contains_key(id) && !is_macvlan(*id)).collect();
     for network in missing {
-        let number = *numbers.get(&network).ok_or(ConnectError::NoAddress(network))?;
         let taken = interfaces_of_service(task, &attachment).chain(joined.values().copied());
         let interface = free_interface(&attachment, taken)?;
-        overlays.join(task.id, network, number, interface).await?;
+        join_sandbox(node, (task, &attachment), &endpoints, network, interface).await?;
         joined.insert(network, interface);
     }
-    name(node, task, &attachment).await
+    for connection in task.connections.iter() {
+        if connection.leaving {
+            node.networks.release_local(task.id, Some(connection.network));
+        }
+    }
+    name(node, task, &attachment, &endpoints).await
+}
+
+/// Adds, changes or removes a standalone container's link to the node-local network, with its routes and published ports.
+/// A network that has the link's name, `eth0`, is left and removed from `joined`, to be joined again with another name.
+async fn relink(
+    node: &Node,
+    task: &Task,
+    before: &Attachment,
+    (endpoints, known): (&[EndpointConfig], &Known),
+    joined: &mut BTreeMap<NetworkId, Interface>,
+) -> Result<Attachment, ConnectError> {
+    let infos: Vec<&NetworkInfo> =
+        networks_of(task).into_iter().filter_map(|id| known.get(id)).map(|it| &it.info).collect();
+    let is_linked = WayOut::with_endpoints(endpoints, &infos) == WayOut::Node;
+    let is_new = is_linked && before.addresses.is_empty();
+    let at_eth0 =
+        joined.iter().find(|(_, interface)| **interface == Interface(0)).map(|(network, _)| *network);
+    if let Some(network) = at_eth0.filter(|_| is_new) {
+        node.network.overlays().leave(task.id, network).await?;
+        joined.remove(&network);
+    }
+    let access = is_linked.then(|| access_of(task, endpoints));
+    let attachment = node.network.set_access(&before.task, access).await?;
+    if is_new {
+        set_node_mac(node, &attachment, endpoints).await?;
+    }
+    let attachment = route_from_host(node, task, &attachment, endpoints).await?;
+    let ports = if is_linked { host_ports(&task.spec) } else { Vec::new() };
+    node.network.publish(&before.task, &ports).await?;
+    let (ledger, id, held) = (node.ledger.clone(), task.id, attachment.clone());
+    let record = move || -> Result<(), LedgerError> {
+        let mut holding = ledger.holdings()?.remove(&id).unwrap_or_default();
+        (holding.attachment, holding.ports) = (Some(held), ports);
+        // It is durable together with the new version of the task's connections.
+        ledger.hold(id, &holding);
+        Ok(())
+    };
+    blocking(record).await?;
+    Ok(attachment)
 }
 
 /// The connections that a task is to have.
@@ -81,17 +137,23 @@ fn free_interface(
 }
 
 /// Updates the name lookup of a container after its networks have changed. Its `resolv.conf` is rewritten only when it
-/// joins its first network or leaves its last.
-async fn name(node: &Arc<Node>, task: &Task, attachment: &Attachment) -> Result<(), ConnectError> {
-    let (id, networks) = (task.id, networks_of(task));
-    let previous = node.name_servers.change(id, &networks, &node.networks);
-    if previous.as_ref().is_some_and(|previous| previous.is_empty() == networks.is_empty()) {
+/// joins its first network, leaves its last, or gains or loses external access.
+async fn name(
+    node: &Arc<Node>,
+    task: &Task,
+    attachment: &Attachment,
+    endpoints: &[EndpointConfig],
+) -> Result<(), ConnectError> {
+    let (id, client) = (task.id, dns_client(task, attachment, endpoints));
+    let previous = node.name_servers.change(&client, &node.networks);
+    if previous.as_ref().is_some_and(|previous| previous.is_empty() == client.networks.is_empty()) {
         return Ok(());
     }
     let names = name_lookup(node, task, Some(attachment)).await?;
     let (files, has_own_server) = (node.files.clone(), names.has_own_server);
     if has_own_server && previous.is_none() {
-        open_name_server(node, task, attachment).await?;
+        node.name_servers.close(id).await;
+        node.name_servers.open(client, &node.networks).await?;
     }
     blocking(move || files.write_resolv_conf(id, &names)).await?;
     if !has_own_server {
@@ -116,6 +178,7 @@ mod tests {
             addresses,
             access: Access::default(),
             has_other_way_out: false,
+            routed: Vec::new(),
         };
         let free = |addresses, taken: &[u8]| {
             let taken = taken.iter().copied().map(Interface);

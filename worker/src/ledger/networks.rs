@@ -1,17 +1,21 @@
-//! What the managers told of networks, so that a daemon that starts while they are away knows it.
+//! The local networks, and the last tables of the cluster networks for a daemon that starts without a manager.
 
 use super::{Ledger, LedgerError, damaged, encode};
 use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkService, NetworkTable};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
 use storage::disk::{KeyRange, Op, Table};
-use worker_core::tables::{Row, Tables};
+use worker_core::{
+    network::local::LocalNetwork,
+    tables::{Row, Tables},
+};
 
 const NETWORKS: Table = Table::new("ledger.networks");
 const PEERS: Table = Table::new("ledger.network-peers");
 const SERVICES: Table = Table::new("ledger.network-services");
-/// All of them.
-pub(super) const TABLES: [Table; 3] = [NETWORKS, PEERS, SERVICES];
+const LOCAL: Table = Table::new("ledger.local-networks");
+/// All tables of this module.
+pub(super) const TABLES: [Table; 4] = [NETWORKS, PEERS, SERVICES, LOCAL];
 /// The row that says that the managers have told all there is. No network's id is like that.
 const TOLD_KEY: &[u8] = b"told";
 
@@ -47,10 +51,30 @@ impl Ledger {
         self.write(rows.into_iter().map(|row| op(row, tables)).chain([told]).collect())
     }
 
-    /// Forgets everything about networks, as if the managers had never told of any.
+    /// Removes the tables of the cluster networks. Local networks stay.
     pub fn forget_networks(&self) -> Result<(), LedgerError> {
-        let tables = TABLES.into_iter();
+        let tables = [NETWORKS, PEERS, SERVICES].into_iter();
         self.write(tables.map(|table| Op::remove_range(table, KeyRange::all())).collect())
+    }
+
+    /// Returns the user-defined local networks.
+    pub fn local_networks(&self) -> Result<Vec<LocalNetwork>, LedgerError> {
+        self.raw(LOCAL)?.iter().map(|(key, value)| decode(LOCAL, key, value)).collect()
+    }
+
+    /// Whether there are user-defined local networks.
+    pub fn has_local_networks(&self) -> Result<bool, LedgerError> {
+        Ok(!self.raw(LOCAL)?.is_empty())
+    }
+
+    /// Stores a local network durably.
+    pub fn put_local_network(&self, network: &LocalNetwork) -> Result<(), LedgerError> {
+        self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network))])
+    }
+
+    /// Deletes a local network durably.
+    pub fn remove_local_network(&self, id: NetworkId) -> Result<(), LedgerError> {
+        self.write(vec![Op::remove(LOCAL, id.to_string())])
     }
 }
 
@@ -177,6 +201,24 @@ mod tests {
         assert_eq!(disk.get(SERVICES, key.as_bytes()).unwrap(), Some(b"as it was".to_vec()));
         let error = open(&disk).networks().unwrap_err().to_string();
         assert!(error.contains(&key), "{error}");
+    }
+
+    #[test]
+    fn a_stored_local_network_is_readable_and_outlasts_the_cluster_tables() {
+        let pool = r#"{"subnet":"172.18.0.0/16","gateway":"172.18.0.1","range":"172.18.0.0/16"}"#;
+        let spec = r#"{"name":"back","labels":{},"ipv6":false,"internal":false,"attachable":false,"ingress":false,
+            "ipv4_pool":null,"ipv6_pool":null,"mtu":null,"kind":"Bridge"}"#;
+        let (disk, id) = (MemDisk::new(), NetworkId::from_bits(1));
+        let row = format!(
+            r#"{{"id":"{id}","created_at":5,"spec":{spec},"options":{{}},"reserved":{{}},"ipv4":{pool},
+            "ipv6":null,"is_routed":true}}"#
+        );
+        let network: LocalNetwork = serde_json::from_str(&row).unwrap();
+        open(&disk).put_local_network(&network).unwrap();
+        open(&disk).forget_networks().unwrap();
+        assert_eq!(open(&disk).local_networks().unwrap(), [network]);
+        open(&disk).remove_local_network(id).unwrap();
+        assert!(!open(&disk).has_local_networks().unwrap());
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Embedded DNS servers: one for each container that is in a cluster network or cannot reach the node's DNS servers.
+//! Embedded DNS servers: one for each container that is in a user-defined network or cannot reach the node's DNS servers.
 
 use crate::{
     blocking::blocking,
@@ -28,6 +28,7 @@ use worker_core::{
     dns::{ForwardOptions, is_on_node},
     etc_files,
     known::Known,
+    network::EndpointLink,
 };
 use worker_dns::{Names, Resolver, ResolverError, Upstream};
 use worker_network::Namespace;
@@ -73,6 +74,8 @@ pub(crate) struct Client {
     pub netns: PathBuf,
     /// The networks whose names it knows, in their order.
     pub networks: Vec<NetworkId>,
+    /// Its aliases for other containers.
+    pub links: Vec<EndpointLink>,
     /// Whether other names may be asked for outside.
     pub has_way_out: bool,
     /// Its own DNS settings. Its servers replace the node's.
@@ -85,6 +88,8 @@ pub(crate) struct Client {
 #[derive(Debug)]
 struct DnsServer {
     networks: Vec<NetworkId>,
+    links: Vec<EndpointLink>,
+    has_way_out: bool,
     names: watch::Sender<Arc<Names>>,
     resolver: Resolver,
 }
@@ -139,16 +144,14 @@ impl DnsServers {
         }
     }
 
-    /// Sets the networks whose names a container resolves. Returns the previous ones, or `None` if it has no server.
-    pub(crate) fn change(
-        &self,
-        task: TaskId,
-        networks: &[NetworkId],
-        known: &Networks,
-    ) -> Option<Vec<NetworkId>> {
+    /// Sets the networks and links whose names a container resolves. Returns the previous networks, or `None` if it
+    /// needs a new server: it has none, or it has gained or lost external access.
+    pub(crate) fn change(&self, client: &Client, known: &Networks) -> Option<Vec<NetworkId>> {
         let mut held = self.lock();
-        let server = held.open.get_mut(&task)?;
-        let previous = std::mem::replace(&mut server.networks, networks.to_vec());
+        let server =
+            held.open.get_mut(&client.task).filter(|server| server.has_way_out == client.has_way_out)?;
+        let previous = std::mem::replace(&mut server.networks, client.networks.clone());
+        server.links.clone_from(&client.links);
         server.catch_up(&known.known().borrow());
         Some(previous)
     }
@@ -235,7 +238,8 @@ impl DnsServers {
     async fn make(&self, client: &Client, known: &Networks) -> Result<DnsServer, ResolverError> {
         self.look_at_host().await;
         let namespace = Namespace::open(&client.netns)?;
-        let (names, read) = watch::channel(Arc::new(known.known().borrow().names_of(&client.networks)));
+        let initial = known.snapshot().names_of(&client.networks).with_links(client.links.clone());
+        let (names, read) = watch::channel(Arc::new(initial));
         let upstream = self.upstream_of(client).await?;
         let held = match client.running.clone() {
             Some(running) => blocking(move || running.held()).await.unwrap_or_else(|error| {
@@ -245,7 +249,8 @@ impl DnsServers {
             None => Vec::new(),
         };
         let resolver = Resolver::open(&namespace, held, read, upstream, &self.nft).await?;
-        Ok(DnsServer { networks: client.networks.clone(), names, resolver })
+        let (networks, links) = (client.networks.clone(), client.links.clone());
+        Ok(DnsServer { networks, links, has_way_out: client.has_way_out, names, resolver })
     }
 
     /// Returns the servers that a container's queries are forwarded to.
@@ -295,7 +300,7 @@ impl DnsServer {
     /// Takes over the names as they are known now, if they are others for this container.
     fn catch_up(&self, known: &Known) {
         self.names.send_if_modified(|names| {
-            let now = known.names_of(&self.networks);
+            let now = known.names_of(&self.networks).with_links(self.links.clone());
             let is_new = !now.are(names);
             if is_new {
                 *names = Arc::new(now);

@@ -15,7 +15,15 @@ async fn container() -> (Namespace, Client) {
     let (task, networks) = (TaskId::from_bits(1), vec![Id::from_bits(1)]);
     (
         namespace,
-        Client { task, netns, networks, has_way_out: false, dns: DnsConfig::default(), running: None },
+        Client {
+            task,
+            netns,
+            networks,
+            links: Vec::new(),
+            has_way_out: false,
+            dns: DnsConfig::default(),
+            running: None,
+        },
     )
 }
 

@@ -8,6 +8,7 @@ use std::{
     fs,
     net::{IpAddr, Ipv4Addr, Ipv6Addr},
 };
+use worker_core::network::NodeShort;
 use worker_network::NetworkConfig;
 
 const IPV4_ROUTES: &str = "/proc/self/net/route";
@@ -50,7 +51,9 @@ fn ipv4_route(line: &str) -> Option<String> {
     let word = |place: usize| u32::from_str_radix(words.get(place)?, 16).ok();
     let address = Ipv4Addr::from(word(1)?.to_ne_bytes());
     let prefix = u32::from_be_bytes(word(7)?.to_ne_bytes()).leading_ones();
-    subnet(address.into(), prefix)
+    // Routes to standalone containers are not part of the host's surroundings.
+    let is_to_container = prefix == u32::BITS && NodeShort::is_uplink(words.first()?);
+    subnet(address.into(), prefix).filter(|_| !is_to_container)
 }
 
 /// The subnet of a line of [`IPV6_ROUTES`] that is no default route: destination, length of its prefix,
@@ -90,6 +93,7 @@ mod tests {
             Some("192.0.2.0/24")
         );
         assert_eq!(found("eth0\t00000000\t010200C0\t0003\t0\t0\t0\t00000000\t0\t0\t0"), None);
+        assert_eq!(found("shab12cd34u\t02001EAC\t0209FEA9\t0007\t0\t0\t0\tFFFFFFFF\t0\t0\t0"), None);
         assert_eq!(found("Iface\tDestination\tGateway \tFlags\tRefCnt\tUse\tMetric\tMask"), None);
         let rest =
             "00 00000000000000000000000000000000 00 00000000000000000000000000000000 00000100 1 0 1 eth0";

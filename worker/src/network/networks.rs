@@ -1,4 +1,4 @@
-//! Cluster networks that this node participates in: applies the managers' network assignments to the kernel.
+//! Applies the managers' network assignments and the node's local networks to the kernel.
 //!
 //! ```text
 //! session --take--> known --follow--> kernel --> carried out --> tasks that wait for a network
@@ -11,12 +11,13 @@ use crate::{
     ledger::Ledger,
     network::{
         kernel::Kernel,
+        members::Members,
         states::{NetworkStates, Progress, Usable},
     },
 };
 use proto::{
     error_chain::Chain,
-    model::{NetworkId, NetworkTable, Task},
+    model::{NetworkId, NetworkInfo, NetworkTable, Task, TaskId},
 };
 use std::{
     collections::BTreeSet,
@@ -30,6 +31,7 @@ use tracing::{debug, warn};
 use worker_core::{
     acknowledgement,
     known::Known,
+    network::local::{LocalNetwork, LocalNetworkError, LocalNetworks},
     tables::{Row, Tables, TablesUpdate, UnknownNetwork},
 };
 
@@ -51,6 +53,12 @@ pub(crate) struct Networks {
     /// What is not in the ledger yet.
     unsaved: Mutex<BTreeSet<Row>>,
     states: NetworkStates,
+    /// The standalone containers that are in networks.
+    pub members: Members,
+    /// Local networks that were removed, but may still be in the kernel.
+    removed: Mutex<BTreeSet<NetworkId>>,
+    /// Held while a local network is created or removed.
+    local_lock: Mutex<()>,
     retry: Duration,
     patience: Duration,
 }
@@ -81,6 +89,9 @@ impl Networks {
             carried_out: watch::Sender::default(),
             unsaved: Mutex::default(),
             states: NetworkStates::default(),
+            members: Members::default(),
+            removed: Mutex::default(),
+            local_lock: Mutex::default(),
             retry: RETRY,
             patience: PATIENCE,
         }
@@ -109,6 +120,44 @@ impl Networks {
         self.known.subscribe()
     }
 
+    /// Returns the current tables.
+    pub(crate) fn snapshot(&self) -> Known {
+        self.known.borrow().clone()
+    }
+
+    /// Returns the descriptions of all local and cluster networks of this node.
+    pub(crate) fn infos(&self) -> Vec<NetworkInfo> {
+        self.known.borrow().all_tables().map(|(_, table)| table.info.clone()).collect()
+    }
+
+    /// Whether a network is a local one, including one that is being removed.
+    pub(crate) fn is_local(&self, id: NetworkId) -> bool {
+        let exists = self.known.borrow().local.get(id).is_some();
+        exists || self.removed().contains(&id)
+    }
+
+    /// Serializes the creation and removal of local networks, which also write to the task store.
+    pub(crate) fn lock_local(&self) -> MutexGuard<'_, ()> {
+        self.local_lock.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Changes the local networks atomically. The kernel and the DNS servers follow.
+    pub(crate) fn change_local<T>(&self, change: impl FnOnce(&mut LocalNetworks) -> T) -> T {
+        let mut result = None;
+        self.known.send_modify(|known| result = Some(change(&mut known.local)));
+        result.expect("send_modify calls its closure")
+    }
+
+    /// Releases a container's address in one local network, or in all.
+    pub(crate) fn release_local(&self, container: TaskId, only: Option<NetworkId>) {
+        self.known.send_if_modified(|known| known.local.release(container, only));
+    }
+
+    /// Removes a local network that has no members.
+    pub(crate) fn remove_local(&self, id: NetworkId) -> Result<LocalNetwork, LocalNetworkError> {
+        self.change_local(|local| local.remove(id).inspect(|_| _ = self.removed().insert(id)))
+    }
+
     /// How far the kernel is, now and whenever that changes.
     pub(crate) fn carried_out(&self) -> watch::Receiver<acknowledgement::Progress> {
         self.carried_out.subscribe()
@@ -124,14 +173,19 @@ impl Networks {
     pub(crate) async fn keep(&self, ledger: &Ledger, stop: &CancellationToken) {
         let mut known = self.known.subscribe();
         known.mark_changed();
+        let mut saved = None;
         while !stop.is_cancelled() {
             tokio::select! {
                 // Fails only when the sender is gone, which `self` holds.
                 _ = known.changed() => drop(stop.run_until_cancelled(sleep(GATHER)).await),
                 () = stop.cancelled() => {}
             }
-            known.mark_unchanged();
-            self.save(ledger).await;
+            // Changes of local networks leave the edition as it is, and need no write.
+            let edition = Some(known.borrow_and_update().edition());
+            let is_new = mem::replace(&mut saved, edition) != edition || !self.unsaved().is_empty();
+            if is_new {
+                self.save(ledger).await;
+            }
         }
     }
 
@@ -199,24 +253,28 @@ impl Networks {
     /// have got its number on the wire.
     async fn carry_out(&self, wanted: &Known, kernel: &impl Kernel, stop: &CancellationToken) -> bool {
         // From here on tasks wait for a network that goes, even if it is told again meanwhile.
-        self.states.retain(wanted.tables());
+        self.states.retain(wanted);
         let mut failed = false;
-        // What the managers told last may be missing in the ledger, and have containers.
-        let goes = |id: &NetworkId| wanted.is_all() && wanted.get(*id).is_none();
+        // Until the managers send their tables, an unknown network may be one that the ledger lacks, and have containers.
+        let goes =
+            |id: &NetworkId| wanted.get(*id).is_none() && (wanted.is_all() || self.removed().contains(id));
         for id in kernel.list().into_iter().filter(goes) {
             // One that was told again meanwhile may have a task in it that came before the line above.
             if stop.is_cancelled() || self.wanted(id).is_some() {
                 continue;
             }
             match kernel.remove(id).await {
-                Ok(()) => debug!(network = %id, "network removed"),
+                Ok(()) => {
+                    self.removed().remove(&id);
+                    debug!(network = %id, "network removed");
+                }
                 Err(error) => {
                     failed = true;
                     warn!(network = %id, error = %Chain(&error), "cannot remove network");
                 }
             }
         }
-        for (id, table) in wanted.tables().iter() {
+        for (id, table) in wanted.all_tables() {
             if !self.states.is_done(id, table) && !stop.is_cancelled() {
                 failed |= !self.states.note(id, table, kernel.apply(table).await);
             }
@@ -224,9 +282,13 @@ impl Networks {
         failed
     }
 
-    /// What the managers want of a network now.
+    /// Returns the current table of a network.
     fn wanted(&self, id: NetworkId) -> Option<Arc<NetworkTable>> {
         self.known.borrow().get(id).cloned()
+    }
+
+    fn removed(&self) -> MutexGuard<'_, BTreeSet<NetworkId>> {
+        self.removed.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     fn unsaved(&self) -> MutexGuard<'_, BTreeSet<Row>> {

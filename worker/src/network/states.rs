@@ -12,7 +12,7 @@ use std::{
 };
 use tokio::{sync::watch, time::timeout};
 use tracing::warn;
-use worker_core::tables::Tables;
+use worker_core::{known::Known, tables::Tables};
 
 /// How far each is.
 #[derive(Debug, Default)]
@@ -55,7 +55,7 @@ pub(crate) enum Usable {
 
 impl NetworkStates {
     /// Forgets the networks that are not wanted any more.
-    pub(crate) fn retain(&self, wanted: &Tables) {
+    pub(crate) fn retain(&self, wanted: &Known) {
         self.0.send_modify(|states| states.retain(|id, _| wanted.get(*id).is_some()));
     }
 

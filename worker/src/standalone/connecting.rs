@@ -1,110 +1,211 @@
-//! The node's own containers that come into networks of the cluster, or leave them, after they were made.
+//! Connects standalone containers to networks and disconnects them, whether they run or not.
 
-use super::{Join, PlaceError, StandaloneContainers, StandaloneError};
-use crate::blocking::blocking;
-use proto::model::{NetworkId, Task, TaskConnection, TaskId, TaskNetwork, TaskState};
-use std::time::Duration;
+use super::{
+    Join, PlaceError, StandaloneContainers, StandaloneError,
+    addresses::{Leases, is_macvlan},
+};
+use proto::{
+    error_chain::Chain,
+    model::{NetworkId, Task, TaskConnection, TaskId, TaskNetwork, TaskState},
+};
+use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
-use worker_core::{agent::LocalCommand, own_task::FindError};
+use tracing::warn;
+use worker_core::{
+    agent::LocalCommand,
+    network::{EndpointConfig, endpoint},
+    own_task::{Joined, is_active},
+    tables::TablesUpdate,
+};
 
-/// How long it may take until a container that runs has its networks; the node goes on by itself afterwards.
-const CARRY_OUT_TIME_MAX: Duration = Duration::from_secs(30);
+/// How long a request waits for its change to be applied to a running container. The node keeps retrying afterwards.
+const APPLY_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl StandaloneContainers {
-    /// Has a container be in one more network, and waits until it is if it runs.
+    /// Connects a container to a network. If it runs, waits until it has the interface.
     pub async fn connect(&self, container: &Task, join: Join) -> Result<(), StandaloneError> {
-        let joining = self.0.joining.lock().await;
-        let mut task = self.present(container.id).await?;
-        let (name, network) = (task.spec.name.to_string(), join.network.clone());
-        if task.status.state.is_terminal() {
-            return Err(PlaceError::Ended(name).into());
-        }
-        if task.spec.task.network != TaskNetwork::Node {
-            return Err(PlaceError::NoOwnNetwork(name).into());
-        }
-        // Known before anybody is asked, who would take it for a new one.
-        if let Some(known) = self.connection_to(&mut task, &network) {
-            let refused = match known.leaving {
-                true => PlaceError::Leaving { name, network },
-                false => PlaceError::Connected { name, network },
-            };
-            return Err(refused.into());
-        }
-        for joined in self.join(task.id, &task.spec, vec![join]).await? {
-            let place = joined.address.network;
-            // It was given by a part of its id.
-            if task.connection(place).is_some() {
-                return Err(PlaceError::Connected { name, network }.into());
-            }
-            task.addresses.push(joined.address);
-            let aliases = joined.aliases;
-            task.unusual.connections.push(TaskConnection {
-                network: place,
-                aliases,
-                version: 0,
-                leaving: false,
-            });
-        }
-        self.wish_connected(task).await?;
-        drop(joining);
-        self.carried_out(container.id).await
-    }
-
-    /// Has a container that runs leave a network, given by name or id. Its address is given back once it has left.
-    pub async fn disconnect(&self, container: &Task, network: &str) -> Result<(), StandaloneError> {
-        let joining = self.0.joining.lock().await;
-        let mut task = self.present(container.id).await?;
+        let lock = self.lock(container.id).await;
+        let mut endpoint = self.resolve(join)?;
+        let (mut task, mut endpoints) = self.changeable(container.id).await?;
         let name = task.spec.name.to_string();
-        if task.status.state != TaskState::Running {
-            return Err(PlaceError::NotRunning(name).into());
+        check_new(&name, &endpoints, &endpoint)?;
+        let is_running = is_active(&task);
+        if is_running {
+            self.check_live_change(&name, &endpoints, &endpoint)?;
+            if endpoint.is_bridge() && endpoint.mac.is_some() {
+                return Err(PlaceError::NeedsStop { name, change: "set the MAC address in `bridge`" }.into());
+            }
+            if endpoint.id().is_some_and(|id| task.connection(id).is_some()) {
+                return Err(PlaceError::Leaving { name, network: endpoint.name }.into());
+            }
         }
-        let Some(connection) = self.connection_to(&mut task, network) else {
-            return Err(PlaceError::NotConnected { name, network: network.to_owned() }.into());
+        let mut leases = Leases::new(self, task.id);
+        // Only a lease shows whether a cluster network exists. That of a stopped container is returned again.
+        if is_running || endpoint.is_cluster() {
+            leases.acquire(&task, &mut endpoint).await?;
+            check_new(&name, &endpoints, &endpoint)?;
+        }
+        if is_running && endpoint.id().is_some_and(|id| task.connection(id).is_some()) {
+            return Err(PlaceError::Leaving { name, network: endpoint.name }.into());
+        }
+        endpoints.push(endpoint);
+        self.store_endpoints(task.id, &endpoints).await?;
+        if !is_running {
+            return Ok(());
+        }
+        for Joined { address, aliases } in leases.joined.clone() {
+            task.addresses.push(address);
+            let connection = TaskConnection { network: address.network, aliases, version: 0, leaving: false };
+            task.unusual.connections.push(connection);
+        }
+        self.reconnect(task).await?;
+        self.announce(container.id, &endpoints);
+        drop(leases);
+        drop(lock);
+        self.until_applied(container.id).await
+    }
+
+    /// Disconnects a container from a network, given by name or ID. If it runs, waits until the interface is gone.
+    pub async fn disconnect(&self, container: &Task, network: &str) -> Result<(), StandaloneError> {
+        let lock = self.lock(container.id).await;
+        let (mut task, mut endpoints) = self.changeable(container.id).await?;
+        let name = task.spec.name.to_string();
+        let Some(index) = endpoint::position(&endpoints, network) else {
+            return Err(self.not_connected(name, network).into());
         };
-        // The agent forgets it once that is carried out, whether somebody waits here or not.
-        connection.leaving = true;
-        self.wish_connected(task).await?;
-        drop(joining);
-        self.carried_out(container.id).await
+        let removed = endpoints.remove(index);
+        let is_running = is_active(&task);
+        if is_running {
+            self.check_live_change(&name, &endpoints, &removed)?;
+        }
+        if endpoints.is_empty() {
+            endpoints.push(EndpointConfig::detached(true));
+        }
+        self.store_endpoints(task.id, &endpoints).await?;
+        if !is_running {
+            return Ok(());
+        }
+        // Its address is released once it has left, whether or not this request still waits.
+        for connection in task.unusual.connections.iter_mut() {
+            connection.leaving |= removed.id() == Some(connection.network);
+        }
+        self.reconnect(task).await?;
+        self.announce(container.id, &endpoints);
+        drop(lock);
+        self.until_applied(container.id).await
     }
 
-    /// The connection of a container to a network that is given by name or id.
-    fn connection_to<'a>(&self, task: &'a mut Task, network: &str) -> Option<&'a mut TaskConnection> {
-        let known = self.0.node.networks.known().borrow().clone();
-        let is_meant = |id: NetworkId| {
-            id.to_string() == network
-                || known.get(id).is_some_and(|table| table.info.name.as_str() == network)
+    /// Removes the cluster's networks from a node that has left it, and disconnects all containers from them. Idempotent.
+    pub(crate) async fn leave_cluster_networks(&self) {
+        if let Err(error) = self.0.node.networks.take(TablesUpdate { full: true, ..TablesUpdate::default() })
+        {
+            warn!(%error, "cannot remove the cluster's networks");
+        }
+        let tasks = match self.tasks().await {
+            Ok(tasks) => tasks,
+            Err(error) => {
+                warn!(error = %Chain(&error), "cannot list the containers in cluster networks");
+                return;
+            }
         };
-        task.unusual.connections.iter_mut().find(|connection| is_meant(connection.network))
+        for task in tasks {
+            if let Err(error) = self.leave_cluster(task.id).await {
+                warn!(container = %task.spec.name, error = %Chain(&error), "cannot disconnect container from cluster networks");
+            }
+        }
     }
 
-    async fn wish_connected(&self, Task { id, addresses, unusual, .. }: Task) -> Result<(), StandaloneError> {
-        self.wish(LocalCommand::Connect { task: id, addresses, connections: unusual.connections.clone() })
-            .await
+    async fn leave_cluster(&self, id: TaskId) -> Result<(), StandaloneError> {
+        let _lock = self.lock(id).await;
+        let (own, mut task) = (self.record(id).await?, self.current(id)?);
+        let before = self.endpoints_of(&task, &own.endpoints);
+        let endpoints = endpoint::without_cluster(before.clone());
+        if endpoints != before {
+            self.store_endpoints(id, &endpoints).await?;
+        }
+        let networks = &self.0.node.networks;
+        if !is_active(&task) || task.connections.iter().all(|it| networks.is_local(it.network)) {
+            return Ok(());
+        }
+        for connection in task.unusual.connections.iter_mut() {
+            connection.leaving |= !networks.is_local(connection.network);
+        }
+        self.reconnect(task).await?;
+        self.announce(id, &endpoints);
+        Ok(())
     }
 
-    /// Waits until a container has the networks that it is to have, or does not run.
-    async fn carried_out(&self, id: TaskId) -> Result<(), StandaloneError> {
+    /// Returns a container's task and the endpoints of its networks, if it has a network namespace of its own.
+    async fn changeable(&self, id: TaskId) -> Result<(Task, Vec<EndpointConfig>), StandaloneError> {
+        let (own, task) = (self.record(id).await?, self.current(id)?);
+        if task.spec.task.network != TaskNetwork::Node || own.options.network_container.is_some() {
+            return Err(PlaceError::NoOwnNetwork(task.spec.name.to_string()).into());
+        }
+        let mut endpoints = self.endpoints_of(&task, &own.endpoints);
+        endpoints.retain(|endpoint| !endpoint.is_detached());
+        Ok((task, endpoints))
+    }
+
+    /// Rejects a live change that involves a macvlan network, whose interfaces are set up only at a start.
+    fn check_live_change(
+        &self,
+        name: &str,
+        others: &[EndpointConfig],
+        changed: &EndpointConfig,
+    ) -> Result<(), PlaceError> {
+        let known = self.0.node.networks.snapshot();
+        if others.iter().chain([changed]).any(|endpoint| is_macvlan(endpoint, &known)) {
+            let change = "connect or disconnect with a macvlan network";
+            return Err(PlaceError::NeedsStop { name: name.to_owned(), change });
+        }
+        Ok(())
+    }
+
+    /// Returns the error for a network that a container is not in, which may not exist at all.
+    fn not_connected(&self, name: String, network: &str) -> PlaceError {
+        let join =
+            Join { network: network.to_owned(), aliases: BTreeSet::new(), options: Default::default() };
+        match self.resolve(join) {
+            Err(missing @ PlaceError::Local(_)) => missing,
+            Ok(_) | Err(_) => PlaceError::NotConnected { name, network: network.to_owned() },
+        }
+    }
+
+    /// Makes the agent apply a task's connections and its stored endpoints. The caller holds the container's lock.
+    pub(super) async fn reconnect(&self, mut task: Task) -> Result<(), StandaloneError> {
+        if task.connections.is_empty() {
+            // The agent tracks a change by the version of a connection, and `bridge` has none. It drops this one afterwards.
+            let (network, aliases) = (NetworkId::from_bits(0), BTreeSet::new());
+            task.unusual.connections.push(TaskConnection { network, aliases, version: 0, leaving: true });
+        }
+        let connections = task.connections.clone();
+        self.wish(LocalCommand::Connect { task: task.id, addresses: task.addresses, connections }).await
+    }
+
+    /// Waits until a container has the networks of its task, or does not run.
+    async fn until_applied(&self, id: TaskId) -> Result<(), StandaloneError> {
         let mut changes = self.0.board.changes();
-        let done = async {
-            loop {
-                changes.mark_unchanged();
-                let task = self.present(id).await?;
-                let is_behind = task.status.connections_version < task.connections_version();
-                if task.status.state != TaskState::Running || !is_behind {
-                    return Ok(());
-                }
+        let is_behind = || {
+            self.0.board.own_task(id).is_some_and(|task| {
+                task.status.state == TaskState::Running
+                    && task.status.connections_version < task.connections_version()
+            })
+        };
+        let applied = async {
+            while is_behind() {
                 // Fails only when the sender is gone, which `self` holds.
                 let _ = changes.changed().await;
             }
         };
-        timeout(CARRY_OUT_TIME_MAX, done).await.unwrap_or(Err(PlaceError::Slow.into()))
+        timeout(APPLY_TIMEOUT, applied).await.map_err(|_| PlaceError::Slow.into())
     }
+}
 
-    /// A container as it is now.
-    pub(super) async fn present(&self, id: TaskId) -> Result<Task, StandaloneError> {
-        let node = self.0.node.clone();
-        let task = blocking(move || node.ledger.task(id)).await?;
-        Ok(task.ok_or_else(|| FindError::Missing(id.to_string()))?)
+/// Rejects an endpoint in a network that the container is already in.
+fn check_new(name: &str, endpoints: &[EndpointConfig], new: &EndpointConfig) -> Result<(), PlaceError> {
+    let has_id = |other: &EndpointConfig| other.id().is_some_and(|id| id.to_string() == new.name);
+    match endpoints.iter().find(|other| other.shares_network_with(new) || has_id(other)) {
+        Some(other) => Err(PlaceError::Connected { name: name.to_owned(), network: other.name.clone() }),
+        None => Ok(()),
     }
 }

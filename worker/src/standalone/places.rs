@@ -1,10 +1,11 @@
-//! Networks of the cluster that the node's own containers are in. The managers give their addresses out before a container is
-//! made, and the node gives them back once it has ended.
+//! Address leases of standalone containers in cluster networks. The managers grant one for each run, and the node returns
+//! it after the exit. All requests are sent while `joining` is held.
 
-use super::StandaloneContainers;
-use crate::standalone::uplink::AskError;
+pub use super::{addresses::Join, place_error::PlaceError};
+
+use super::{StandaloneContainers, uplink::AskError};
 use proto::{
-    model::{Alias, NetworkAddress, NetworkId, ServiceSpec, TaskId, id::IdError},
+    model::{Alias, NetworkAddress, NetworkInfo, ServiceId, Task},
     wire::{AttachContainerRequest, AttachedPlace, DetachContainersRequest, WantedAddress},
 };
 use std::{collections::BTreeSet, time::Duration};
@@ -12,211 +13,107 @@ use tokio::time::timeout;
 use tracing::debug;
 use worker_core::{
     attached::{self, NetworkMembership},
-    own_task::{self, Joined},
-    templates,
+    known::Known,
+    network::{EndpointConfig, EndpointNetwork},
 };
 
-/// How much of its id is a container's name, as docker has it.
-const SHORT_ID: usize = 12;
-/// How long the managers may take to tell of a network after they gave an address there.
-const TOLD_TIME_MAX: Duration = Duration::from_secs(10);
-
-/// A network of the cluster that a container is to be in.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub struct Join {
-    /// Its name or id.
-    pub network: String,
-    /// The container's names there beside its own.
-    pub aliases: BTreeSet<Alias>,
-}
-
-/// Why a container can't be in a network of the cluster.
-#[derive(Debug, thiserror::Error)]
-pub enum PlaceError {
-    /// Only managers give addresses out.
-    #[error(
-        "this node cannot reach a manager to allocate an address in a cluster network: try again later, or \
-         use --network bridge (running containers are not affected)"
-    )]
-    CutOff,
-    /// They don't answer, or can't now.
-    #[error("the managers did not allocate addresses for the container: {0}")]
-    Unanswered(String),
-    /// They say why not.
-    #[error("{0}")]
-    Refused(String),
-    /// What they say can't be read.
-    #[error("the managers allocated an address that this version does not support")]
-    Malformed(#[source] IdError),
-    /// They gave an address, and nothing more was heard.
-    #[error(
-        "timed out after {TOLD_TIME_MAX:?} waiting for the container's networks from the managers: try again"
-    )]
-    Untold,
-    /// Published ports of a node come in by the node's own network.
-    #[error(
-        "--publish: cannot publish ports when all of the container's networks are internal: omit the port, \
-         or also connect it to a non-internal network"
-    )]
-    NoWayForPorts,
-    /// It can't come into a network any more.
-    #[error("container {0} has exited: run a new one with --network")]
-    Ended(String),
-    /// It leaves its networks by itself when it ends.
-    #[error("cannot disconnect container {0}: it is not running; remove it, or start it first")]
-    NotRunning(String),
-    /// It has no network of its own that another could be added to.
-    #[error(
-        "container {0} uses the host network or no network: only containers with their own network \
-         namespace can be connected to another network"
-    )]
-    NoOwnNetwork(String),
-    /// It is there.
-    #[error("container {name} is already connected to network `{network}`")]
-    Connected {
-        /// The container.
-        name: String,
-        /// The network.
-        network: String,
-    },
-    /// It is on its way out.
-    #[error("container {name} is being disconnected from network `{network}`: try again shortly")]
-    Leaving {
-        /// The container.
-        name: String,
-        /// The network.
-        network: String,
-    },
-    /// It is not there.
-    #[error("container {name} is not connected to network `{network}`")]
-    NotConnected {
-        /// The container.
-        name: String,
-        /// The network.
-        network: String,
-    },
-    /// It is not done, and may be later.
-    #[error(
-        "the container's network change is not applied yet; the node keeps retrying, see its log for the cause"
-    )]
-    Slow,
-}
-
-impl From<AskError> for PlaceError {
-    fn from(error: AskError) -> Self {
-        match error {
-            AskError::CutOff => Self::CutOff,
-            AskError::Unanswered(why) => Self::Unanswered(why),
-            AskError::Refused(why) => Self::Refused(why),
-        }
-    }
-}
+/// How long the managers may take to send a network's table after they granted a lease.
+const GRANT_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long they may take to remove a returned lease from the table.
+const RETURN_TIMEOUT: Duration = Duration::from_secs(2);
 
 impl StandaloneContainers {
-    /// Has the managers give a new container its addresses, and waits until this node knows of the networks.
-    pub(super) async fn join(
+    /// Leases an address in an endpoint's cluster network, and completes the endpoint with the network's ID and name.
+    /// A lease that the container does not use is returned by [`StandaloneContainers::keep_places`].
+    pub(super) async fn lease_in_cluster(
         &self,
-        id: TaskId,
-        spec: &ServiceSpec,
-        joins: Vec<Join>,
-    ) -> Result<Vec<Joined>, PlaceError> {
-        if joins.is_empty() {
-            return Ok(Vec::new());
-        }
-        let task =
-            own_task::task((id, self.0.id), spec.clone(), Vec::new(), Default::default(), Default::default());
-        // An invalid template is reported when the container is prepared.
-        let expanded = templates::fill(&task, &self.0.node.description).ok().flatten();
-        let own: Vec<Alias> = own_names(id, expanded.as_ref().unwrap_or(spec)).collect();
-        let names = |join: &Join| join.aliases.iter().chain(&own).cloned().collect();
-        let names: Vec<BTreeSet<Alias>> = joins.iter().map(names).collect();
-        let wanted = joins.into_iter().zip(&names).map(|(join, names)| WantedAddress {
-            network: join.network,
-            aliases: names.iter().map(Alias::to_string).collect(),
-            number: None,
-        });
-        let addresses = self.ask(id, spec, wanted.collect()).await?;
-        let joined = addresses.into_iter().zip(names);
-        let joined: Vec<Joined> = joined.map(|(address, aliases)| Joined { address, aliases }).collect();
-        match self.await_told(id, &joined).await {
-            Ok(()) => Ok(joined),
-            Err(error) => {
-                self.give_back(joined.iter().map(|it| place(id, it.address.network))).await;
-                Err(error)
+        task: &Task,
+        endpoint: &mut EndpointConfig,
+        names: &BTreeSet<Alias>,
+    ) -> Result<NetworkAddress, PlaceError> {
+        let aliases: Vec<String> = names.iter().map(Alias::to_string).collect();
+        let wanted = WantedAddress { network: endpoint.name.clone(), aliases, number: None };
+        // A worker learns a network's subnet only through a lease, so a fixed address needs a second request.
+        let (address, info) = self.lease(task, wanted.clone()).await?;
+        endpoint.network = EndpointNetwork::Cluster(Some(info.id));
+        (endpoint.name, endpoint.internal) = (info.name.to_string(), info.internal);
+        let fixed = attached::fixed_index(&info, endpoint.ipv4, endpoint.ipv6)?;
+        let Some(number) = fixed.filter(|number| *number != address.number) else { return Ok(address) };
+        self.return_leases(BTreeSet::from([NetworkMembership { container: task.id, network: info.id }]))
+            .await?;
+        match self.lease(task, WantedAddress { number: Some(number), ..wanted }).await {
+            Ok((address, _)) => Ok(address),
+            Err(PlaceError::Refused(_)) => {
+                let address = info.ipv4_address(number).to_string();
+                Err(PlaceError::Unavailable { address, network: info.name.to_string() })
             }
+            Err(error) => Err(error),
         }
     }
 
+    /// Requests one lease, and waits until the network's table has it.
+    async fn lease(
+        &self,
+        task: &Task,
+        wanted: WantedAddress,
+    ) -> Result<(NetworkAddress, NetworkInfo), PlaceError> {
+        let address = self.ask(task, vec![wanted]).await?.pop().ok_or(PlaceError::Untold)?;
+        let container = task.id;
+        let with_lease = |known: &Known| {
+            let table = known.tables().get(address.network)?;
+            let service = table.services.get(&ServiceId::from_bits(container.bits()))?;
+            (service.endpoints.get(&container)?.number == address.number).then(|| table.info.clone())
+        };
+        let mut known = self.0.node.networks.known();
+        // The result is read below.
+        drop(timeout(GRANT_TIMEOUT, known.wait_for(|known| with_lease(known).is_some())).await);
+        let info = with_lease(&self.0.node.networks.snapshot());
+        Ok((address, info.ok_or(PlaceError::Untold)?))
+    }
+
+    /// Sends a container's name and the addresses that it wants to the managers, and returns its leases.
     pub(super) async fn ask(
         &self,
-        id: TaskId,
-        spec: &ServiceSpec,
+        task: &Task,
         networks: Vec<WantedAddress>,
     ) -> Result<Vec<NetworkAddress>, PlaceError> {
-        let request =
-            AttachContainerRequest { container_id: id.to_string(), name: spec.name.to_string(), networks };
-        let given = self.0.uplink.attach(request).await?;
+        let (container_id, name) = (task.id.to_string(), task.spec.name.to_string());
+        let given = self.0.uplink.attach(AttachContainerRequest { container_id, name, networks }).await?;
         let address = |it: proto::wire::NetworkAddress| {
             Ok(NetworkAddress { network: it.network_id.parse()?, number: it.number })
         };
         given.into_iter().map(address).collect::<Result<_, _>>().map_err(PlaceError::Malformed)
     }
 
-    async fn await_told(&self, id: TaskId, joined: &[Joined]) -> Result<(), PlaceError> {
-        let places: BTreeSet<NetworkMembership> =
-            joined.iter().map(|it| place(id, it.address.network)).collect();
-        let mut known = self.0.node.networks.known();
-        let is_told = known.wait_for(|known| places.is_subset(&attached::told(known.tables(), self.0.id)));
-        // Waiting fails only when the sender is gone, which the node holds.
-        timeout(TOLD_TIME_MAX, is_told).await.map(drop).map_err(|_| PlaceError::Untold)
-    }
-
-    /// Refuses ports of a container into whose networks nothing comes from outside.
-    pub(super) fn check_way_for_ports(
-        &self,
-        spec: &ServiceSpec,
-        joined: &[Joined],
-    ) -> Result<(), PlaceError> {
-        let known = self.0.node.networks.known().borrow().clone();
-        let is_internal =
-            |it: &Joined| known.get(it.address.network).is_some_and(|table| table.info.internal);
-        match spec.ports.is_empty() || joined.is_empty() || !joined.iter().all(is_internal) {
-            true => Ok(()),
-            false => Err(PlaceError::NoWayForPorts),
+    /// Returns leases, and waits until the tables no longer have them: the container's next run could otherwise join a
+    /// sandbox that is about to be removed.
+    pub(super) async fn return_leases(&self, leases: BTreeSet<NetworkMembership>) -> Result<(), AskError> {
+        if leases.is_empty() {
+            return Ok(());
         }
+        self.detach(&leases).await?;
+        let (node, mut known) = (self.0.id, self.0.node.networks.known());
+        let are_gone = known.wait_for(|known| attached::told(known.tables(), node).is_disjoint(&leases));
+        if timeout(RETURN_TIMEOUT, are_gone).await.is_err() {
+            debug!("released container addresses are still in the network tables");
+        }
+        Ok(())
     }
 
-    /// Gives addresses back, while `joining` is held. If that fails, it is tried again with all others that nobody has.
-    pub(super) async fn give_back(&self, places: impl Iterator<Item = NetworkMembership>) -> bool {
-        let in_words = |place: NetworkMembership| AttachedPlace {
-            container_id: place.container.to_string(),
-            network_id: place.network.to_string(),
+    /// Returns leases to the managers.
+    pub(super) async fn detach(&self, leases: &BTreeSet<NetworkMembership>) -> Result<(), AskError> {
+        let to_wire = |lease: &NetworkMembership| AttachedPlace {
+            container_id: lease.container.to_string(),
+            network_id: lease.network.to_string(),
             edition: 0,
         };
-        let places: Vec<AttachedPlace> = places.map(in_words).collect();
-        if places.is_empty() {
-            return true;
-        }
-        let given_back: Result<(), AskError> = async {
-            // The managers tell the editions. If naming them takes effect late, it does not concern what was attached since.
-            let places = self.0.uplink.detach(DetachContainersRequest { places }).await?;
+        let mut places: Vec<AttachedPlace> = leases.iter().map(to_wire).collect();
+        // The first response has the versions of the leases. A delayed request that names them cannot release newer ones.
+        for _ in 0..2 {
             if !places.is_empty() {
-                self.0.uplink.detach(DetachContainersRequest { places }).await?;
+                places = self.0.uplink.detach(DetachContainersRequest { places }).await?;
             }
-            Ok(())
         }
-        .await;
-        given_back.inspect_err(|error| debug!(%error, "container addresses not released yet")).is_ok()
+        Ok(())
     }
-}
-
-/// The names by which a container is found beside those that were given: its short id and its host name.
-fn own_names(id: TaskId, spec: &ServiceSpec) -> impl Iterator<Item = Alias> {
-    let short = id.to_string()[..SHORT_ID].parse().ok();
-    let hostname = spec.task.container.hostname.as_ref().and_then(|name| name.parse().ok());
-    short.into_iter().chain(hostname)
-}
-
-pub(super) fn place(container: TaskId, network: NetworkId) -> NetworkMembership {
-    NetworkMembership { container, network }
 }

@@ -1,9 +1,9 @@
-//! What the managers know of the node's own containers in networks is brought in line with what is there.
+//! Reconciles address leases and DNS names with the standalone containers that are active.
 
-use super::{PlaceError, StandaloneContainers};
-use crate::{blocking::blocking, ledger::LedgerError, standalone::uplink::Uplink};
+use super::{PlaceError, StandaloneContainers, StandaloneError, uplink::Uplink};
 use proto::{
-    model::{Alias, Task},
+    error_chain::Chain,
+    model::{Alias, Task, TaskId},
     wire::{AttachContainerRequest, WantedAddress},
 };
 use std::time::Duration;
@@ -13,27 +13,47 @@ use tracing::{debug, warn};
 use worker_core::{
     agent::LocalCommand,
     attached::{self, Unsettled},
+    own_task::{is_active, run_number},
 };
 
-/// How long changes are gathered before it is looked what is to be settled.
+/// How long changes are batched before the leases are compared.
 const GATHER: Duration = Duration::from_millis(100);
-/// How soon what could not be settled is tried again.
+/// The delay before a failed reconciliation is retried.
 const RETRY: Duration = Duration::from_secs(5);
-/// How long a node that leaves its cluster tries to give addresses back; the managers have them when it is removed.
+/// How long a leaving node tries to return its leases. The managers release the rest when the node is removed.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(3);
-/// How long a node that is back keeps its managers waiting for that.
+/// How long a reconnecting node delays its session to reclaim its leases.
 const CLAIM_TIME_MAX: Duration = Duration::from_secs(2);
 
 impl StandaloneContainers {
-    /// Settles with the managers which containers are in networks, whenever that may have changed; for ever.
+    /// Releases the addresses of containers that exit, and renews leases that the managers have lost. Runs forever.
     pub(crate) async fn keep_places(&self) {
+        tokio::join!(self.keep_local_leases(), self.keep_cluster_leases());
+    }
+
+    async fn keep_local_leases(&self) {
+        let mut board = self.0.board.changes();
+        loop {
+            self.release_exited();
+            // Fails only when the sender is gone, which `self` holds.
+            let _ = board.changed().await;
+        }
+    }
+
+    async fn keep_cluster_leases(&self) {
+        if self.0.uplink.is_standalone() {
+            return;
+        }
         let (mut board, mut uplink) = (self.0.board.changes(), self.0.uplink.changes());
         let mut known = self.0.node.networks.known();
         loop {
             board.mark_unchanged();
             uplink.mark_unchanged();
             known.mark_unchanged();
-            let is_settled = self.settle().await;
+            let is_settled = self.reconcile_leases().await.unwrap_or_else(|error| {
+                warn!(error = %Chain(&error), "cannot reconcile container addresses");
+                false
+            });
             // Fail only when the senders are gone, which `self` holds.
             tokio::select! {
                 _ = board.changed() => {}
@@ -45,105 +65,117 @@ impl StandaloneContainers {
         }
     }
 
-    /// Asks the managers at the other end for what containers have, before they are told that the node is back: they may have
-    /// given it up, and would give it to the tasks that the node gets at once. What they answer is looked at later.
+    /// Reclaims the containers' leases before a session starts: the managers may have released them, and would assign them
+    /// to the tasks that the node gets at once. Rejections are handled by the next reconciliation.
     pub(crate) async fn claim_places(&self, channel: Channel) {
         let uplink = Uplink::default();
         uplink.set(Some(channel));
         let claimed = async {
-            let own = self.tasks_with_networks().await?;
-            for task in own.iter().filter(|task| !task.status.state.is_terminal()) {
+            for task in self.tasks().await?.into_iter().filter(is_active) {
+                let networks = self.cluster_leases(&task);
+                if networks.is_empty() {
+                    continue;
+                }
                 let (container_id, name) = (task.id.to_string(), task.spec.name.to_string());
-                let request = AttachContainerRequest { container_id, name, networks: held(task) };
-                if let Err(error) = uplink.attach(request).await {
+                if let Err(error) =
+                    uplink.attach(AttachContainerRequest { container_id, name, networks }).await
+                {
                     debug!(container = %task.spec.name, %error, "container addresses not confirmed yet");
                 }
             }
-            Ok::<(), LedgerError>(())
+            Ok::<(), StandaloneError>(())
         };
         if !timeout(CLAIM_TIME_MAX, claimed).await.is_ok_and(|claimed| claimed.is_ok()) {
             debug!("container address claims deferred until the session is established");
         }
     }
 
-    /// Gives back what the node's containers had before it leaves the cluster.
+    /// Returns all leases of the node's containers, before the node leaves its cluster.
     pub(crate) async fn give_places_back(&self) {
-        if timeout(LEAVE_TIME_MAX, self.settle()).await.is_err() {
+        let leases = attached::told(self.0.node.networks.snapshot().tables(), self.0.id);
+        if !timeout(LEAVE_TIME_MAX, self.detach(&leases)).await.is_ok_and(|detached| detached.is_ok()) {
             debug!("container addresses will be released when the node is removed");
         }
     }
 
-    /// Gives back what nobody has any more, and asks for what the managers don't know; whether all of that was done.
-    async fn settle(&self) -> bool {
-        // Until it is done: what comes into a network meanwhile would be given back, or forgotten.
+    /// Updates DNS after a container was renamed. The caller holds the container's lock.
+    pub(super) async fn follow_rename(&self, id: TaskId) {
+        let Some(task) = self.0.board.own_task(id).filter(is_active) else { return };
+        self.0.node.networks.change_local(|local| local.rename(id, &task.spec.name));
+        // The managers update the name only for a request without a host index, and keep the address.
+        let without_index = |lease: WantedAddress| WantedAddress { number: None, ..lease };
+        let wanted: Vec<WantedAddress> = self.cluster_leases(&task).into_iter().map(without_index).collect();
+        if wanted.is_empty() {
+            return;
+        }
         let _joining = self.0.joining.lock().await;
-        let (Unsettled { over, unknown }, own) = match self.unsettled().await {
-            Ok(unsettled) => unsettled,
-            Err(error) => {
-                warn!(%error, "cannot determine which container addresses to release");
-                return false;
-            }
-        };
-        let mut is_settled = self.give_back(over.into_iter()).await;
-        for task in own.into_iter().filter(|task| unknown.contains(&task.id)) {
-            is_settled &= self.renew(task).await;
+        if let Err(error) = self.ask(&task, wanted).await {
+            warn!(container = %task.spec.name, %error, "cannot rename container in cluster networks; its new name resolves there after its next start");
         }
-        is_settled
     }
 
-    async fn unsettled(&self) -> Result<(Unsettled, Vec<Task>), LedgerError> {
-        let own = self.tasks_with_networks().await?;
-        let known = self.0.node.networks.known().borrow().clone();
-        // What an earlier daemon knew may be old.
+    /// Returns unused leases and renews lost ones. The result is whether all of that succeeded.
+    async fn reconcile_leases(&self) -> Result<bool, StandaloneError> {
+        // A lease that is granted meanwhile would be taken for unused.
+        let joining = self.0.joining.lock().await;
+        let (tasks, known) = (self.tasks().await?, self.0.node.networks.snapshot());
+        // The tables of an earlier daemon may be outdated.
         if !known.is_all() {
-            return Ok((Unsettled::default(), own));
+            return Ok(true);
         }
-        Ok((attached::unsettled(&attached::told(known.tables(), self.0.id), own.iter()), own))
+        let leases = attached::told(known.tables(), self.0.id);
+        let Unsettled { over, unknown } =
+            attached::unsettled(&leases, tasks.iter(), |id| known.local.get(id).is_some());
+        let mut is_settled = true;
+        if let Err(error) = self.return_leases(over).await {
+            debug!(%error, "container addresses not released yet");
+            is_settled = false;
+        }
+        let mut renewals: Vec<(Task, Option<String>)> = Vec::new();
+        for task in tasks.into_iter().filter(|task| unknown.contains(&task.id)) {
+            let renewed = self.ask(&task, self.cluster_leases(&task)).await;
+            match renewed {
+                Ok(_) => renewals.push((task, None)),
+                Err(PlaceError::Refused(reason) | PlaceError::NotFound(reason)) => {
+                    renewals.push((task, Some(reason)))
+                }
+                Err(error) => {
+                    debug!(container = %task.spec.name, %error, "cannot verify container's address allocation");
+                    is_settled = false;
+                }
+            }
+        }
+        // A container's lock is always taken first.
+        drop(joining);
+        for (task, rejection) in renewals {
+            self.apply_renewal(&task, rejection).await?;
+        }
+        Ok(is_settled)
     }
 
-    async fn tasks_with_networks(&self) -> Result<Vec<Task>, LedgerError> {
-        let node = self.0.node.clone();
-        blocking(move || -> Result<_, LedgerError> {
-            let ids = node.ledger.own()?.into_keys();
-            let tasks = ids.filter_map(|id| node.ledger.task(id).transpose());
-            tasks.filter(|task| !task.as_ref().is_ok_and(|task| task.addresses.is_empty())).collect()
-        })
-        .await
+    /// Reconnects a container whose leases were renewed, because its sandbox may have been removed. If another container has
+    /// its address by now, stops it.
+    async fn apply_renewal(&self, renewed: &Task, rejection: Option<String>) -> Result<(), StandaloneError> {
+        let _lock = self.lock(renewed.id).await;
+        let is_same_run = |task: &Task| is_active(task) && run_number(task) == run_number(renewed);
+        let Some(task) = self.0.board.own_task(renewed.id).filter(is_same_run) else { return Ok(()) };
+        let Some(reason) = rejection else { return self.reconnect(task).await };
+        warn!(container = %task.spec.name, reason, "stopping container: its address is no longer allocated to it");
+        self.wish(LocalCommand::Stop { task: task.id, grace: None }).await
     }
 
-    /// Asks the managers for what a container has, as they don't know of it: they took the node for lost. If others have
-    /// its address by now it must not go on.
-    async fn renew(&self, task: Task) -> bool {
-        let wished = match self.ask(task.id, &task.spec, held(&task)).await {
-            // The network may have been taken down here meanwhile.
-            Ok(_) => LocalCommand::Connect {
-                task: task.id,
-                connections: task.connections.clone(),
-                addresses: task.addresses,
-            },
-            Err(PlaceError::Refused(reason)) => {
-                warn!(container = %task.spec.name, reason, "stopping container: its address is no longer allocated to it");
-                LocalCommand::Stop { task: task.id, grace: None }
-            }
-            Err(error) => {
-                debug!(container = %task.spec.name, %error, "cannot verify container's address allocation");
-                return false;
-            }
+    /// Returns the requests that confirm a container's addresses in cluster networks.
+    fn cluster_leases(&self, task: &Task) -> Vec<WantedAddress> {
+        let aliases = |network| -> Vec<String> {
+            let aliases = task.connection(network).map(|connection| connection.aliases.iter());
+            aliases.into_iter().flatten().map(Alias::to_string).collect()
         };
-        self.wish(wished).await.is_ok()
+        let in_cluster = task.addresses.iter().filter(|held| !self.0.node.networks.is_local(held.network));
+        let wanted = in_cluster.map(|held| WantedAddress {
+            network: held.network.to_string(),
+            aliases: aliases(held.network),
+            number: Some(held.number),
+        });
+        wanted.collect()
     }
-}
-
-/// What a container has already, as it is asked for again.
-fn held(task: &Task) -> Vec<WantedAddress> {
-    let aliases = |network| {
-        let aliases = task.connection(network).map(|connection| connection.aliases.iter());
-        aliases.into_iter().flatten().map(Alias::to_string).collect()
-    };
-    let wanted = task.addresses.iter().map(|held| WantedAddress {
-        network: held.network.to_string(),
-        aliases: aliases(held.network),
-        number: Some(held.number),
-    });
-    wanted.collect()
 }

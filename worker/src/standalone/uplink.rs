@@ -4,7 +4,14 @@ use proto::wire::{
     AttachContainerRequest, AttachedPlace, DetachContainersRequest, NetworkAddress,
     dispatcher_client::DispatcherClient,
 };
-use std::{future::Future, sync::Arc, time::Duration};
+use std::{
+    future::Future,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tokio::{sync::watch, time::timeout};
 use tonic::{Code, Response, Status, transport::Channel};
 
@@ -14,9 +21,12 @@ const ANSWER_TIME_MAX: Duration = Duration::from_secs(12);
 /// How long a session is waited for: a daemon that has just begun, or whose manager has, finds one in that time.
 const SESSION_TIME_MAX: Duration = Duration::from_secs(3);
 
-/// The way to the managers, as long as there is a session with them. Clones share it.
+/// The channel to the managers, while there is a session. Clones share it.
 #[derive(Debug, Clone, Default)]
-pub(crate) struct Uplink(Arc<watch::Sender<Option<Channel>>>);
+pub(crate) struct Uplink {
+    channel: Arc<watch::Sender<Option<Channel>>>,
+    is_standalone: Arc<AtomicBool>,
+}
 
 /// Why the managers have not done what they were asked for.
 #[derive(Debug, thiserror::Error)]
@@ -27,7 +37,10 @@ pub(crate) enum AskError {
     /// Nobody answered, or not now. They may have done it.
     #[error("the managers are unavailable: {0}")]
     Unanswered(String),
-    /// They say why not.
+    /// The network does not exist.
+    #[error("{0}")]
+    NotFound(String),
+    /// The managers rejected the request.
     #[error("{0}")]
     Refused(String),
 }
@@ -35,12 +48,22 @@ pub(crate) enum AskError {
 impl Uplink {
     /// Notes the way that there is from now on.
     pub(crate) fn set(&self, channel: Option<Channel>) {
-        self.0.send_replace(channel);
+        self.channel.send_replace(channel);
+    }
+
+    /// Records that the node is in no cluster, so that there will be no session.
+    pub(crate) fn set_standalone(&self) {
+        self.is_standalone.store(true, Ordering::Relaxed);
+    }
+
+    /// Whether the node is in no cluster.
+    pub(crate) fn is_standalone(&self) -> bool {
+        self.is_standalone.load(Ordering::Relaxed)
     }
 
     /// Told whenever the way changes.
     pub(crate) fn changes(&self) -> watch::Receiver<Option<Channel>> {
-        self.0.subscribe()
+        self.channel.subscribe()
     }
 
     /// Has a container be in networks; its addresses there. If there is no session, the next one is waited for a while.
@@ -65,7 +88,7 @@ impl Uplink {
     }
 
     fn client(&self) -> Result<DispatcherClient<Channel>, AskError> {
-        self.0.borrow().clone().map(DispatcherClient::new).ok_or(AskError::CutOff)
+        self.channel.borrow().clone().map(DispatcherClient::new).ok_or(AskError::CutOff)
     }
 }
 
@@ -74,7 +97,8 @@ async fn answered<T>(answer: impl Future<Output = Result<Response<T>, Status>>) 
     match timeout(ANSWER_TIME_MAX, answer).await.map_err(late)? {
         Ok(answer) => Ok(answer.into_inner()),
         Err(status) => Err(match status.code() {
-            Code::NotFound | Code::FailedPrecondition | Code::InvalidArgument => {
+            Code::NotFound => AskError::NotFound(status.message().to_owned()),
+            Code::FailedPrecondition | Code::InvalidArgument => {
                 AskError::Refused(status.message().to_owned())
             }
             Code::Unimplemented => AskError::Refused(

@@ -1,0 +1,65 @@
+//! The RPCs for local networks, which need neither a cluster nor a quorum.
+
+use crate::node::Node;
+use proto::{
+    error_chain::full_chain,
+    model::{NetworkId, Timestamp},
+    wire::{
+        CreateLocalNetworkRequest, ListLocalNetworksRequest, ListLocalNetworksResponse, LocalNetwork,
+        RemoveLocalNetworkRequest, RemoveLocalNetworkResponse,
+    },
+};
+use std::time::{SystemTime, UNIX_EPOCH};
+use tonic::Status;
+use worker::{PlaceError, StandaloneContainers};
+
+/// Creates a local network.
+pub async fn create(node: &Node, request: CreateLocalNetworkRequest) -> Result<LocalNetwork, Status> {
+    let agent = node.engine().await?;
+    let mut bits = [0; 16];
+    getrandom::fill(&mut bits)
+        .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
+    let id = NetworkId::from_bits(u128::from_ne_bytes(bits));
+    // Only a manager knows all of the cluster's subnets. A worker avoids those of the networks that it is in.
+    let mut cluster = Vec::new();
+    if let Some(manager) = node.snapshot().and_then(|snapshot| snapshot.manager) {
+        let state = manager.store().snapshot();
+        cluster.extend(state.networks().map(|network| network.ipv4.subnet));
+        cluster.extend(state.cluster().into_iter().flat_map(|it| it.spec.address_pools.ipv4.clone()));
+    }
+    let cluster = cluster.into_iter().map(Into::into).collect();
+    agent.own().create_network(request, (id, now()), cluster).await.map_err(status)
+}
+
+/// Lists the predefined and the local networks.
+pub async fn list(
+    node: &Node,
+    _request: ListLocalNetworksRequest,
+) -> Result<ListLocalNetworksResponse, Status> {
+    let networks = match node.existing_engine().await? {
+        Some(agent) => agent.own().list_networks().await.map_err(status)?,
+        None => StandaloneContainers::predefined_networks(),
+    };
+    Ok(ListLocalNetworksResponse { networks })
+}
+
+/// Removes a local network.
+pub async fn remove(
+    node: &Node,
+    request: RemoveLocalNetworkRequest,
+) -> Result<RemoveLocalNetworkResponse, Status> {
+    let Some(agent) = node.existing_engine().await? else {
+        return Err(status(PlaceError::not_removable(request.network)));
+    };
+    agent.own().remove_network(&request.network).await.map_err(status)?;
+    Ok(RemoveLocalNetworkResponse {})
+}
+
+fn status(error: PlaceError) -> Status {
+    Status::new(error.code(), full_chain(&error))
+}
+
+fn now() -> Timestamp {
+    let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    Timestamp(i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+}
