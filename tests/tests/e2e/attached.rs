@@ -76,7 +76,15 @@ fn containers_of_two_nodes_and_a_service_reach_each_other_also_while_a_daemon_is
     cluster.shoal_on("w2", &["network", "disconnect", "back", "third"])?;
     ensure!(third.resolve("sql").is_err(), "the names are still known");
 
-    cluster.shoal_on("w2", &["rm", "-f", "shell", "second", "third"])?;
+    // Each run has a new lease, and a fixed address is requested again.
+    run(&cluster, "w2", "fixed", &["--ip", "10.79.0.150", "--stop-timeout", "0"])?;
+    cluster.shoal_on("w2", &["restart", "fixed"])?;
+    cluster.shoal_on("w2", &["rename", "fixed", "renamed"])?;
+    cluster.wait_until("the restarted container has its address and its new name", SOON, || {
+        Ok(db.resolve("renamed")? == ["10.79.0.150"] && db.http("http://renamed/")? == "fixed")
+    })?;
+
+    cluster.shoal_on("w2", &["rm", "-f", "shell", "second", "third", "renamed"])?;
     // Its node's router has one as well.
     cluster.wait_until("their addresses are free", SOON, || Ok(held(&cluster)? == before))?;
     cluster.wait_until("their names are gone", SOON, || Ok(db.resolve("shell").is_err()))?;
