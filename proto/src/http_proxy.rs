@@ -10,6 +10,7 @@ static OF_PROCESS: OnceLock<ProxyConfig> = OnceLock::new();
 pub struct ProxyConfig {
     http: Option<String>,
     https: Option<String>,
+    no_proxy: String,
     exceptions: Vec<Exception>,
 }
 
@@ -44,7 +45,13 @@ impl ProxyConfig {
             http: value("HTTP_PROXY").map(|url| normalize(&url)),
             https: value("HTTPS_PROXY").map(|url| normalize(&url)),
             exceptions: no_proxy.split(',').filter_map(Exception::parse).collect(),
+            no_proxy,
         }
+    }
+
+    /// Returns the HTTP proxy, the HTTPS proxy and the exceptions, each empty if unset. The URLs can contain passwords.
+    pub fn settings(&self) -> [&str; 3] {
+        [self.http.as_deref().unwrap_or_default(), self.https.as_deref().unwrap_or_default(), &self.no_proxy]
     }
 
     /// Returns the settings of this process: those passed to [`ProxyConfig::install`], or else those of its environment.

@@ -15,6 +15,7 @@ pub mod http_proxy;
 pub mod image_reference;
 pub mod log_lines;
 pub mod model;
+pub mod network_promotion;
 pub mod rate_limit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

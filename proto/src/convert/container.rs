@@ -111,12 +111,17 @@ fn hosts(hosts: Vec<String>, problems: &mut Problems) -> Vec<ExtraHost> {
 }
 
 fn check_env(env: &[String], problems: &mut Problems) {
+    check_variables(env, problems);
+    problems.take_all("--env", env.iter().map(|variable| Template::sample(variable)));
+}
+
+/// Checks the form and the size of environment variables, but not their templates.
+pub(super) fn check_variables(env: &[String], problems: &mut Problems) {
     const OPTION: &str = "--env";
     for variable in env {
         if variable.split_once('=').is_none_or(|(name, _)| name.is_empty()) {
             problems.add(OPTION, format!("`{}` is not a variable: expected NAME=VALUE", shown(variable)));
         }
-        problems.take(OPTION, Template::sample(variable));
     }
     bounds::arguments(OPTION, env, problems);
     bounds::total(OPTION, env.iter().map(String::len).sum(), problems);

@@ -46,7 +46,7 @@ pub(super) fn io_limits(wire: wire::IoLimits, problems: &mut Problems) -> IoLimi
     IoLimits { weight: weight(wire.weight, problems), rates }
 }
 
-fn weight(weight: u32, problems: &mut Problems) -> Option<u16> {
+pub(super) fn weight(weight: u32, problems: &mut Problems) -> Option<u16> {
     if weight == 0 {
         return None;
     }

@@ -61,6 +61,7 @@ mod self_description;
 mod service;
 mod stack;
 mod stack_payloads;
+pub mod standalone;
 mod subnet;
 mod task;
 mod task_spec;

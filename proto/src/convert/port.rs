@@ -55,7 +55,7 @@ pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) ->
     ports
 }
 
-fn port(wire: &wire::PublishedPort, problems: &mut Problems) -> Option<PublishedPort> {
+pub(super) fn port(wire: &wire::PublishedPort, problems: &mut Problems) -> Option<PublishedPort> {
     let mode = mode(wire.mode, problems);
     let protocol = protocol(wire.protocol, problems);
     let target = number("target", wire.target, problems);

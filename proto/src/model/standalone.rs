@@ -1,8 +1,12 @@
 //! Options that only standalone containers have. They are stored in the node's task store, never in the cluster state.
 
-use super::TaskId;
+use super::{PortProtocol, TaskId};
 use serde::{Deserialize, Serialize};
-use std::collections::BTreeSet;
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU16,
+    ops::RangeInclusive,
+};
 
 /// The options of a standalone container, in addition to its task's spec.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -28,6 +32,8 @@ pub struct ContainerOptions {
     pub exposed_ports: BTreeSet<String>,
     /// Whether every exposed port is published on an ephemeral port.
     pub publish_all: bool,
+    /// The range of the ephemeral host port, by `PORT/PROTOCOL` of the container.
+    pub host_port_ranges: BTreeMap<String, RangeInclusive<u16>>,
     /// Replaces the default masked paths.
     pub masked_paths: Option<Vec<String>>,
     /// Replaces the default read-only paths.
@@ -97,4 +103,16 @@ pub struct DeviceWeight {
     pub path: String,
     /// From 10 to 1000.
     pub weight: u16,
+}
+
+/// Parses `PORT[/PROTOCOL]`, the form of an exposed port. The default protocol is TCP.
+pub fn parse_exposed_port(text: &str) -> Option<(NonZeroU16, PortProtocol)> {
+    let (port, protocol) = text.split_once('/').unwrap_or((text, "tcp"));
+    let protocol = match protocol.to_ascii_lowercase().as_str() {
+        "tcp" => PortProtocol::Tcp,
+        "udp" => PortProtocol::Udp,
+        "sctp" => PortProtocol::Sctp,
+        _ => return None,
+    };
+    Some((port.parse().ok()?, protocol))
 }
