@@ -14,13 +14,14 @@
 //! * [`growth`]: how fast a total grows, such as the processor time that a task has used.
 //! * [`idleness`]: for how long nobody has been connected to a container.
 //! * [`known`]: the networks it takes part in, and from whom it knows them.
+//! * [`lifecycle`]: the states and the restart policy of a standalone container.
 //! * [`listeners`]: which sockets of the node wait for peers.
 //! * [`macvlan`]: networks that are on a link of the node.
 //! * [`memory`]: when there is too little of it for new tasks.
 //! * [`network`]: the node's own network.
 //! * [`oci_spec`]: what a task's container is, as the OCI runtime spec has it.
 //! * [`overlay`]: the node's part in networks that span nodes.
-//! * [`own_events`], [`own_task`]: containers that people run on the node, beside the services.
+//! * [`own_events`], [`own_task`]: the events and tasks of standalone containers.
 //! * [`plugin`]: volume drivers that come as images.
 //! * [`renewal`]: when it gets a new certificate.
 //! * [`sequence`]: whether assignments arrive whole.
@@ -43,6 +44,7 @@ pub mod growth;
 pub mod health;
 pub mod idleness;
 pub mod known;
+pub mod lifecycle;
 pub mod listeners;
 pub mod macvlan;
 pub mod memory;

@@ -1,37 +1,40 @@
-//! What happens to the node's own containers, in the words of docker's events. Of those of services the managers tell.
+//! Derives Docker's container events from changes to standalone containers. The managers report those of service tasks.
 
-use crate::{agent::LedgerChange, own_task::is_own};
+use crate::{
+    agent::LedgerChange,
+    lifecycle::FinishedRun,
+    own_task::{is_own, run_number},
+};
 use proto::model::{Task, TaskId, TaskStatus};
 use std::collections::BTreeMap;
 
-/// Something that has happened to a container.
-#[derive(Debug, Clone, PartialEq, Eq)]
+/// An event of a standalone container.
+#[derive(Debug, Clone, PartialEq)]
 pub struct OwnEvent {
-    /// The container, which has its task's id.
-    pub id: TaskId,
-    /// What has happened.
+    /// The container after the event.
+    pub task: Task,
+    /// Docker's name for the event.
     pub action: &'static str,
-    /// Its image, its name, its labels and, at its end, its exit code.
-    pub attributes: BTreeMap<String, String>,
+    /// The exit code, for `die`.
+    pub exit_code: Option<i32>,
 }
 
-/// The node's own containers, as the ledger had them last.
+/// The last recorded task of each standalone container.
 #[derive(Debug, Default)]
 pub struct OwnLives(BTreeMap<TaskId, Task>);
 
 impl OwnLives {
-    /// Those that there are already, of which nothing is told.
+    /// Starts from existing tasks, which cause no events.
     pub fn known(tasks: &[Task]) -> Self {
         Self(tasks.iter().filter(|task| is_own(task)).map(|task| (task.id, task.clone())).collect())
     }
 
-    /// What a change of the ledger says, in order.
+    /// Returns the events of a task store change, in order.
     pub fn change(&mut self, change: &LedgerChange) -> Vec<OwnEvent> {
         match change {
             LedgerChange::Put(task) if is_own(task) => {
                 let before = self.0.insert(task.id, task.as_ref().clone());
-                let actions = actions(before.as_ref().map(|before| &before.status), &task.status);
-                actions.into_iter().map(|action| event(task, action)).collect()
+                actions(before.as_ref(), task).into_iter().map(|action| event(task, action)).collect()
             }
             LedgerChange::Put(_) => Vec::new(),
             LedgerChange::Remove(id) => self.0.remove(id).iter().map(|task| event(task, "destroy")).collect(),
@@ -39,27 +42,44 @@ impl OwnLives {
     }
 }
 
-fn actions(old: Option<&TaskStatus>, new: &TaskStatus) -> Vec<&'static str> {
-    let is_new = |holds: fn(&TaskStatus) -> bool| holds(new) && !old.is_some_and(holds);
-    let has_run = |status: &TaskStatus| status.running_at.is_some() || status.exit.is_some();
-    let actions = [
-        ("create", old.is_none()),
-        ("start", is_new(|status| status.running_at.is_some())),
-        ("oom", new.killed_for_memory() > old.map_or(0, TaskStatus::killed_for_memory)),
-        ("die", has_run(new) && is_new(|status| status.state.is_terminal())),
-    ];
-    actions.into_iter().filter(|(_, has_happened)| *has_happened).map(|(action, _)| action).collect()
-}
-
-fn event(task: &Task, action: &'static str) -> OwnEvent {
+/// Returns the attributes that every event of a container has: its labels, image and name.
+pub fn attributes(task: &Task) -> BTreeMap<String, String> {
     let container = &task.spec.task.container;
     let mut attributes = container.labels.clone();
     attributes.insert("image".to_owned(), container.image.clone());
     attributes.insert("name".to_owned(), task.spec.name.to_string());
-    if let (Some(exit), "die") = (task.status.exit, action) {
-        attributes.insert("exitCode".to_owned(), exit.code.to_string());
-    }
-    OwnEvent { id: task.id, action, attributes }
+    attributes
+}
+
+fn actions(before: Option<&Task>, task: &Task) -> Vec<&'static str> {
+    let old = before.filter(|before| run_number(before) == run_number(task)).map(|before| &before.status);
+    let new = &task.status;
+    let is_new = |holds: fn(&TaskStatus) -> bool| holds(new) && !old.is_some_and(holds);
+    let actions = [
+        ("create", before.is_none()),
+        ("start", is_new(|status| status.running_at.is_some())),
+        (
+            "health_status: healthy",
+            is_new(|status| status.health.as_ref().is_some_and(|health| health.ready)),
+        ),
+        ("health_status: unhealthy", is_new(is_unhealthy)),
+        ("oom", new.killed_for_memory() > old.map_or(0, TaskStatus::killed_for_memory)),
+        ("die", is_new(|status| exit_code(status).is_some())),
+    ];
+    actions.into_iter().filter(|(_, has_happened)| *has_happened).map(|(action, _)| action).collect()
+}
+
+/// Whether a standalone container's probes have failed. While it is starting, it is not ready and has no message.
+pub fn is_unhealthy(status: &TaskStatus) -> bool {
+    status.health.as_ref().is_some_and(|health| !health.ready && !health.message.is_empty())
+}
+
+fn exit_code(status: &TaskStatus) -> Option<i32> {
+    FinishedRun::of(status).map(|run| run.exit).or(status.exit).map(|exit| exit.code)
+}
+
+fn event(task: &Task, action: &'static str) -> OwnEvent {
+    OwnEvent { task: task.clone(), action, exit_code: exit_code(&task.status).filter(|_| action == "die") }
 }
 
 #[cfg(test)]
@@ -67,41 +87,47 @@ mod tests {
     use super::*;
     use crate::own_task;
     use proto::{
-        model::{ExitStatus, GenericResources, NodeId, ServiceId, TaskState, Timestamp},
+        model::{ExitStatus, GenericResources, HealthStatus, NodeId, ServiceId, TaskState, Timestamp},
         testing,
     };
 
     #[test]
-    fn the_life_of_a_container_is_told_and_that_of_a_services_is_not() {
+    fn each_run_of_a_standalone_container_has_events_and_a_service_task_has_none() {
         let spec = testing::sample(testing::task()).spec.as_ref().clone();
-        let id = TaskId::from_bits(1);
-        let mut task = own_task::task(
-            (id, NodeId::from_bits(2)),
-            spec,
-            Vec::new(),
-            GenericResources::new(),
-            Timestamp(5),
-        );
+        let (id, node) = (TaskId::from_bits(1), NodeId::from_bits(2));
+        let mut task = own_task::task((id, node), spec, Vec::new(), GenericResources::new(), Timestamp(5));
         let mut lives = OwnLives::default();
-        let mut told = |change: LedgerChange| {
-            let words = |event: OwnEvent| match event.attributes.get("exitCode") {
+        let mut events = |change: LedgerChange| {
+            let text = |event: OwnEvent| match event.exit_code {
                 Some(code) => format!("{} {code}", event.action),
                 None => event.action.to_owned(),
             };
-            lives.change(&change).into_iter().map(words).collect::<Vec<_>>()
+            lives.change(&change).into_iter().map(text).collect::<Vec<_>>()
         };
         let put = |task: &Task| LedgerChange::Put(Box::new(task.clone()));
-        assert_eq!(told(put(&task)), ["create"]);
+        assert_eq!(events(put(&task)), ["create"]);
         task.status = TaskStatus { state: TaskState::Running, running_at: Some(Timestamp(6)), ..task.status };
-        assert_eq!(told(put(&task)), ["start"]);
+        assert_eq!(events(put(&task)), ["start"]);
+        for (ready, message, expected) in [
+            (false, "", vec![]),
+            (true, "", vec!["health_status: healthy"]),
+            (false, "one", vec!["health_status: unhealthy"]),
+            (false, "two", vec![]),
+        ] {
+            task.status.health = Some(Box::new(HealthStatus { serial: 1, ready, message: message.into() }));
+            assert_eq!(events(put(&task)), expected);
+        }
         task.status.oom_kills = 1;
-        assert_eq!(told(put(&task)), ["oom"]);
-        assert_eq!(told(put(&task)), [""; 0]);
+        assert_eq!(events(put(&task)), ["oom"]);
+        assert_eq!(events(put(&task)), [""; 0]);
         let exit = Some(ExitStatus { code: 137, oom_killed: true });
         task.status = TaskStatus { state: TaskState::Failed, exit, oom_kills: 2, ..task.status };
-        assert_eq!(told(put(&task)), ["oom", "die 137"]);
-        assert_eq!(told(LedgerChange::Remove(id)), ["destroy"]);
+        assert_eq!(events(put(&task)), ["oom", "die 137"]);
+        task.task_version += 1;
+        task.status = TaskStatus { exit: None, health: None, oom_kills: 0, ..task.status };
+        assert_eq!(events(put(&task)), ["start", "die 255"]);
+        assert_eq!(events(LedgerChange::Remove(id)), ["destroy"]);
         let of_service = Task { service: ServiceId::from_bits(3), ..task };
-        assert_eq!([told(put(&of_service)), told(LedgerChange::Remove(id))].concat(), [""; 0]);
+        assert_eq!([events(put(&of_service)), events(LedgerChange::Remove(id))].concat(), [""; 0]);
     }
 }

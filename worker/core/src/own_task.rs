@@ -1,13 +1,18 @@
-//! Containers that people run on one node, beside the services: what they may ask for, and the task that each of them is here.
+//! Standalone containers: the options that they may have, their ports, and the task that represents each of them.
 
 use proto::model::{
-    Alias, DesiredState, GenericResources, NetworkAddress, NodeId, PortMode, PortProtocol, PortTraffic,
-    Problems, PublishedPort, ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskExtras, TaskId,
-    TaskNetwork, TaskState, TaskStatus, Timestamp,
+    Alias, DesiredState, GenericResources, NetworkAddress, NodeId, PortProtocol, Problems, PublishedPort,
+    ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskExtras, TaskId, TaskState, TaskStatus,
+    Timestamp, standalone::parse_exposed_port,
 };
-use std::{collections::BTreeSet, num::NonZeroU16, ops::RangeInclusive, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU16,
+    ops::RangeInclusive,
+    sync::Arc,
+};
 
-/// The ports that containers get whose people name none, as docker has it.
+/// The range of ephemeral host ports, as in Docker.
 pub const CHOSEN_PORTS: RangeInclusive<u16> = 32768..=60999;
 
 /// What a container has in one network of the cluster.
@@ -19,7 +24,7 @@ pub struct Joined {
     pub aliases: BTreeSet<Alias>,
 }
 
-/// Refuses what only services can have.
+/// Rejects what only services can have.
 pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
     let mut problems = Problems::default();
     let container = &spec.task.container;
@@ -28,10 +33,6 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
         ("--config", !container.configs.is_empty(), "configs"),
         ("--generic-resource", !spec.task.generic.is_empty(), "generic resources"),
     ];
-    if spec.task.network != TaskNetwork::Node && !spec.ports.is_empty() {
-        problems
-            .add("--publish", "only containers in the network `bridge` can publish ports: omit the option");
-    }
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
         let why = format!(
             "{what} are only supported for services: use `shoal service create` or `shoal job run` instead"
@@ -41,22 +42,35 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
     problems.finish(())
 }
 
-/// Publishes all ports on the node itself. Those without a number get one that is free; `None` if there is none left.
-pub fn publish(
-    ports: Vec<PublishedPort>,
-    is_free: impl Fn(PortProtocol, NonZeroU16) -> bool,
-) -> Option<Vec<PublishedPort>> {
-    let mut left = CHOSEN_PORTS.filter_map(NonZeroU16::new);
-    let publish = |port: PublishedPort| {
-        let published = port.published.or_else(|| left.find(|number| is_free(port.protocol, *number)))?;
-        let (mode, traffic) = (PortMode::Host, PortTraffic::default());
-        Some(PublishedPort { published: Some(published), mode, traffic, ..port })
-    };
-    ports.into_iter().map(publish).collect()
+/// Adds an ephemeral port for each exposed port that is not published yet. Malformed entries of an image are skipped.
+pub fn publish_exposed<'a>(ports: &mut Vec<PublishedPort>, exposed: impl Iterator<Item = &'a str>) {
+    for (target, protocol) in exposed.filter_map(parse_exposed_port) {
+        if !ports.iter().any(|port| (port.target, port.protocol) == (target, protocol)) {
+            ports.push(PublishedPort { published: None, ..PublishedPort::host(protocol, target, target) });
+        }
+    }
 }
 
-/// The task of a container on a node, to be prepared and not yet started. `joined` are the networks of the cluster that it is
-/// in, `devices` those that it has of the node.
+/// Assigns a free host port to each ephemeral port, from its entry in `ranges` or else from [`CHOSEN_PORTS`]. The error is a
+/// range without a free port.
+pub fn publish(
+    mut ports: Vec<PublishedPort>,
+    ranges: &BTreeMap<String, RangeInclusive<u16>>,
+    is_free: impl Fn(PortProtocol, NonZeroU16) -> bool,
+) -> Result<Vec<PublishedPort>, RangeInclusive<u16>> {
+    let mut used: BTreeSet<_> =
+        ports.iter().filter_map(|port| Some((port.protocol, port.published?))).collect();
+    for port in ports.iter_mut().filter(|port| port.published.is_none()) {
+        let protocol = port.protocol;
+        let range = ranges.get(&format!("{}/{protocol}", port.target)).cloned().unwrap_or(CHOSEN_PORTS);
+        let mut numbers = range.clone().filter_map(NonZeroU16::new);
+        let free = numbers.find(|number| used.insert((protocol, *number)) && is_free(protocol, *number));
+        port.published = Some(free.ok_or(range)?);
+    }
+    Ok(ports)
+}
+
+/// Returns the task of a created container. `joined` are its cluster networks, and `devices` the node's devices that it uses.
 pub fn task(
     (id, node): (TaskId, NodeId),
     spec: ServiceSpec,
@@ -85,7 +99,7 @@ pub fn task(
         node: Some(node),
         desired: DesiredState::Ready,
         status: TaskStatus {
-            state: TaskState::Assigned,
+            state: TaskState::Ready,
             connections_version: version,
             ..TaskStatus::new(created_at)
         },
@@ -94,12 +108,38 @@ pub fn task(
     }
 }
 
-/// Whether a task is a container of the node's own.
+/// Returns the task for the run after the one in `previous`, with the ports and networks that were assigned for it.
+pub fn next_run(
+    previous: &Task,
+    node: NodeId,
+    ports: Vec<PublishedPort>,
+    joined: Vec<Joined>,
+    now: Timestamp,
+) -> Task {
+    let spec = ServiceSpec { ports, ..previous.spec.as_ref().clone() };
+    let mut next = task((previous.id, node), spec, joined, GenericResources::new(), previous.created_at);
+    next.unusual.generic = previous.generic.clone();
+    (next.task_version, next.desired) = (run_number(previous) + 1, DesiredState::Running);
+    (next.status.state, next.status.at) = (TaskState::Assigned, now);
+    next
+}
+
+/// Returns the number of a standalone container's current run, counted from 1. Older versions left it at zero.
+pub fn run_number(task: &Task) -> u64 {
+    task.task_version
+}
+
+/// Whether a standalone container is starting or running. Only then does it hold addresses and ports.
+pub fn is_active(task: &Task) -> bool {
+    task.desired >= DesiredState::Running && !task.status.state.is_terminal()
+}
+
+/// Whether a task is a standalone container.
 pub fn is_own(task: &Task) -> bool {
     task.service.bits() == task.id.bits()
 }
 
-/// Whether a container was made and nobody has started it yet.
+/// Whether a container was created and never started.
 pub fn is_made_only(task: &Task) -> bool {
     task.desired < DesiredState::Running && !task.status.state.is_terminal()
 }
@@ -170,21 +210,26 @@ mod tests {
     }
 
     #[test]
-    fn ports_are_published_on_the_node_and_chosen_from_those_that_are_free() {
-        let port = |published| PublishedPort {
-            protocol: PortProtocol::Tcp,
-            published: NonZeroU16::new(published),
-            target: NonZeroU16::MIN,
-            mode: PortMode::Ingress,
-            host_ip: None,
-            traffic: PortTraffic::default(),
+    fn ephemeral_ports_are_chosen_from_the_free_ones_in_their_range() {
+        let assigned = |numbers: &[u16], ranges: &BTreeMap<String, RangeInclusive<u16>>| {
+            let any = PublishedPort::host(PortProtocol::Tcp, NonZeroU16::MIN, NonZeroU16::MIN);
+            let ports =
+                numbers.iter().map(|number| PublishedPort { published: NonZeroU16::new(*number), ..any });
+            let ports = publish(ports.collect(), ranges, |_, port| port.get() != 32768);
+            ports.map(|ports| ports.iter().map(|port| port.published.unwrap().get()).collect::<Vec<_>>())
         };
-        let is_free = |_, port: NonZeroU16| port.get() != 32768;
-        let published = publish(vec![port(0), port(80), port(0)], is_free).unwrap();
-        let published: Vec<_> =
-            published.iter().map(|port| (port.mode, port.published.unwrap().get())).collect();
-        let on_node = |port| (PortMode::Host, port);
-        assert_eq!(published, [on_node(32769), on_node(80), on_node(32770)]);
-        assert_eq!(publish(vec![port(0)], |_, _| false), None);
+        assert_eq!(assigned(&[0, 32770, 0], &BTreeMap::new()), Ok(vec![32769, 32770, 32771]));
+        let ranges = BTreeMap::from([("1/tcp".to_owned(), 80..=81)]);
+        assert_eq!(assigned(&[0, 0], &ranges), Ok(vec![80, 81]));
+        assert_eq!(assigned(&[0, 0, 0], &ranges), Err(80..=81));
+    }
+
+    #[test]
+    fn publish_all_adds_each_exposed_port_that_is_not_published() {
+        let number = |port| NonZeroU16::new(port).unwrap();
+        let mut ports = vec![PublishedPort::host(PortProtocol::Tcp, number(8080), number(80))];
+        publish_exposed(&mut ports, ["80/tcp", "80/udp", "443", "443/tcp", "x"].into_iter());
+        let ports: Vec<String> = ports.iter().map(ToString::to_string).collect();
+        assert_eq!(ports, ["*:8080->80/tcp", "*->80/udp", "*->443/tcp"]);
     }
 }

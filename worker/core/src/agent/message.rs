@@ -1,10 +1,11 @@
 //! What the agent is told, and what it wants done.
 
-use crate::health::Finding;
+use crate::{health::Finding, own_task::is_own};
 use proto::model::{
-    ExitStatus, NetworkAddress, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus, Timestamp,
+    DesiredState, ExitStatus, NetworkAddress, ServiceSpec, SparseBox, Task, TaskConnection, TaskId,
+    TaskState, TaskStatus, Timestamp,
 };
-use std::time::Duration;
+use std::{sync::Arc, time::Duration};
 
 /// The time, as whoever calls the agent reads it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -28,13 +29,20 @@ pub struct Assignments {
     pub remove: Vec<TaskId>,
 }
 
-/// What people on the node want of its own containers, which the managers leave alone.
+/// A command for a standalone container. The managers leave these containers alone.
 #[derive(Debug, Clone, PartialEq)]
 pub enum LocalCommand {
-    /// Take this task, to be prepared only or to run, as it says.
+    /// Adds a container. A created one is not prepared until it is started.
     Hold(Box<Task>),
-    /// Start it.
-    Start(TaskId),
+    /// Replaces the task of a container that is not active with that of its next run.
+    Run(Box<Task>),
+    /// Replaces the spec, after a rename or an update.
+    Change {
+        /// The task.
+        task: TaskId,
+        /// The new spec.
+        spec: Arc<ServiceSpec>,
+    },
     /// Have its container be in these networks of the cluster, and in no others.
     Connect {
         /// The task.
@@ -86,7 +94,7 @@ pub enum Event {
     Wished(LocalCommand),
     /// The time given by [`Agent::deadline`](super::Agent::deadline) has come.
     Tick,
-    /// The node leaves the cluster: everything ends and is removed.
+    /// The node leaves the cluster: all service tasks are stopped and removed.
     Clear,
 }
 
@@ -215,6 +223,10 @@ impl LedgerChange {
         match self {
             // It is durable by now that the task is to go, or that it goes by itself.
             Self::Remove(_) => true,
+            // Nothing has been started yet, and the client has no response: the start can be forgotten.
+            Self::Put(task) if is_own(task) && task.status.state == TaskState::Preparing => {
+                task.desired == DesiredState::Running
+            }
             // How its container ended is in that one's folder, and what has lost its folder has ended too.
             Self::Put(task) => task.status.state.is_terminal() && passing >= Some(TaskState::Starting),
         }

@@ -13,7 +13,8 @@
 //! * A task that the managers don't name any more is stopped and removed; one that runs not before they have had some time to
 //!   remember, if their cluster was founded anew. One that ended is kept, with
 //!   its logs, for as long as they name it.
-//! * The node's own tasks are for the people on it: managers neither hear of them nor end them.
+//! * Standalone containers are never reported to the managers or stopped by them, and they stay when the node leaves. Each
+//!   start replaces the task of such a container, so the rules above hold for each of its runs.
 
 mod message;
 mod ports;
@@ -29,11 +30,17 @@ pub use message::{
 };
 pub use reports::{REPORT_INTERVAL, REPORT_TASKS_MAX};
 
-use crate::sequence::{Sequence, Verdict};
-use proto::model::{DesiredState, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus};
+use crate::{
+    own_task::run_number,
+    sequence::{Sequence, Verdict},
+};
+use proto::model::{
+    DesiredState, ServiceSpec, SparseBox, Task, TaskConnection, TaskId, TaskState, TaskStatus,
+};
 use reports::Reports;
 use std::{
     collections::{BTreeMap, BTreeSet, btree_map::Entry},
+    sync::Arc,
     time::Duration,
 };
 use task_machine::{Origin, TaskMachine};
@@ -47,7 +54,7 @@ pub struct Agent {
     reports: Reports,
     /// Until when tasks that the managers don't name run on.
     hold_until: Option<Duration>,
-    /// Set once the node leaves; it takes nothing any more.
+    /// Set once the node leaves; it then accepts no more assignments.
     leaving: bool,
 }
 
@@ -109,7 +116,8 @@ impl Agent {
             }
             Event::Clear => {
                 self.leaving = true;
-                let all: Vec<_> = self.tasks.keys().copied().collect();
+                let of_services = self.tasks.iter().filter(|(_, held)| !held.is_own());
+                let all: Vec<_> = of_services.map(|(id, _)| *id).collect();
                 all.into_iter().for_each(|id| self.let_go(id, &mut changes));
             }
         }
@@ -139,12 +147,22 @@ impl Agent {
         self.tasks.get(&id).map(TaskMachine::task)
     }
 
+    /// The tasks of the standalone containers.
+    pub fn own_tasks(&self) -> impl Iterator<Item = &Task> {
+        self.tasks.values().filter(|held| held.is_own()).map(TaskMachine::task)
+    }
+
+    /// Whether the node has left its cluster and no service task remains.
+    pub fn is_cleared(&self) -> bool {
+        self.leaving && self.tasks.values().all(TaskMachine::is_own)
+    }
+
     /// How many containers run.
     pub fn running(&self) -> usize {
         self.tasks.values().filter(|held| held.state() == TaskState::Running).count()
     }
 
-    /// Whether nothing is held, so that nothing of the cluster is left on the node.
+    /// Whether the agent has no tasks at all.
     pub fn is_empty(&self) -> bool {
         self.tasks.is_empty()
     }
@@ -185,19 +203,18 @@ impl Agent {
         true
     }
 
-    /// Does what people want of the node's own tasks. What is the managers' is not theirs to change.
+    /// Applies a command to a standalone container. Commands for service tasks are ignored.
     fn wished(&mut self, wish: LocalCommand, changes: &mut Changes) {
         let id = match wish {
             LocalCommand::Hold(task) => {
-                if let Entry::Vacant(entry) = self.tasks.entry(task.id)
-                    && !self.leaving
-                {
+                if let Entry::Vacant(entry) = self.tasks.entry(task.id) {
                     changes.new_task(task.id);
                     entry.insert(TaskMachine::of_node(*task));
                 }
                 return;
             }
-            LocalCommand::Start(id)
+            LocalCommand::Run(ref task) => task.id,
+            LocalCommand::Change { task: id, .. }
             | LocalCommand::Connect { task: id, .. }
             | LocalCommand::Stop { task: id, .. }
             | LocalCommand::Remove(id) => id,
@@ -206,7 +223,8 @@ impl Agent {
         changes.before(held);
         match wish {
             LocalCommand::Hold(_) => {}
-            LocalCommand::Start(_) => held.want_running(),
+            LocalCommand::Run(task) => held.run_again(*task),
+            LocalCommand::Change { spec, .. } => held.change(spec),
             LocalCommand::Connect { addresses, connections, .. } => {
                 held.want_connected(addresses, connections)
             }
@@ -297,6 +315,9 @@ struct Before {
     status: TaskStatus,
     desired: DesiredState,
     connections: SparseBox<Vec<TaskConnection>>,
+    /// Only a standalone container changes its spec or its run.
+    spec: Arc<ServiceSpec>,
+    run: u64,
 }
 
 impl Before {
@@ -308,6 +329,8 @@ impl Before {
         };
         (of(&self.status), self.desired) == (of(&task.status), task.desired)
             && self.connections == task.connections
+            && Arc::ptr_eq(&self.spec, &task.spec)
+            && self.run == run_number(task)
     }
 }
 
@@ -321,8 +344,11 @@ impl Changes {
     }
 
     fn note(&mut self, task: &Task) {
-        let (status, desired) = (task.status.clone(), task.desired);
-        let before = || Some(Before { status, desired, connections: task.connections.clone() });
+        let before = || {
+            let (status, connections, spec) =
+                (task.status.clone(), task.connections.clone(), task.spec.clone());
+            Some(Before { status, desired: task.desired, connections, spec, run: run_number(task) })
+        };
         self.0.entry(task.id).or_insert_with(before);
     }
 

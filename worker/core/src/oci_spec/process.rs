@@ -163,7 +163,7 @@ pub(super) fn set_variable(env: &mut Vec<String>, variable: &str) -> Result<(), 
     Ok(())
 }
 
-fn workdir(container: &ContainerSpec, image: &ImageConfig) -> Result<PathBuf, SpecError> {
+pub(super) fn workdir(container: &ContainerSpec, image: &ImageConfig) -> Result<PathBuf, SpecError> {
     match (&container.workdir, &image.workdir) {
         (Some(path), _) if path.starts_with('/') => Ok(path.into()),
         (Some(path), _) => Err(SpecError::Workdir { path: path.clone() }),

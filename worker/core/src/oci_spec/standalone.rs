@@ -54,6 +54,11 @@ pub fn configured_env(
     Ok(env)
 }
 
+/// Returns a container's command line and working directory.
+pub fn command(container: &ContainerSpec, image: &ImageConfig) -> Result<(Vec<String>, PathBuf), SpecError> {
+    Ok((process::args(container, image)?, process::workdir(container, image)?))
+}
+
 /// Rejects a container that could never start, and returns warnings about options that have no effect.
 pub fn check(
     container: &ContainerSpec,

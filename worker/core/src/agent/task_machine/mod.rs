@@ -38,6 +38,8 @@ pub(super) struct TaskMachine {
     /// When its container is to be connected again as wanted, after that has failed.
     connect_at: Option<Duration>,
     probing: Probing,
+    /// The stop timeout that a user requested for this run, instead of the spec's.
+    grace: Option<Duration>,
 }
 
 /// Who had a task made.
@@ -53,7 +55,18 @@ impl TaskMachine {
     fn new(task: Task, origin: Origin) -> Self {
         let (work, connect_at, probing) = (Work::Nothing, None, Probing::default());
         let (kept, named) = (true, true);
-        Self { task, work, prepared: false, drained: false, origin, kept, named, connect_at, probing }
+        Self {
+            task,
+            work,
+            prepared: false,
+            drained: false,
+            origin,
+            kept,
+            named,
+            connect_at,
+            probing,
+            grace: None,
+        }
     }
 
     /// Takes a task from the managers.
@@ -73,7 +86,10 @@ impl TaskMachine {
         // The managers say again what is to go; who removed one of the node's own does not.
         let kept = origin != Origin::Node || task.desired != DesiredState::Remove;
         let mut held = Self { named: false, kept, ..Self::new(task, origin) };
-        if held.state().is_terminal() {
+        if held.is_own() && !held.has_ended() {
+            held.recover_own(&found, now);
+        }
+        if held.has_ended() {
             return held;
         }
         match found {
@@ -203,6 +219,9 @@ impl TaskMachine {
             Outcome::Started { pid, has_probes } if self.work == Work::Starting => {
                 self.work = Work::Started { pid };
                 self.probing.has_probes = has_probes;
+                if self.is_own() {
+                    self.own_started(pid, now);
+                }
             }
             Outcome::Probed(found) => self.found(found, now),
             Outcome::Drained if matches!(self.work, Work::Draining { .. }) => {
@@ -242,6 +261,11 @@ impl TaskMachine {
                 step => step,
             };
             let action = match (step, self.work) {
+                _ if self.is_created() => return,
+                (Step::Stop, Work::Nothing) if self.is_own() && !self.prepared && !self.may_run() => {
+                    self.advance(TaskState::Shutdown, "stopped before it was started", now);
+                    continue;
+                }
                 (Step::Advance(to), Work::Nothing) if to != TaskState::Starting || self.prepared => {
                     self.advance(to, to.as_str(), now);
                     continue;
@@ -253,10 +277,6 @@ impl TaskMachine {
                     self.prepare()
                 }
                 (Step::Start, Work::Nothing) => self.begin(Work::Starting, Action::Start),
-                (Step::Start, Work::Started { pid }) if self.is_own() => {
-                    self.runs(pid, "started", now);
-                    continue;
-                }
                 (Step::Start, Work::Started { pid }) if self.probing.has_probes => self.await_ready(pid),
                 (Step::Start, Work::Started { pid }) if !listeners::are_awaited(&self.task.spec) => {
                     self.runs(pid, "started", now);
@@ -320,7 +340,7 @@ impl TaskMachine {
     }
 
     fn grace(&self) -> Duration {
-        self.task.spec.task.container.stop_grace_period.unwrap_or(STOP_GRACE_PERIOD)
+        self.grace.or(self.task.spec.task.container.stop_grace_period).unwrap_or(STOP_GRACE_PERIOD)
     }
 
     fn runs(&mut self, pid: u32, message: &str, now: Now) {

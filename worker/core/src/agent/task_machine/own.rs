@@ -1,23 +1,84 @@
-//! What is different for a task that people on the node had made: it runs as soon as it is started, and is theirs to stop.
+//! The transitions that only standalone containers have: they run as soon as they are started, and they can run again.
 
-use super::{Origin, TaskMachine, Work};
-use proto::model::{DesiredState, ExitStatus, NetworkAddress, SparseBox, Task, TaskConnection};
+use super::{Now, Origin, RecoveredContainer, TaskMachine, Work};
+use crate::{
+    health::Finding,
+    own_events::is_unhealthy,
+    own_task::{is_active, is_made_only},
+};
+use proto::model::{
+    DesiredState, ExitStatus, HealthStatus, NetworkAddress, ServiceSpec, SparseBox, Task, TaskConnection,
+    TaskState,
+};
 use std::{sync::Arc, time::Duration};
 
 impl TaskMachine {
-    /// Takes a task of the node's own.
+    /// Creates the state machine of a standalone container.
     pub(in crate::agent) fn of_node(task: Task) -> Self {
         Self::new(task, Origin::Node)
     }
 
-    /// Whether it is the node's own, which the managers leave alone.
+    /// Whether it is a standalone container.
     pub(in crate::agent) fn is_own(&self) -> bool {
         self.origin == Origin::Node
     }
 
-    /// Lets it start, if it was only to be prepared.
-    pub(in crate::agent) fn want_running(&mut self) {
-        self.task.desired = self.task.desired.max(DesiredState::Running);
+    /// Whether it is a standalone container that was never started.
+    pub(super) fn is_created(&self) -> bool {
+        self.is_own() && is_made_only(&self.task)
+    }
+
+    /// Begins the next run, unless the container is active or being removed.
+    pub(in crate::agent) fn run_again(&mut self, task: Task) {
+        if self.kept && !is_active(&self.task) {
+            *self = Self::of_node(task);
+        }
+    }
+
+    /// Replaces the spec.
+    pub(in crate::agent) fn change(&mut self, spec: Arc<ServiceSpec>) {
+        self.task.spec = spec;
+    }
+
+    /// Settles a start that the previous agent did not finish.
+    pub(super) fn recover_own(&mut self, found: &RecoveredContainer, now: Now) {
+        match found {
+            RecoveredContainer::Running { pid, has_probes } => {
+                self.probing.has_probes = *has_probes;
+                self.own_started(*pid, now);
+            }
+            RecoveredContainer::Exited(_) => self.advance(TaskState::Running, "started", now),
+            // Its ports and addresses may have been reserved only in memory, so the start cannot continue.
+            RecoveredContainer::Absent if self.task.desired == DesiredState::Running => {
+                self.fail("the daemon exited while starting the container", now);
+            }
+            RecoveredContainer::Absent | RecoveredContainer::Lost { .. } => {}
+        }
+    }
+
+    /// Marks the container as running, and as starting if it has probes.
+    pub(super) fn own_started(&mut self, pid: u32, now: Now) {
+        self.runs(pid, "started", now);
+        if self.probing.has_probes {
+            let starting = || Box::new(HealthStatus { serial: 0, ready: false, message: String::new() });
+            self.task.status.health.get_or_insert_with(starting);
+        }
+    }
+
+    /// Records the result of the probes. Unlike a service's task, an unhealthy container keeps running.
+    ///
+    /// The message stays empty while the container is starting or healthy.
+    pub(super) fn own_probed(&mut self, found: Finding) {
+        let status = &mut self.task.status;
+        let was_ready = status.health.as_ref().is_some_and(|health| health.ready);
+        let message = match found.unhealthy {
+            Some(reason) => reason,
+            None if found.ready => String::new(),
+            None if was_ready || is_unhealthy(status) => found.message,
+            None => return,
+        };
+        let serial = status.health.as_ref().map_or(1, |health| health.serial + 1);
+        status.health = Some(Box::new(HealthStatus { serial, ready: found.ready, message }));
     }
 
     /// Has its container be in these networks from when it runs, whatever it is in by now.
@@ -40,13 +101,14 @@ impl TaskMachine {
         }
     }
 
-    /// Has it end; it stays on the node. It has this long before it is killed, or as long as its spec says.
+    /// Stops the current run. The container is killed after `grace`, or else after the timeout of its spec.
     pub(in crate::agent) fn want_ended(&mut self, grace: Option<Duration>) {
-        if let Some(grace) = grace {
-            Arc::make_mut(&mut self.task.spec).task.container.stop_grace_period = Some(grace);
+        if !is_active(&self.task) {
+            return;
         }
+        self.grace = grace.or(self.grace);
         if let (Some(Duration::ZERO), Work::Stopping { kill_at }) = (grace, &mut self.work) {
-            // Somebody has asked it to end before, and would have waited for longer.
+            // An earlier stop has a longer timeout.
             *kill_at = Duration::ZERO;
         }
         self.task.desired = self.task.desired.max(DesiredState::Shutdown);

@@ -43,9 +43,10 @@ impl TaskMachine {
         if !self.may_run() {
             return;
         }
-        // Nobody would replace the node's own: people are told, and it runs on.
-        let unhealthy = found.unhealthy.filter(|_| !self.is_own());
-        self.probing.unhealthy = self.probing.unhealthy.take().or(unhealthy);
+        if self.is_own() {
+            return self.own_probed(found);
+        }
+        self.probing.unhealthy = self.probing.unhealthy.take().or(found.unhealthy);
         let ready = found.ready && self.probing.unhealthy.is_none();
         let serial = self.task.status.health.as_ref().map_or(1, |health| health.serial + 1);
         self.task.status.health =

@@ -10,13 +10,10 @@ fn agent_that_runs_its_own() -> Agent {
     agent.handle(Event::SessionUp, at(0));
     agent.handle(full(1, vec![]), at(0));
     let held = agent.handle(Event::Wished(LocalCommand::Hold(Box::new(task(1, DesiredState::Ready)))), at(1));
-    assert!(matches!(done(held)[..], [Action::Prepare(_)]));
-    assert_eq!(
-        done(agent.handle(step(1, Outcome::Prepared), at(2))),
-        vec![],
-        "it is started only when asked"
-    );
-    assert_eq!(done(agent.handle(Event::Wished(LocalCommand::Start(id(1))), at(3))), [Action::Start(id(1))]);
+    assert_eq!(done(held), vec![], "a created container is not prepared");
+    let run = agent.handle(Event::Wished(LocalCommand::Run(Box::new(task(1, DesiredState::Running)))), at(2));
+    assert!(matches!(done(run)[..], [Action::Prepare(_)]));
+    assert_eq!(done(agent.handle(step(1, Outcome::Prepared), at(3))), [Action::Start(id(1))]);
     agent.handle(step(1, Outcome::Started { pid: 9, has_probes: false }), at(4));
     assert_eq!(status(&agent, 1).state, TaskState::Running);
     agent
@@ -176,4 +173,55 @@ fn a_service_does_not_wait_for_a_port_that_the_nodes_own_task_has() {
     agent.handle(full(1, vec![on_port_80(task(2, DesiredState::Running))]), at(3));
     let started = done(agent.handle(step(2, Outcome::Prepared), at(4)));
     assert_eq!(started, [Action::Start(id(2))], "it fails there, and the managers hear why");
+}
+
+#[test]
+fn a_standalone_container_runs_again_only_after_its_exit_and_with_its_own_stop_timeout() {
+    let mut agent = agent_that_runs_its_own();
+    let next = Task { task_version: 2, ..task(1, DesiredState::Running) };
+    let run = Event::Wished(LocalCommand::Run(Box::new(next)));
+    assert_eq!(agent.handle(run.clone(), at(10)), vec![]);
+    agent.handle(Event::Wished(LocalCommand::Stop { task: id(1), grace: Some(Duration::ZERO) }), at(20));
+    agent.handle(step(1, exited(137)), at(30));
+    assert!(matches!(done(agent.handle(run, at(40)))[..], [Action::Prepare(_)]));
+    agent.handle(step(1, Outcome::Prepared), at(50));
+    agent.handle(step(1, Outcome::Started { pid: 10, has_probes: false }), at(60));
+    assert_eq!((status(&agent, 1).pid, status(&agent, 1).exit), (Some(10), None));
+    agent.handle(Event::Wished(LocalCommand::Stop { task: id(1), grace: None }), at(1000));
+    assert_eq!(agent.deadline(), Some(Duration::from_secs(3)));
+}
+
+#[test]
+fn a_changed_spec_is_persisted() {
+    let mut agent = agent_that_runs_its_own();
+    let spec =
+        ServiceSpec { name: "db".parse().unwrap(), ..agent.task(id(1)).unwrap().spec.as_ref().clone() };
+    let actions =
+        agent.handle(Event::Wished(LocalCommand::Change { task: id(1), spec: Arc::new(spec) }), at(10));
+    let [Action::Persist(LedgerChange::Put(task))] = &actions[..] else { panic!("{actions:?}") };
+    assert_eq!(task.spec.name.as_str(), "db");
+}
+
+#[test]
+fn leaving_the_cluster_keeps_standalone_containers() {
+    let mut agent = agent_that_runs_its_own();
+    agent.handle(full(2, vec![task(2, DesiredState::Running)]), at(10));
+    assert_eq!(done(agent.handle(Event::Clear, at(20))), [Action::Stop(id(2))]);
+    assert!(!agent.is_cleared());
+    agent.handle(step(2, Outcome::Stopped), at(30));
+    agent.handle(step(2, Outcome::Removed), at(40));
+    assert!(agent.is_cleared());
+    assert_eq!(status(&agent, 1).state, TaskState::Running);
+}
+
+#[test]
+fn a_failing_probe_leaves_a_starting_container_starting() {
+    let mut agent = Agent::new();
+    agent.handle(Event::Wished(LocalCommand::Hold(Box::new(task(1, DesiredState::Running)))), at(0));
+    agent.handle(step(1, Outcome::Prepared), at(1));
+    agent.handle(step(1, Outcome::Started { pid: 9, has_probes: true }), at(2));
+    let failing = Finding { ready: false, unhealthy: None, message: "failing".into() };
+    agent.handle(step(1, Outcome::Probed(failing)), at(3));
+    let health = status(&agent, 1).health.unwrap();
+    assert_eq!((health.ready, health.message.as_str()), (false, ""));
 }

@@ -2,6 +2,7 @@
 //! of its ledger that were to wait.
 
 use super::{super::*, at, exited, id, step, task};
+use crate::own_task::is_active;
 use proptest::prelude::*;
 use proto::model::ExitStatus;
 use std::collections::VecDeque;
@@ -10,6 +11,8 @@ use std::collections::VecDeque;
 enum Happening {
     /// People want something of it.
     Wish(LocalCommand),
+    /// A user starts it.
+    Start,
     /// The next outcome arrives.
     Arrive,
     /// A preparation that is under way goes wrong.
@@ -24,7 +27,7 @@ enum Happening {
 
 fn happening() -> impl Strategy<Value = Happening> {
     prop_oneof![
-        3 => Just(Happening::Wish(LocalCommand::Start(id(1)))),
+        3 => Just(Happening::Start),
         1 => Just(Happening::Wish(LocalCommand::Stop { task: id(1), grace: None })),
         1 => Just(Happening::Wish(LocalCommand::Remove(id(1)))),
         6 => Just(Happening::Arrive),
@@ -44,8 +47,9 @@ struct World {
     noted: Option<Task>,
     durable: Option<Task>,
     container: Option<RecoveredContainer>,
-    starts: u32,
-    /// How people were first shown that it has ended.
+    /// The runs in which its process was started.
+    started: BTreeSet<u64>,
+    /// How the end of the current run was first shown.
     shown_end: Option<(TaskState, Option<ExitStatus>)>,
     /// Whether people were shown that it is being removed.
     is_going: bool,
@@ -93,9 +97,14 @@ impl World {
                     self.durable = self.noted.clone();
                 }
             }
-            Action::Prepare(_) => self.under_way.push_back(Outcome::Prepared),
+            Action::Prepare(_) => {
+                let reset = self.container.take();
+                assert!(!matches!(reset, Some(RecoveredContainer::Running { .. })), "reset while it runs");
+                self.under_way.push_back(Outcome::Prepared);
+            }
             Action::Start(_) => {
-                self.starts += 1;
+                let run = self.agent.task(id(1)).unwrap().task_version;
+                assert!(self.started.insert(run), "run {run} was started twice");
                 self.container = Some(RecoveredContainer::Running { pid: 1, has_probes: false });
                 self.under_way.push_back(Outcome::Started { pid: 1, has_probes: false });
             }
@@ -132,6 +141,17 @@ impl World {
     fn happen(&mut self, happening: Happening) {
         match happening {
             Happening::Wish(wish) => self.tell(Event::Wished(wish)),
+            Happening::Start => {
+                let is_startable = |task: &&Task| !is_active(task) && task.desired != DesiredState::Remove;
+                if let Some(previous) = self.agent.task(id(1)).filter(is_startable)
+                    && self.under_way.is_empty()
+                {
+                    let next =
+                        Task { task_version: previous.task_version + 1, ..task(1, DesiredState::Running) };
+                    self.shown_end = None;
+                    self.tell(Event::Wished(LocalCommand::Run(Box::new(next))));
+                }
+            }
             Happening::Arrive => {
                 if let Some(outcome) = self.under_way.pop_front() {
                     self.tell(step(1, outcome));
@@ -164,7 +184,6 @@ proptest! {
         while !world.under_way.is_empty() {
             world.happen(Happening::Arrive);
         }
-        prop_assert!(world.starts <= 1, "started twice");
         if world.is_going || (is_passing && world.shown_end.is_some()) {
             prop_assert!(world.agent.is_empty() && world.noted.is_none() && world.container.is_none());
         }
