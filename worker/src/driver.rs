@@ -16,7 +16,10 @@ use tokio::{
     time::{sleep, sleep_until},
 };
 use tracing::{info, warn};
-use worker_core::agent::{Action, Agent, Event, LedgerChange, Outcome};
+use worker_core::{
+    agent::{Action, Agent, Event, LedgerChange, Outcome},
+    own_events::OwnLives,
+};
 
 /// Events taken together at most: what they change is written to the ledger at once.
 const EVENTS_MAX: usize = 256;
@@ -29,7 +32,7 @@ const ROOM_PERIOD: Duration = Duration::from_secs(1);
 pub(crate) enum Ended {
     /// It was told to.
     Stopped,
-    /// Everything of the node was removed.
+    /// The node left its cluster, and all service tasks were removed.
     Cleared,
 }
 
@@ -39,6 +42,8 @@ pub(crate) struct Driver {
     pub executor: Executor,
     pub ledger: Ledger,
     pub own_events: OwnEvents,
+    /// Derives the events of standalone containers.
+    pub lives: OwnLives,
     pub board: Board,
     pub clock: Clock,
     /// From the managers.
@@ -54,7 +59,7 @@ pub(crate) struct Driver {
 }
 
 impl Driver {
-    /// Works until told to stop, or until everything of the node is removed after a wish to clear it.
+    /// Runs until `stop` completes, or until all service tasks are removed after a request to clear the node.
     /// Begins with what is to be done at once. Ends with an error if the ledger can't be written.
     ///
     /// Steps may still be under way in the executor, however it ends.
@@ -64,6 +69,7 @@ impl Driver {
         stop: impl Future<Output = ()>,
     ) -> (Result<Ended, LedgerError>, Executor) {
         let ended = self.work(first, stop).await;
+        self.board.close();
         (ended, self.executor)
     }
 
@@ -74,9 +80,8 @@ impl Driver {
     ) -> Result<Ended, LedgerError> {
         tokio::pin!(stop);
         self.perform(first).await?;
-        let mut clearing = false;
         loop {
-            if clearing && self.agent.is_empty() {
+            if self.agent.is_cleared() {
                 return Ok(Ended::Cleared);
             }
             let mut heard = None;
@@ -91,8 +96,7 @@ impl Driver {
                 () = Self::wait(self.clock, self.agent.deadline()) => self.tell(Event::Tick),
                 () = sleep(ROOM_PERIOD), if self.is_behind() => Vec::new(),
                 Some(()) = self.clear.recv() => {
-                    info!("removing all tasks from the node");
-                    clearing = true;
+                    info!("removing all service tasks from the node");
                     self.tell(Event::Clear)
                 }
                 // Who makes room may stop the daemon in the same breath: what waited for that is written down.
@@ -164,7 +168,10 @@ impl Driver {
             let ledger = self.ledger.clone();
             let apply = move || ledger.apply_or_note(&changes).map(|noted| (noted, changes));
             (noted, changes) = blocking(apply).await?;
-            self.own_events.note(&changes, self.clock.now().wall);
+            for event in changes.iter().flat_map(|change| self.lives.change(change)) {
+                let exit_code = event.exit_code.map(|code| ("exitCode", code.to_string()));
+                self.own_events.emit_container(&event.task, event.action, exit_code.as_slice());
+            }
         }
         self.board.show(&self.agent);
         others.into_iter().for_each(|action| self.perform_one(action));

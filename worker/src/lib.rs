@@ -27,7 +27,7 @@
 //! # Invariants
 //!
 //! * A container is never started before the ledger records the start.
-//! * No container stops because the daemon does, or because no manager is reachable.
+//! * No container stops because no manager is reachable, or because the daemon stops, unless live restore is off.
 
 mod blocking;
 mod board;
@@ -45,6 +45,7 @@ mod recover;
 mod session;
 mod standalone;
 mod storage;
+mod task_store;
 mod worker;
 
 pub use ::storage::sealed::DataKey;
@@ -52,9 +53,9 @@ pub use board::Board;
 pub use build::{
     BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildRunError, BuildRunner, BuildSettings,
 };
-pub use clearing::clear_machine;
+pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_state};
 pub use config::{CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
-pub use containers::Containers;
+pub use containers::{ContainerFiles, ContainerFilesError, Containers};
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
 pub use network::host_routes::surrounded;
@@ -64,15 +65,26 @@ pub use session::Jitter;
 pub use session::connect::{ConnectError, Connector, ManagerPeer};
 pub use session::description::describe;
 pub use standalone::plugins::RunningPlugins;
-pub use standalone::{Join, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError};
+pub use standalone::{
+    Join, NewContainer, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError, Stop,
+    WaitCondition,
+};
 pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 pub use storage::usage::{container_sizes, volume_size};
 pub use storage::volumes::{NamedVolume, NamedVolumeError, NamedVolumes};
-pub use worker::{Handle, Worker, WorkerError, ledger_dir};
+pub use task_store::ledger_dir;
+pub use worker::{Handle, Worker, WorkerError};
 pub use worker_core::{
-    disk::DiskMarks, dns::Nameserver, etc_files::DnsDefaults, plugin, renewal::Certificate,
-    user_map::Remapping, volumes::needs_volume,
+    disk::DiskMarks,
+    dns::Nameserver,
+    etc_files::DnsDefaults,
+    own_task::{FindError, is_own},
+    plugin,
+    renewal::Certificate,
+    user_map::Remapping,
+    volumes::{needs_volume, uses_volume},
 };
+pub use worker_network::NetworkConfig;
 pub use worker_runtime::{Stdin, socket_mounts::refresh as refresh_socket_mounts};
 
 #[cfg(test)]

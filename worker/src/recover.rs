@@ -10,7 +10,7 @@ use proto::{
 };
 use std::collections::{BTreeMap, BTreeSet};
 use tracing::{error, info, warn};
-use worker_core::{agent::RecoveredContainer, tables::Tables};
+use worker_core::{agent::RecoveredContainer, own_task::is_own, tables::Tables};
 use worker_network::Adopted;
 use worker_runtime::{ExitRecord, Outcome, Running, Runtime, RuntimeError};
 
@@ -58,7 +58,12 @@ pub(crate) fn recover(
     // An earlier version that was killed may have named one that never came.
     let never_came = recovered.own.extract_if(.., |id, _| !known.contains(id));
     ledger.forget_own(never_came.map(|(id, _)| id))?;
-    for id in runtime.list()? {
+    // A standalone container's directory exists from its creation on, and keeps the exit record of an earlier run.
+    let is_unstarted =
+        |task: &&Task| recovered.own.contains_key(&task.id) && task.status.state < TaskState::Starting;
+    let unstarted: BTreeSet<TaskId> =
+        recovered.tasks.iter().filter(is_unstarted).map(|task| task.id).collect();
+    for id in runtime.list()?.into_iter().filter(|id| !unstarted.contains(id)) {
         if !known.contains(&id) {
             recovered.strays.push(id);
             continue;
@@ -93,11 +98,11 @@ pub(crate) fn recover(
     Ok(recovered)
 }
 
-/// The tasks that have volumes of plugins, or are still to start: these ask for theirs again, for the same task.
+/// Returns the tasks whose plugin mounts stay: running ones, and service tasks that are still to start.
 pub(crate) fn with_mounts(tasks: &[Task], found: &BTreeMap<TaskId, RecoveredContainer>) -> BTreeSet<TaskId> {
     let has = |task: &&Task| match found.get(&task.id) {
         Some(found) => matches!(found, RecoveredContainer::Running { .. }),
-        None => task.status.state < TaskState::Starting,
+        None => task.status.state < TaskState::Starting && !is_own(task),
     };
     tasks.iter().filter(has).map(|task| task.id).collect()
 }
@@ -157,6 +162,7 @@ mod tests {
     proptest! {
         #[test]
         fn volumes_stay_with_tasks_that_run_or_are_still_to_start(task in proto::testing::task()) {
+            prop_assume!(!is_own(&task));
             let stay = |state: TaskState, found: Option<RecoveredContainer>| {
                 let mut task = task.clone();
                 task.status.state = state;

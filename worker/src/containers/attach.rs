@@ -1,4 +1,4 @@
-//! People who are joined with a container's main process.
+//! Attaches clients to a container's main process.
 
 use super::{
     Containers, NOT_RUN,
@@ -7,6 +7,7 @@ use super::{
 };
 use crate::{
     blocking::blocking,
+    board::{Observed, Run},
     ledger::{LedgerError, OwnTask},
 };
 use futures::{FutureExt, Stream};
@@ -21,13 +22,14 @@ use proto::{
 use std::future::{pending, ready};
 use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
-use worker_core::oci_spec::exec::TerminalSize;
+use worker_core::{lifecycle::FinishedRun, oci_spec::exec::TerminalSize};
 use worker_runtime::{AttachHandle, Heard, OutputPipes, Stdin, attach::output_pipes};
 
 impl Containers {
-    /// Joins somebody with a container's main process until it has ended or they go away.
+    /// Attaches a client to a container's main process until it exits or the client disconnects.
     ///
-    /// One of the node's own waits for who reads slowly, as docker's do. Those of services don't: who is too slow is let go.
+    /// For a standalone container that is not running, it waits for the next start. Such a container also waits for a slow
+    /// client, as in Docker. A service's task does not: the client is disconnected instead.
     pub(super) async fn attach(
         &self,
         id: TaskId,
@@ -35,9 +37,15 @@ impl Containers {
         inputs: impl Stream<Item = ContainerInput> + Send + Unpin,
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
-        // One that is removed once it has ended stays until that was told.
+        // A `--rm` container stays until the client has its output and its exit code.
         let _reader = self.0.board.reader(id);
         let (task, own) = self.known(id).await?;
+        let observed = self.0.board.observe(id);
+        let has_exited = observed.as_ref().is_some_and(|observed| observed.task.status.state.is_terminal());
+        if has_exited && own.as_ref().is_some_and(|own| own.remove_when_ended) {
+            return Err(ended(id));
+        }
+        self.0.node.events.emit_container(&task, "attach", &[]);
         let container = &task.spec.task.container;
         let joined = Joined {
             containers: self,
@@ -50,7 +58,7 @@ impl Containers {
             terminal: wanted.terminal.map(size),
         };
         tokio::select! {
-            told = joined.tell(inputs, outputs) => told,
+            told = joined.tell(observed, inputs, outputs) => told,
             // Nothing may ever come that would show it.
             () = outputs.closed() => Ok(()),
         }
@@ -64,12 +72,18 @@ impl Containers {
     ) -> Result<(), ContainerRefusal> {
         let AttachHandle { remote, .. } =
             self.talk(id, None, false, false).await?.ok_or_else(|| ended(id))?;
-        remote.resize(size(wanted)).map_err(|error| refusal(format!("cannot resize the terminal: {error}")))
+        let size = size(wanted);
+        remote.resize(size).map_err(|error| refusal(format!("cannot resize the terminal: {error}")))?;
+        if let Some(task) = self.0.board.own_task(id) {
+            let extra = [("height", size.rows.to_string()), ("width", size.columns.to_string())];
+            self.0.node.events.emit_container(&task, "resize", &extra);
+        }
+        Ok(())
     }
 
     async fn known(&self, id: TaskId) -> Result<(Task, Option<OwnTask>), ContainerRefusal> {
         let ledger = self.0.node.ledger.clone();
-        let look = move || Ok::<_, LedgerError>((ledger.task(id)?, ledger.own()?.remove(&id)));
+        let look = move || Ok::<_, LedgerError>((ledger.task(id)?, ledger.own_task(id)?));
         let (task, own) = blocking(look).await.map_err(|error| refusal(Chain(&error).to_string()))?;
         let gone = || refusal(format!("container {id} is no longer on this node"));
         Ok((task.ok_or_else(gone)?, own))
@@ -110,34 +124,39 @@ struct Joined<'a> {
 }
 
 impl Joined<'_> {
+    /// `observed` is `None` for a service's task.
     async fn tell(
         &self,
+        observed: Option<Observed>,
         inputs: impl Stream<Item = ContainerInput> + Send + Unpin,
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
         let pipes = output_pipes().map_err(|error| refusal(format!("cannot create pipes: {error}")))?;
         let (Heard { stdout, stderr }, pipes) = pipes;
-        let board = &self.containers.0.board;
-        let state = board.state(self.id).ok_or_else(|| ended(self.id))?;
-        let talk = if self.is_own && state < TaskState::Running {
+        let state = self.containers.0.board.state(self.id).ok_or_else(|| ended(self.id))?;
+        let is_pending =
+            observed.as_ref().is_some_and(|observed| observed.task.status.state != TaskState::Running);
+        let mut run = observed.map(|observed| observed.run);
+        let (talk, pid) = if let Some(run) = run.as_mut().filter(|_| is_pending) {
             let place = self.containers.0.node.beginnings.wait(self.id, pipes, self.terminal);
             self.say_attached(outputs, self.stdin).await;
-            board.until(self.id, |state| state.is_none_or(|state| state >= TaskState::Running)).await;
-            if let Some(reason) = self.never_ran().await? {
+            let status = run.started().await.ok_or_else(|| ended(self.id))?;
+            if let Some(reason) = never_ran(&status) {
                 return Err(reason);
             }
-            // It is heard already. A program that soon ends has ended before its shim would answer.
-            self.talk(place.missed()).boxed()
+            // The output is connected already. A short-lived program exits before its shim would respond.
+            (self.talk(place.missed()).boxed(), status.pid)
         } else {
             let Some(talk) = self.talk(Some(pipes)).await? else {
                 let ended = || refusal(format!("container {} is not running: its task is {state}", self.id));
-                return Err(self.never_ran().await?.unwrap_or_else(ended));
+                return Err(never_ran(&self.status().await?).unwrap_or_else(ended));
             };
             self.say_attached(outputs, talk.stdin.is_some()).await;
             self.redraw(&talk);
-            ready(Ok(Some(talk))).boxed()
+            let pid = self.status().await?.pid;
+            (ready(Ok(Some(talk))).boxed(), pid)
         };
-        let pid = self.status().await?.pid.unwrap_or_default();
+        let pid = pid.unwrap_or_default();
         say(outputs, Kind::Started(ProgramStarted { task_id: self.id.to_string(), pid })).await;
         let never = CancellationToken::new();
         let heard = async {
@@ -157,7 +176,7 @@ impl Joined<'_> {
             ((), ()) = heard => {}
             reason = fed => return Err(reason),
         }
-        let last = self.end().await?;
+        let last = self.end(run).await?;
         say(outputs, last).await;
         Ok(())
     }
@@ -179,9 +198,13 @@ impl Joined<'_> {
         }
     }
 
-    /// How it ended, once that is written down.
-    async fn end(&self) -> Result<Kind, ContainerRefusal> {
-        if !self.is_own && self.containers.talk(self.id, None, false, false).await?.is_some() {
+    /// Waits until the exit is recorded, and returns it.
+    async fn end(&self, run: Option<Run>) -> Result<Kind, ContainerRefusal> {
+        if let Some(mut run) = run {
+            let finished = run.ended().await.and_then(|status| FinishedRun::of(&status));
+            return Ok(Kind::Ended(ProgramEnded { code: finished.ok_or_else(|| ended(self.id))?.exit.code }));
+        }
+        if self.containers.talk(self.id, None, false, false).await?.is_some() {
             return Err(refusal(format!(
                 "container {} is still running, but writes faster than this client reads: attach again, or see its logs",
                 self.id
@@ -195,16 +218,15 @@ impl Joined<'_> {
         }
     }
 
-    /// Why the container could not be started, if that is so.
-    async fn never_ran(&self) -> Result<Option<ContainerRefusal>, ContainerRefusal> {
-        let status = self.status().await?;
-        let code = status.exit.map_or(NOT_RUN, |exit| exit.code);
-        Ok(status.running_at.is_none().then(|| ContainerRefusal { reason: status.reason(), code }))
-    }
-
     async fn status(&self) -> Result<TaskStatus, ContainerRefusal> {
         Ok(self.containers.known(self.id).await?.0.status)
     }
+}
+
+/// Returns why the container could not be started, if that is the case.
+fn never_ran(status: &TaskStatus) -> Option<ContainerRefusal> {
+    let code = status.exit.map_or(NOT_RUN, |exit| exit.code);
+    status.running_at.is_none().then(|| ContainerRefusal { reason: status.reason(), code })
 }
 
 fn ended(id: TaskId) -> ContainerRefusal {

@@ -1,85 +1,80 @@
-//! The containers of the node, as the node itself knows them.
+//! Lists the containers of the node. Every Docker request does this, so it contacts no shim.
 
-use super::Containers;
+use super::{Containers, details::Described};
 use crate::{
     blocking::blocking,
-    executor::Node,
     ledger::{LedgerError, OwnTask},
 };
 use proto::{
     convert::address_in_words,
-    model::{NetworkInfo, Task},
-    wire::{self, ContainerProgram, ContainerStdin, ListContainersResponse, LocalContainer},
+    model::{NetworkAddress, NetworkInfo, Task},
+    wire::{self, ContainerStdin, ListContainersResponse, LocalContainer},
 };
-use serde::Deserialize;
-use std::{fs::File, io::BufReader, path::PathBuf};
+use std::{collections::BTreeMap, sync::Arc};
+use worker_core::own_task::{is_active, is_own};
 use worker_runtime::Stdin;
 
-/// The part of an OCI spec that says what runs.
-#[derive(Deserialize)]
-struct Described {
-    process: Process,
-    #[serde(default)]
-    hostname: String,
-}
-
-#[derive(Deserialize)]
-struct Process {
-    #[serde(default)]
-    args: Vec<String>,
-    #[serde(default)]
-    env: Vec<String>,
-    cwd: PathBuf,
-}
-
 impl Containers {
-    /// The tasks of the node, with the status that was last recorded here, and what runs in their containers.
+    /// Returns the node's tasks with their last recorded status, their programs and their details.
     pub async fn list(&self) -> Result<ListContainersResponse, LedgerError> {
-        let told = self.0.node.networks.told();
-        let networks: Vec<NetworkInfo> = told.iter().map(|(table, _)| table.info.clone()).collect();
+        let node = self.0.node.clone();
+        let networks: Vec<NetworkInfo> = node.networks.infos();
         let network_names =
             networks.iter().map(|network| (network.id.to_string(), network.name.to_string())).collect();
-        let node = self.0.node.clone();
-        let list = move || {
+        let mut images = BTreeMap::new();
+        for id in self.0.board.ids() {
+            images.extend(node.image_cache.get(&node.images, id).await.map(|image| (id, image)));
+        }
+        let list = move || -> Result<Vec<LocalContainer>, LedgerError> {
             let (tasks, own) = (node.ledger.tasks()?, node.ledger.own()?);
-            let describe = |task: &Task| describe(&node, task, own.get(&task.id), &networks);
-            Ok(tasks.iter().map(describe).collect())
+            let describe = |task: &Task| {
+                let (own, image) = (own.get(&task.id), images.get(&task.id).map(Arc::as_ref));
+                let described = Described { node: &node, task, own, image };
+                let program = described.program();
+                LocalContainer {
+                    task: Some(wire_task(task, own, &networks)),
+                    details: Some(described.details(program.as_ref(), &tasks)),
+                    program,
+                    remove_when_ended: own.is_some_and(|own| own.remove_when_ended),
+                    stdin: stdin(task, own).into(),
+                }
+            };
+            // A standalone container without a row was removed between the two reads.
+            Ok(tasks
+                .iter()
+                .filter(|task| !is_own(task) || own.contains_key(&task.id))
+                .map(describe)
+                .collect())
         };
         Ok(ListContainersResponse { containers: blocking(list).await?, network_names })
     }
 }
 
-fn describe(node: &Node, task: &Task, own: Option<&OwnTask>, networks: &[NetworkInfo]) -> LocalContainer {
-    let address = |address: &proto::model::NetworkAddress| {
+fn wire_task(task: &Task, own: Option<&OwnTask>, networks: &[NetworkInfo]) -> wire::Task {
+    let address = |address: &NetworkAddress| {
         let network = networks.iter().find(|network| network.id == address.network);
         network
             .map_or_else(|| address.into(), |info| address_in_words(address, &info.ipv4, info.ipv6.as_ref()))
     };
     let addresses = task.addresses.iter().map(address).collect();
     let ports = task.spec.host_ports().map(Into::into).collect();
-    let described = File::open(node.runtime.dir(task.id).config()).ok();
-    let described = described.and_then(|file| serde_json::from_reader(BufReader::new(file)).ok());
-    let program = described.map(|Described { process, hostname }| ContainerProgram {
-        args: process.args,
-        env: process.env,
-        workdir: process.cwd.display().to_string(),
-        hostname,
-    });
-    let mut told = wire::Task { addresses, ports, ..task.into() };
-    if own.is_some() {
-        // It is of no service, and has no place in one.
-        (told.service_id, told.slot) = Default::default();
+    let mut listed = wire::Task { addresses, ports, ..task.into() };
+    let Some(own) = own else { return listed };
+    (listed.service_id, listed.slot) = Default::default();
+    if let Some(spec) = &mut listed.spec {
+        spec.ports = own.requested_ports(task).iter().map(Into::into).collect();
     }
-    let stdin = match own.map(|own| own.stdin).unwrap_or_default() {
+    if !is_active(task) {
+        (listed.addresses, listed.connections, listed.ports) = Default::default();
+    }
+    listed
+}
+
+fn stdin(task: &Task, own: Option<&OwnTask>) -> ContainerStdin {
+    match own.map(|own| own.stdin).unwrap_or_default() {
         Stdin::None if task.spec.task.container.stdin_open => ContainerStdin::Kept,
         Stdin::None => ContainerStdin::None,
         Stdin::Once => ContainerStdin::Once,
         Stdin::Kept => ContainerStdin::Kept,
-    };
-    LocalContainer {
-        task: Some(told),
-        program,
-        remove_when_ended: own.is_some_and(|own| own.remove_when_ended),
-        stdin: stdin.into(),
     }
 }

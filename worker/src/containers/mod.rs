@@ -3,6 +3,7 @@
 
 mod archive;
 mod attach;
+mod details;
 mod files;
 mod forward;
 mod list;

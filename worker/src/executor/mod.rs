@@ -8,7 +8,11 @@ mod container_inputs;
 pub(crate) mod credentials;
 pub(crate) mod devices;
 pub(crate) mod disk_limits;
+mod endpoint_settings;
+pub(crate) mod image_cache;
 mod last_lines;
+pub(crate) mod limits;
+mod links;
 mod log;
 mod mounts;
 pub(crate) mod name_lookup;
@@ -16,12 +20,17 @@ mod node;
 pub(crate) mod of_node;
 mod oom;
 pub(crate) mod pending_attach;
+pub(crate) mod pinned_image;
 mod prepare;
 mod probes;
+pub(crate) mod provision;
 mod reconnect;
+mod runs;
 pub(crate) mod secret_files;
 mod secret_mounts;
 pub(crate) mod secrets;
+mod shared_namespaces;
+mod standalone_inputs;
 pub(crate) mod task_files;
 mod task_image;
 mod task_runner;
@@ -58,6 +67,7 @@ impl Executor {
 
     /// Takes over a container that runs already.
     pub(crate) fn adopt(&mut self, task: Task, running: Running) {
+        self.node.runs.begin(task.id, &running, running.is_paused());
         self.begin(task.id, ContainerPhase::Running(running), Some(Box::new(task)));
     }
 
@@ -139,8 +149,18 @@ impl Executor {
         let (sender, orders) = mpsc::unbounded_channel();
         let (node, outcomes) = (self.node.clone(), self.outcomes.clone());
         let known = node.payloads.known();
-        let life =
-            TaskRunner { id, known, node, place, task, probes: None, unplugging: None, orders, outcomes };
+        let life = TaskRunner {
+            id,
+            known,
+            node,
+            place,
+            task,
+            is_over: false,
+            probes: None,
+            unplugging: None,
+            orders,
+            outcomes,
+        };
         self.lives.spawn(life.run());
         self.orders.entry(id).insert_entry(sender).into_mut()
     }

@@ -1,12 +1,13 @@
 //! What every task of the node is made with: images, network, containers, volumes, the ledger.
 
 use crate::{
+    OwnEvents,
     blocking::blocking,
     config::WorkerConfig,
     executor::{
         bind_sources::BindSources, credentials::CredentialStore, devices::DescribedDevices,
-        pending_attach::PendingAttaches, secret_files::SecretFiles, secrets::SecretStore,
-        task_files::TaskFiles,
+        image_cache::ImageCache, pending_attach::PendingAttaches, runs::Runs, secret_files::SecretFiles,
+        secrets::SecretStore, task_files::TaskFiles,
     },
     ledger::Ledger,
     network::{
@@ -46,6 +47,10 @@ pub(crate) struct Node {
     pub registry_logins: Arc<CredentialStore>,
     pub ledger: Ledger,
     pub beginnings: PendingAttaches,
+    pub runs: Runs,
+    pub image_cache: ImageCache,
+    /// The daemon's event log.
+    pub events: OwnEvents,
     /// Send output elsewhere.
     pub log_senders: Senders,
     /// What becomes of output where nobody says it.
@@ -69,6 +74,7 @@ impl Node {
         runtime: Runtime,
         ledger: Ledger,
         networks: Networks,
+        events: OwnEvents,
     ) -> Self {
         let (folders, by_people) = (config.device_folders.clone(), config.description.generic.clone());
         let devices = DescribedDevices::new(folders, by_people, ledger.clone());
@@ -87,7 +93,7 @@ impl Node {
                 HostDns { path: RESOLV_CONF.into(), defaults: config.dns.clone() },
             ),
             runtime,
-            volumes: Volumes::new(&config.data_dir),
+            volumes: Volumes::new(&config.data_dir).with_events(events.clone()),
             bind_sources: BindSources::new(config.sockets.clone(), config.users.is_some()),
             files: TaskFiles::new(&config.data_dir),
             payloads: Arc::default(),
@@ -95,6 +101,9 @@ impl Node {
             registry_logins: Arc::default(),
             ledger,
             beginnings: PendingAttaches::default(),
+            runs: Runs::default(),
+            image_cache: ImageCache::default(),
+            events,
             log_senders: Senders::default(),
             log: config.log.clone(),
             description: config.description.clone(),

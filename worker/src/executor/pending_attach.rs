@@ -18,7 +18,7 @@ pub(crate) struct PendingAttach {
     pub terminal: Option<TerminalSize>,
 }
 
-/// Those of containers that were not started yet. Clones share them.
+/// Those of containers that wait for their next start. Clones share them.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct PendingAttaches(Arc<Mutex<State>>);
 
@@ -37,7 +37,7 @@ pub(crate) struct AttachGuard {
 }
 
 impl PendingAttaches {
-    /// Notes what a container reads that may be started.
+    /// Sets the stdin mode for a container's next start.
     pub(crate) fn reads(&self, task: TaskId, stdin: Stdin) {
         if stdin != Stdin::None {
             self.state().stdin.insert(task, stdin);

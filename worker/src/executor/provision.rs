@@ -19,17 +19,6 @@ use worker_core::{
 use worker_images::HeldImage;
 use worker_runtime::RootLayout;
 
-/// The image of a provisioned container.
-#[derive(Debug)]
-pub(crate) struct Provisioned {
-    /// Its ID, as `sha256:...`.
-    pub image_id: String,
-    /// Its `config` object, as JSON.
-    pub config_json: String,
-    /// One for each option that has no effect.
-    pub warnings: Vec<String>,
-}
-
 /// Why a container cannot be provisioned.
 #[derive(Debug, thiserror::Error)]
 #[error(transparent)]
@@ -59,13 +48,13 @@ impl ProvisionError {
     }
 }
 
-/// Provisions a container, and pulls its image if it is missing. After an error the caller removes what was created. Not
-/// cancel-safe.
+/// Provisions a container, and pulls its image if it is missing. Returns a warning for each option that has no effect.
+/// After an error the caller removes what was created. Not cancel-safe.
 pub(crate) async fn provision(
     node: &Arc<Node>,
     task: &Task,
     options: &ContainerOptions,
-) -> Result<Provisioned, ProvisionError> {
+) -> Result<Vec<String>, ProvisionError> {
     provision_filled(node, task, options).await.map_err(|error| ProvisionError(Box::new(error)))
 }
 
@@ -73,7 +62,7 @@ async fn provision_filled(
     node: &Arc<Node>,
     task: &Task,
     options: &ContainerOptions,
-) -> Result<Provisioned, PrepareError> {
+) -> Result<Vec<String>, PrepareError> {
     let mut task = task.clone();
     if let Some(spec) = templates::fill(&task, &node.description)? {
         task.spec = Arc::new(spec);
@@ -85,8 +74,7 @@ async fn provision_filled(
     let mut warnings = limits::check(node, &task, options).await?;
     let found = preparation.image().await?;
     preparation.hold(found).await?;
-    let HeldImage { hold, config, raw_config } =
-        preparation.held_image().await?.ok_or(PrepareError::ImageGone)?;
+    let HeldImage { hold, config, .. } = preparation.held_image().await?.ok_or(PrepareError::ImageGone)?;
     let image = PinnedImage::new(hold, config);
     let container = &task.spec.task.container;
     warnings.extend(standalone::check(container, &image.config, options)?);
@@ -102,16 +90,7 @@ async fn provision_filled(
     };
     let (node, id) = (node.clone(), task.id);
     blocking(move || node.runtime.provision(id, &layout)).await?;
-    Ok(Provisioned { image_id: image.id, config_json: config_object(&raw_config), warnings })
-}
-
-/// Extracts the `config` object from an image's JSON.
-fn config_object(image: &str) -> String {
-    let image: serde_json::Value = serde_json::from_str(image).unwrap_or_default();
-    image
-        .get("config")
-        .filter(|config| config.is_object())
-        .map_or_else(|| "{}".to_owned(), ToString::to_string)
+    Ok(warnings)
 }
 
 /// Returns all mounts of a standalone container: its own, then the volumes of its image. Anonymous volumes have their names.

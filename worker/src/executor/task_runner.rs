@@ -18,7 +18,7 @@ use futures::{
 };
 use proto::{
     error_chain::Chain,
-    model::{ExitStatus, Task, TaskId},
+    model::{ExitStatus, Signal, Task, TaskId},
 };
 use std::{error::Error, sync::Arc};
 use tokio::sync::{mpsc, watch};
@@ -55,6 +55,8 @@ pub(super) struct TaskRunner {
     pub id: TaskId,
     pub node: Arc<Node>,
     pub place: ContainerPhase,
+    /// Whether the end of the run was reported. A stop that arrives later must not be attributed to the next run.
+    pub is_over: bool,
     /// Probes its container, while it is to run.
     pub probes: Option<AbortOnDropHandle<()>>,
     /// Takes back the network of a container of the node's own that has ended.
@@ -116,6 +118,7 @@ impl TaskRunner {
             }
             match order {
                 Some(Order::Prepare(task)) => {
+                    (self.is_over, waiting, oom_kills) = (false, None, 0);
                     self.prepare(&task).await;
                     self.task = Some(task);
                 }
@@ -132,8 +135,9 @@ impl TaskRunner {
                     waiting = Some(wait.map(|()| Outcome::Drained).boxed());
                 }
                 Some(Order::Connect(task)) => overtaking = self.connect(&task).await,
-                Some(Order::Stop) => self.stop(Running::stop).await,
-                Some(Order::Kill) => self.stop(Running::kill).await,
+                Some(Order::Stop | Order::Kill) if self.is_over => {}
+                Some(Order::Stop) => self.stop(self.node.runs.take_stop_signal(self.id)).await,
+                Some(Order::Kill) => self.stop(Some(Signal::KILL)).await,
                 Some(Order::Remove) => {
                     self.remove().await;
                     return;
@@ -150,6 +154,11 @@ impl TaskRunner {
     }
 
     async fn prepare(&mut self, task: &Task) {
+        if own_task::is_own(task)
+            && let Err(error) = self.reset().await
+        {
+            return self.fail("cannot reset container for its next run", &error).await;
+        }
         let cancel = CancellationToken::new();
         let (outcomes, id) = (self.outcomes.clone(), self.id);
         // Only for people: one that finds no room is made up for by the next.
@@ -184,6 +193,19 @@ impl TaskRunner {
         }
     }
 
+    /// Clears the state of a standalone container's previous run.
+    async fn reset(&self) -> Result<(), RuntimeError> {
+        // The sender ends when it finds the exit record.
+        self.node.log_senders.finish(self.id).await;
+        let (node, id) = (self.node.clone(), self.id);
+        blocking(move || node.runtime.reset(id)).await
+    }
+
+    /// Returns the task if it is a standalone container.
+    fn standalone(&self) -> Option<&Task> {
+        self.task.as_deref().filter(|task| own_task::is_own(task))
+    }
+
     /// Publishes the ports, then starts the container: a fault in the former leaves nothing to undo.
     async fn start(&mut self) {
         let ContainerPhase::Prepared(prepared) = std::mem::replace(&mut self.place, ContainerPhase::Empty)
@@ -211,12 +233,17 @@ impl TaskRunner {
         {
             return self.fail("cannot publish task's ports", &error).await;
         }
-        let node = self.node.clone();
-        match blocking(move || node.runtime.start_with(&start, streams)).await {
+        let (node, standalone) = (self.node.clone(), self.standalone().cloned());
+        let start_container = move || {
+            let started = node.runtime.start_with(&start, streams);
+            started.inspect(|_| standalone.iter().for_each(|task| node.volumes.emit_mounted(task)))
+        };
+        match blocking(start_container).await {
             Ok(running) => {
                 let pid = running.pid();
                 info!(task = %self.id, pid, "container started");
                 self.place = ContainerPhase::Running(running.clone());
+                self.node.runs.begin(self.id, &running, false);
                 self.node.send_log(self.id);
                 self.tell(Outcome::Started { pid, has_probes }).await;
                 self.node.name_servers.entrust(self.id, running).await;
@@ -280,28 +307,42 @@ impl TaskRunner {
         None
     }
 
-    async fn stop(&mut self, how: fn(&Running) -> Result<(), worker_runtime::RunningError>) {
+    /// Sends `signal`, or else the container's stop signal, and resumes a paused container.
+    async fn stop(&mut self, signal: Option<Signal>) {
         // It may refuse to answer from now on.
         self.probes = None;
         let ContainerPhase::Running(running) = &self.place else { return self.stopped().await };
-        let running = running.clone();
+        let (running, node, id) = (running.clone(), self.node.clone(), self.id);
+        let send = move || {
+            let sent = signal.map_or_else(|| running.stop(), |signal| running.stop_with(signal));
+            node.runs.sync_paused(id);
+            sent
+        };
         // It may just have ended; if not, the agent's next order is a kill.
-        if let Err(error) = blocking(move || how(&running)).await {
+        if let Err(error) = blocking(send).await {
             warn!(task = %self.id, error = %Chain(&error), "cannot signal container to stop");
         }
     }
 
     /// Gives back what was prepared.
     async fn stopped(&mut self) {
-        self.place = ContainerPhase::Empty;
+        self.end_run();
         self.node.give_back(self.id).await;
         self.tell(Outcome::Stopped).await;
     }
 
+    fn end_run(&mut self) {
+        (self.place, self.probes, self.is_over) = (ContainerPhase::Empty, None, true);
+        self.node.runs.end(self.id);
+    }
+
     async fn ended(&mut self, ended: Result<ExitRecord, RuntimeError>) {
-        self.place = ContainerPhase::Empty;
-        self.probes = None;
+        self.end_run();
         self.node.withdraw(self.id).await;
+        if let Some(task) = self.standalone().cloned() {
+            let node = self.node.clone();
+            blocking(move || node.volumes.emit_unmounted(&task)).await;
+        }
         let outcome = match ended {
             Ok(record) => {
                 record
@@ -326,7 +367,7 @@ impl TaskRunner {
             self.tell(Outcome::Wrote(last_lines(&self.node, self.id).await)).await;
         }
         self.tell(outcome).await;
-        if !self.task.as_deref().is_some_and(own_task::is_own) {
+        if self.standalone().is_none() {
             // The task's next order waits for it.
             return self.node.detach(self.id).await;
         }
@@ -347,6 +388,7 @@ impl TaskRunner {
     ) {
         let error = Chain(error).to_string();
         warn!(task = %self.id, error, "{what}");
+        self.end_run();
         self.node.give_back(self.id).await;
         self.tell(outcome(error)).await;
     }
@@ -391,6 +433,9 @@ async fn let_go(node: &Arc<Node>, id: TaskId) {
     let (this, owner) = (node.clone(), id.to_string());
     let (image, volumes) =
         tokio::join!(node.images.release(&owner), blocking(move || this.volumes.remove_of_task(id)));
+    node.runs.remove(id);
+    node.image_cache.remove(id);
+    node.beginnings.forget(id);
     image.unwrap_or_else(|error| not_removed(id, &error));
     volumes.unwrap_or_else(|error| not_removed(id, &error));
 }

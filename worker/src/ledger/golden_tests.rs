@@ -4,7 +4,7 @@
 //! current format if it is missing. Existing files never change.
 
 use crate::ledger::{AnsweredPorts, Holding, LEDGER_FORMAT, Ledger, OwnTask};
-use proto::model::{NetworkId, NetworkTable, NodeId, ServiceId, Task, TaskId};
+use proto::model::{MacAddress, NetworkId, NetworkTable, NodeId, ServiceId, Task, TaskId};
 use proto::testing::StoredValue;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -18,12 +18,13 @@ use std::{
 use storage::disk::{Disk, KeyRange, MemDisk, Op, Table};
 use worker_core::{
     agent::LedgerChange,
+    network::local::LocalNetwork,
     tables::{Row, Tables},
 };
 use worker_runtime::Stdin;
 
 /// The stored table names, spelled out so that renaming one fails the test.
-const TABLES: [&str; 8] = [
+const TABLES: [&str; 9] = [
     "ledger.format",
     "ledger.tasks",
     "ledger.holdings",
@@ -32,6 +33,7 @@ const TABLES: [&str; 8] = [
     "ledger.network-peers",
     "ledger.network-services",
     "ledger.ports-of-every-node",
+    "ledger.local-networks",
 ];
 
 /// The number of tasks in a golden ledger; their ids count from 1.
@@ -47,6 +49,7 @@ struct Content {
     standalone: BTreeMap<TaskId, OwnTask>,
     networks: Tables,
     ports: AnsweredPorts,
+    local_networks: Vec<LocalNetwork>,
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> T {
@@ -58,8 +61,63 @@ fn generated_tasks() -> Vec<Task> {
     (1..=TASKS).zip(tasks).map(|(id, task)| Task { id: TaskId::from_bits(id), ..task }).collect()
 }
 
+/// The fields that format 2 added to the row of a standalone container.
+fn standalone_sample(id: u128) -> OwnTask {
+    let (other, network) = (TaskId::from_bits(4), NetworkId::from_bits(5));
+    let restart = match id {
+        1 => json!("Always"),
+        2 => json!("UnlessStopped"),
+        _ => json!({"OnFailure": {"max_retries": 3}}),
+    };
+    let cgroup = json!({
+        "cpu_shares": 512, "cpu_period_us": 100_000, "cpu_quota_us": -1, "cpu_realtime_period_us": 1000,
+        "cpu_realtime_runtime_us": 500, "cpuset_cpus": "0-1", "cpuset_mems": "0", "oom_kill_disable": true,
+        "device_weights": [{"path": "/dev/sda", "weight": 200}],
+    });
+    let options = json!({
+        "restart": restart, "network_container": other, "pid_container": other, "ipc_container": other,
+        "volumes_from": ["db:ro"], "links": [{"container": other, "alias": "db"}], "cgroup": cgroup,
+        "domainname": "example.com", "exposed_ports": ["80/tcp"], "publish_all": true,
+        "host_port_ranges": {"80/tcp": {"start": 8000, "end": 8010}},
+        "masked_paths": ["/proc/kcore"], "readonly_paths": [], "volume_driver": "nfs", "unset_env": ["LANG"],
+        "client_data": "{}",
+    });
+    let mac: MacAddress = "02:00:00:00:00:01".parse().unwrap();
+    let local = json!({
+        "network": {"Local": network}, "name": "back", "internal": true, "aliases": ["www"], "ipv4": "172.31.0.9",
+        "ipv6": "fd00:31::9", "mac": mac, "links": [{"container": "db", "alias": "sql"}],
+    });
+    let endpoints = json!([
+        local,
+        {"network": "Bridge", "name": "bridge"},
+        {"network": {"Cluster": network}, "name": "front"},
+        {"network": "Detached", "name": ""},
+    ]);
+    let lifecycle = json!({
+        "stopped_run": 1, "canceled_run": 2, "policy_run": 3, "restart_count": 4, "backoff": {"secs": 1, "nanos": 0},
+        "previous": {"started_at": 5, "finished_at": 6, "exit": {"code": 137, "oom_killed": true}},
+    });
+    let ports = json!([{"protocol": "Tcp", "published": null, "target": 80, "mode": "Host"}]);
+    typed(json!({
+        "remove_when_ended": false, "options": options, "endpoints": endpoints, "ports": ports, "lifecycle": lifecycle,
+    }))
+}
+
+fn local_network_sample() -> LocalNetwork {
+    let ipv4 = json!({"subnet": "172.31.0.0/24", "gateway": "172.31.0.1", "range": "172.31.0.0/25"});
+    let ipv6 = json!({"subnet": "fd00:31::/64", "gateway": "fd00:31::1"});
+    let spec = json!({
+        "name": "back", "labels": {"a": "b"}, "ipv6": true, "internal": true, "attachable": true, "ingress": false,
+        "ipv4_pool": ipv4, "ipv6_pool": ipv6, "mtu": 1400, "kind": {"Macvlan": {"parent": "eth0", "mode": "Vepa"}},
+    });
+    typed(json!({
+        "id": NetworkId::from_bits(5), "created_at": 7, "spec": spec, "options": {"parent": "eth0"},
+        "reserved": {"router": "172.31.0.2"}, "ipv4": ipv4, "ipv6": ipv6, "is_routed": true,
+    }))
+}
+
 impl Content {
-    fn sample(tasks: Vec<Task>) -> Self {
+    fn sample(format: u32, tasks: Vec<Task>) -> Self {
         let (task, node) = (TaskId::from_bits(1), NodeId::from_bits(2));
         let (network, service) = (NetworkId::from_bits(3), ServiceId::from_bits(4));
         let host_ip: proto::model::HostIp = "192.0.2.2".parse().unwrap();
@@ -101,12 +159,15 @@ impl Content {
         });
         table.services.insert_mut(service, typed(web));
         let standalone = (1..).zip([Stdin::None, Stdin::Once, Stdin::Kept]);
-        let standalone = standalone
-            .map(|(id, stdin)| (TaskId::from_bits(id), OwnTask { remove_when_ended: id == 1, stdin }));
+        let standalone = standalone.map(|(id, stdin)| {
+            let rest = if format >= 2 { standalone_sample(id) } else { OwnTask::default() };
+            (TaskId::from_bits(id), OwnTask { remove_when_ended: id == 1, stdin, ..rest })
+        });
         Self {
             tasks,
             holdings: [(task, holding)].into(),
             standalone: standalone.collect(),
+            local_networks: (format >= 2).then(local_network_sample).into_iter().collect(),
             networks: [table].into_iter().collect(),
             ports: typed(
                 json!({"network": network, "ports": [{"key": {"protocol": "tcp", "port": 8080}, "host_ip": host_ip}]}),
@@ -120,13 +181,14 @@ impl Content {
         for table in TABLES {
             let put =
                 |(key, value): (&String, &String)| Op::put(Table::new(table), key.clone(), value.clone());
-            disk.batch(dump[table].iter().map(put).collect()).unwrap();
+            disk.batch(dump.get(table).into_iter().flatten().map(put).collect()).unwrap();
         }
         let ledger = Ledger::open(Arc::new(disk)).unwrap();
         Self {
             tasks: ledger.tasks().unwrap(),
             holdings: ledger.holdings().unwrap(),
             standalone: ledger.own().unwrap(),
+            local_networks: ledger.local_networks().unwrap(),
             networks: ledger.networks().unwrap().unwrap(),
             ports: ledger.answered_ports().unwrap().unwrap(),
         }
@@ -136,7 +198,8 @@ impl Content {
     fn write(&self) -> Dump {
         let disk = MemDisk::new();
         let ledger = Ledger::open(Arc::new(disk.clone())).unwrap();
-        self.standalone.iter().for_each(|(task, own)| ledger.make_own(*task, *own));
+        self.standalone.iter().for_each(|(task, own)| ledger.make_own(*task, own.clone()));
+        self.local_networks.iter().for_each(|network| ledger.put_local_network(network).unwrap());
         self.holdings.iter().for_each(|(task, holding)| ledger.hold(*task, holding));
         let puts: Vec<_> = self.tasks.iter().map(|task| LedgerChange::Put(Box::new(task.clone()))).collect();
         ledger.apply(&puts).unwrap();
@@ -178,7 +241,7 @@ fn golden_path(format: u32) -> PathBuf {
 #[test]
 fn ledgers_of_every_format_are_read_whole() {
     if std::env::var_os("SHOAL_WRITE").is_some() && !golden_path(LEDGER_FORMAT).exists() {
-        let dump = Content::sample(generated_tasks()).write();
+        let dump = Content::sample(LEDGER_FORMAT, generated_tasks()).write();
         fs::write(golden_path(LEDGER_FORMAT), serde_json::to_string_pretty(&dump).unwrap() + "\n").unwrap();
     }
     for format in 1..=LEDGER_FORMAT {
@@ -188,7 +251,7 @@ fn ledgers_of_every_format_are_read_whole() {
         let content = Content::read(&dump);
         assert!(content.tasks.iter().map(|task| task.id).eq((1..=TASKS).map(TaskId::from_bits)));
         // The task generator may change, so the fields of tasks are checked against the stored rows only.
-        assert_eq!(content, Content::sample(content.tasks.clone()), "format {format}");
+        assert_eq!(content, Content::sample(format, content.tasks.clone()), "format {format}");
         assert_eq!(generic(&dump).lost_in(&generic(&content.write())), [""; 0], "format {format}");
     }
 }

@@ -5,9 +5,9 @@
 //! ledger.format   format          -> a number
 //! ledger.tasks    a task's id     -> the task, with the status observed here
 //! ledger.holdings a task's id     -> what its container holds on the node, or has held
-//! ledger.own      a task's id     -> what is known of a task that is the node's own
+//! ledger.own      a task's id     -> the options and the lifecycle record of a standalone container
 //! ledger.ports-of-every-node answered -> the published ports that the node answers for
-//! ledger.networks, ledger.network-peers, ledger.network-services: see [`networks`]
+//! ledger.networks, ledger.network-peers, ledger.network-services, ledger.local-networks: see [`networks`]
 //! ```
 //!
 //! On a disk that is full it is kept in memory meanwhile: see [`patient_disk`].
@@ -40,8 +40,14 @@ use worker_core::{
     network::{Attachment, HostPort},
 };
 
-/// The newest form of the ledger that this program reads, and the one it writes.
-pub const LEDGER_FORMAT: u32 = 1;
+/// The newest format of the ledger that this version reads.
+///
+/// Format 2 adds the options of standalone containers. An older version would ignore them and start such a container with
+/// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row, so a node that runs only service
+/// tasks can still be downgraded.
+pub const LEDGER_FORMAT: u32 = 2;
+/// The format of a new ledger.
+const INITIAL_FORMAT: u32 = 1;
 
 const FORMAT: Table = Table::new("ledger.format");
 const TASKS: Table = Table::new("ledger.tasks");
@@ -129,6 +135,8 @@ pub struct Ledger {
     disk: Arc<PatientDisk>,
     /// Tasks that will be the node's own, and are not here yet.
     coming: Arc<Mutex<BTreeMap<TaskId, OwnTask>>>,
+    /// Held while the row of a standalone container is read and written back.
+    updating: Arc<Mutex<()>>,
 }
 
 impl Ledger {
@@ -149,9 +157,9 @@ impl Ledger {
     }
 
     fn open_on(disk: PatientDisk) -> Result<Self, LedgerError> {
-        let ledger = Self { disk: Arc::new(disk), coming: Arc::default() };
+        let ledger = Self { disk: Arc::new(disk), coming: Arc::default(), updating: Arc::default() };
         match ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)? {
-            None => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())])?,
+            None => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, INITIAL_FORMAT.to_be_bytes())])?,
             Some(bytes) => {
                 let found = <[u8; 4]>::try_from(bytes.as_slice());
                 let found =

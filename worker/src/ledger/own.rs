@@ -1,38 +1,78 @@
-//! Which tasks are the node's own: people on it had them made, and no manager ends them.
+//! The rows of standalone containers.
 
-use super::{Ledger, LedgerError, decode, encode, key};
-use proto::model::{TaskId, TaskState};
+use super::{FORMAT, FORMAT_KEY, LEDGER_FORMAT, Ledger, LedgerError, decode, encode, key};
+use proto::model::{PublishedPort, Task, TaskId, TaskState, standalone::ContainerOptions};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
     sync::{MutexGuard, PoisonError},
 };
 use storage::disk::{Op, Table};
+use worker_core::{lifecycle::Lifecycle, network::EndpointConfig};
 use worker_runtime::Stdin;
 
 pub(super) const OWN: Table = Table::new("ledger.own");
 
-/// What is known of a task that is the node's own, beside the task.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+/// The stored data of a standalone container, in addition to its task.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct OwnTask {
-    /// Whether everything of it is removed once its container has ended.
+    /// Whether it is removed when it exits.
     pub remove_when_ended: bool,
-    /// What its main process has to read.
+    /// The stdin mode of its main process.
     #[serde(default)]
     pub stdin: Stdin,
+    /// The options that services do not have.
+    #[serde(default)]
+    pub options: ContainerOptions,
+    /// The networks that it joins at each start.
+    #[serde(default)]
+    pub endpoints: Vec<EndpointConfig>,
+    /// Its ports as requested. The task's spec has those of the last run. `None` in format 1, which assigned them only once.
+    #[serde(default)]
+    pub ports: Option<Vec<PublishedPort>>,
+    /// The state that outlasts a run.
+    #[serde(default)]
+    pub lifecycle: Lifecycle,
+}
+
+impl OwnTask {
+    /// Returns the ports to publish at each start. Ephemeral ones have no published port.
+    pub fn requested_ports<'a>(&'a self, task: &'a Task) -> &'a [PublishedPort] {
+        self.ports.as_deref().unwrap_or(&task.spec.ports)
+    }
 }
 
 impl Ledger {
-    /// The node's own tasks.
+    /// Returns the rows of all standalone containers.
     pub fn own(&self) -> Result<BTreeMap<TaskId, OwnTask>, LedgerError> {
         self.rows(OWN)
     }
 
+    /// Returns the row of one standalone container.
+    pub fn own_task(&self, id: TaskId) -> Result<Option<OwnTask>, LedgerError> {
+        let row = self.disk.get(OWN, &key(id)).map_err(LedgerError::Read)?;
+        row.map(|row| decode(OWN, &key(id), &row).map(|(_, own)| own)).transpose()
+    }
+
+    /// Changes the row of a standalone container atomically and durably. Does nothing if there is no such row.
+    pub fn update_own(&self, id: TaskId, change: impl FnOnce(&mut OwnTask)) -> Result<(), LedgerError> {
+        self.note_own(id, change)?;
+        self.apply(&[])
+    }
+
+    /// Like [`Ledger::update_own`], but the change becomes durable only with the next write.
+    pub fn note_own(&self, id: TaskId, change: impl FnOnce(&mut OwnTask)) -> Result<(), LedgerError> {
+        let _updating = self.updating.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(mut own) = self.own_task(id)? {
+            change(&mut own);
+            self.disk.with_next(put(id, &own));
+        }
+        Ok(())
+    }
+
     /// The state of a task, if it is one of them and is removed once it has ended.
     pub(super) fn passing(&self, task: TaskId) -> Result<Option<TaskState>, LedgerError> {
-        let row = self.disk.get(OWN, &key(task)).map_err(LedgerError::Read)?;
-        let own = row.map(|row| decode::<OwnTask>(OWN, &key(task), &row)).transpose()?;
-        if !own.is_some_and(|(_, own)| own.remove_when_ended) {
+        if !self.own_task(task)?.is_some_and(|own| own.remove_when_ended) {
             return Ok(None);
         }
         Ok(self.task(task)?.map(|task| task.status.state))
@@ -44,8 +84,8 @@ impl Ledger {
     }
 
     /// What is to be written beside a task that comes.
-    pub(super) fn come(&self, task: TaskId) -> Option<Op> {
-        self.coming().remove(&task).map(|own| Op::put(OWN, key(task), encode(&own)))
+    pub(super) fn come(&self, task: TaskId) -> Vec<Op> {
+        self.coming().remove(&task).map(|own| put(task, &own)).unwrap_or_default()
     }
 
     fn coming(&self) -> MutexGuard<'_, BTreeMap<TaskId, OwnTask>> {
@@ -58,10 +98,14 @@ impl Ledger {
     }
 }
 
+fn put(id: TaskId, own: &OwnTask) -> Vec<Op> {
+    vec![Op::put(OWN, key(id), encode(own)), Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())]
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
-    use proto::{model::Task, testing};
+    use proto::testing;
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
     use worker_core::agent::LedgerChange;
@@ -70,13 +114,18 @@ mod tests {
     fn a_task_is_the_nodes_own_from_when_it_comes_until_it_is_removed() {
         let disk = MemDisk::new();
         let open = || Ledger::open(Arc::new(disk.clone())).unwrap();
-        let own = OwnTask { remove_when_ended: true, stdin: Stdin::Once };
+        let own = OwnTask { remove_when_ended: true, stdin: Stdin::Once, ..OwnTask::default() };
         let task = Task { id: TaskId::from_bits(7), ..testing::sample(testing::task()) };
         let (id, ledger) = (task.id, open());
-        ledger.make_own(id, own);
+        ledger.make_own(id, own.clone());
         assert_eq!(ledger.own().unwrap(), BTreeMap::new());
+        let format = || disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap();
+        assert_eq!(format(), 1u32.to_be_bytes());
         ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();
+        assert_eq!(format(), LEDGER_FORMAT.to_be_bytes());
         assert_eq!(open().own().unwrap(), BTreeMap::from([(id, own)]));
+        ledger.update_own(id, |own| own.lifecycle.restart_count = 3).unwrap();
+        assert_eq!(open().own_task(id).unwrap().unwrap().lifecycle.restart_count, 3);
         open().apply(&[LedgerChange::Remove(id)]).unwrap();
         assert_eq!(open().own().unwrap(), BTreeMap::new());
     }

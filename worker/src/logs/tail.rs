@@ -1,6 +1,6 @@
 //! Reads one container's log in chunks, and follows it, without holding a thread while nothing comes.
 
-use crate::board::Board;
+use crate::board::{Board, Run};
 use jiff::Timestamp;
 use proto::{
     model::{TaskId, TaskState},
@@ -11,6 +11,7 @@ use tokio::{
     sync::mpsc,
     task::{JoinError, spawn_blocking},
 };
+use worker_core::own_task::is_active;
 use worker_runtime::logs::{self, LogEntry, LogError, LogReader, Next, Stream};
 
 /// How often a log that is followed is looked at.
@@ -52,13 +53,25 @@ pub(super) async fn read(
     options: LogOptions,
 ) -> Result<(), TailError> {
     let _reader = board.reader(task);
-    let options = wanted(options)?;
+    let mut options = wanted(options)?;
+    // A standalone container's log is followed to the end of its active run.
+    let mut run = None;
+    if let Some(observed) = board.observe(task) {
+        options.follow &= is_active(&observed.task);
+        run = Some(observed.run).filter(|_| options.follow);
+    }
+    if let Some(run) = &mut run {
+        // Until then the reader would take the end of the previous run for that of this one.
+        run.started().await;
+    }
     if !has_begun(board, task, options.follow).await? {
         return Ok(());
     }
     let container = board.container(task);
     let mut reader = blocking(task, move || logs::read(&container, options)).await?;
     loop {
+        // Checked before the read, so that the last lines are not missed.
+        let has_ended = run.as_ref().is_some_and(Run::has_ended);
         let chunk = blocking(task, move || next_chunk(reader)).await?;
         if !chunk.lines.is_empty() {
             let lines = chunk.lines;
@@ -69,8 +82,8 @@ pub(super) async fn read(
         }
         match chunk.then {
             Then::Read => {}
-            Then::Wait => board.pause(task, STEP).await,
-            Then::End => return Ok(()),
+            Then::Wait if !has_ended => board.pause(task, STEP).await,
+            Then::Wait | Then::End => return Ok(()),
         }
         reader = chunk.reader;
     }

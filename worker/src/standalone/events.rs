@@ -1,63 +1,72 @@
-//! The last events of the node's own containers, for people who follow them.
+//! The node's log of recent events: those of standalone containers, local networks, volumes and images.
 
 use futures::{Stream, StreamExt, stream};
 use jiff::Timestamp;
 use proto::{
-    model::{self, Task},
+    model::Task,
     wire::{ClusterEvent, ClusterEvents, WatchEventsRequest},
 };
 use std::{
-    collections::VecDeque,
+    collections::{BTreeMap, VecDeque},
     future::pending,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
 };
 use tokio::{sync::broadcast, time::sleep};
 use tokio_stream::wrappers::BroadcastStream;
-use worker_core::{
-    agent::LedgerChange,
-    own_events::{OwnEvent, OwnLives},
-};
+use worker_core::{own_events, own_task::is_own};
 
-/// Moments that are remembered. Docker has as many.
+/// The number of past events that are kept, as in Docker.
 const KEPT_MAX: usize = 256;
+/// The number of events by which a subscriber may lag. Each start of a container emits several.
+const LAG_MAX: usize = 1024;
 
-/// The events. Clones share them.
-#[derive(Clone)]
+/// The event log. Clones share it.
+#[derive(Debug, Clone)]
 pub struct OwnEvents(Arc<Mutex<Log>>);
 
+#[derive(Debug)]
 struct Log {
-    lives: OwnLives,
-    /// The oldest first.
+    /// Oldest first.
     past: VecDeque<ClusterEvents>,
     followers: broadcast::Sender<ClusterEvents>,
 }
 
-impl OwnEvents {
-    /// Begins with the tasks that there are.
-    pub(crate) fn after(tasks: &[Task]) -> Self {
-        let (lives, followers) = (OwnLives::known(tasks), broadcast::Sender::new(KEPT_MAX));
-        Self(Arc::new(Mutex::new(Log { lives, past: VecDeque::new(), followers })))
+impl Default for OwnEvents {
+    fn default() -> Self {
+        Self(Arc::new(Mutex::new(Log { past: VecDeque::new(), followers: broadcast::Sender::new(LAG_MAX) })))
     }
+}
 
-    /// Tells what changes of the ledger mean.
-    pub(crate) fn note(&self, changes: &[LedgerChange], at: model::Timestamp) {
+impl OwnEvents {
+    /// Records an event. `kind` and `action` are Docker's event type and action.
+    pub fn emit(&self, kind: &str, action: &str, id: &str, attributes: BTreeMap<String, String>) {
+        let event = ClusterEvent {
+            r#type: kind.to_owned(),
+            action: action.to_owned(),
+            id: id.to_owned(),
+            attributes: attributes.into_iter().collect(),
+        };
         let mut log = self.log();
-        let events: Vec<ClusterEvent> =
-            changes.iter().flat_map(|change| log.lives.change(change)).map(told).collect();
-        if events.is_empty() {
-            return;
-        }
-        let moment = ClusterEvents { at: at.0, events, ..Default::default() };
+        let message = ClusterEvents { at: now(), events: vec![event], ..Default::default() };
         if log.past.len() == KEPT_MAX {
             log.past.pop_front();
         }
-        log.past.push_back(moment.clone());
-        // Fails only if nobody follows.
-        let _ = log.followers.send(moment);
+        log.past.push_back(message.clone());
+        // Fails only if there is no subscriber.
+        let _ = log.followers.send(message);
     }
 
-    /// What has happened, as far as it is asked for, then a message without events, and then what happens.
+    /// Records an event of a standalone container, with its labels, image and name. Does nothing for a service's task.
+    pub fn emit_container(&self, task: &Task, action: &str, extra: &[(&str, String)]) {
+        if is_own(task) {
+            let mut attributes = own_events::attributes(task);
+            attributes.extend(extra.iter().map(|(key, value)| ((*key).to_owned(), value.clone())));
+            self.emit("container", action, &task.id.to_string(), attributes);
+        }
+    }
+
+    /// Streams the requested past events, then a message without events, and then new events.
     pub fn follow(&self, request: WatchEventsRequest) -> impl Stream<Item = ClusterEvents> + Send + use<> {
         let (begun, WatchEventsRequest { since, until, .. }) = (now(), request);
         let is_asked = |moment: &&ClusterEvents| {
@@ -83,15 +92,6 @@ impl OwnEvents {
 
     fn log(&self) -> MutexGuard<'_, Log> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
-fn told(OwnEvent { id, action, attributes }: OwnEvent) -> ClusterEvent {
-    ClusterEvent {
-        r#type: "container".to_owned(),
-        action: action.to_owned(),
-        id: id.to_string(),
-        attributes: attributes.into_iter().collect(),
     }
 }
 

@@ -1,114 +1,64 @@
 //! Standalone containers, which users run on this node outside of services. The managers know only of their
 //! attachments to cluster networks.
+//!
+//! Each container has a lock that orders its lifecycle operations. An operation holds it until the agent has taken its command,
+//! but not while it waits for a start or an exit, so a kill can overtake a slow stop.
 
+mod addresses;
 mod connecting;
+mod create;
+mod error;
 mod events;
+mod local_networks;
+mod place_error;
 mod places;
 pub(crate) mod plugins;
 mod publishing;
+mod remove;
 mod settling;
-mod started;
+pub(crate) mod signals;
+mod start;
+mod stop;
+mod supervisor;
+mod update;
 pub(crate) mod uplink;
+mod wait;
+
+pub use create::NewContainer;
+pub use error::StandaloneError;
+pub use events::OwnEvents;
+pub use places::{Join, PlaceError};
+pub use remove::Removal;
+pub use stop::Stop;
+pub use wait::WaitCondition;
 
 use crate::{
     blocking::blocking,
-    board::Board,
+    board::{Board, Observed},
     executor::Node,
-    ledger::{LedgerError, OwnTask},
-    storage::volumes::KeepError,
+    ledger::OwnTask,
 };
-pub use events::OwnEvents;
-use places::place;
-pub use places::{Join, PlaceError};
-use proto::model::{
-    DesiredState, GenericResources, NodeId, Problems, ServiceSpec, Task, TaskId, TaskState, TaskStatus,
-    Timestamp,
-};
-use publishing::PublishingError;
+use proto::model::{NodeId, Task, TaskId};
 use std::{
-    collections::{BTreeMap, BTreeSet},
-    sync::{Arc, Mutex, PoisonError},
-    time::Duration,
+    collections::BTreeMap,
+    future::Future,
+    panic,
+    sync::{Arc, PoisonError, Weak, atomic::AtomicBool},
 };
-use tokio::sync::{mpsc, oneshot, watch};
-use tracing::warn;
+use tokio::sync::{Mutex, OwnedMutexGuard, mpsc, oneshot, watch};
 use uplink::Uplink;
 use worker_core::{
     agent::LocalCommand,
-    cdi::UnknownDevice,
-    own_task::{self, FindError, Joined},
-    plugin::is_plugin,
+    own_task::{self, FindError},
 };
 
-/// Why something can't be done with a container of the node's own.
-#[derive(Debug, thiserror::Error)]
-pub enum StandaloneError {
-    /// It asks for what only managers can give.
-    #[error(transparent)]
-    Options(#[from] Problems),
-    /// The name leads nowhere, or to several.
-    #[error(transparent)]
-    Find(#[from] FindError),
-    /// Another one is called so.
-    #[error(
-        "container {id} already has the name {name}: remove it with `shoal rm {name}`, or choose another name"
-    )]
-    NameTaken {
-        /// The name.
-        name: String,
-        /// Who has it.
-        id: TaskId,
-    },
-    /// It can't be in its networks.
-    #[error(transparent)]
-    Place(#[from] PlaceError),
-    /// Its ports can't be published.
-    #[error(transparent)]
-    Publishing(#[from] PublishingError),
-    /// It was started before.
-    #[error("container {name} is {state}, and a container is started only once: run a new one")]
-    Started {
-        /// Its name.
-        name: String,
-        /// How far it has come.
-        state: TaskState,
-    },
-    /// It runs.
-    #[error("container {name} is running: stop it first with `shoal stop {name}`, or remove it with --force")]
-    Running {
-        /// Its name.
-        name: String,
-    },
-    /// It has volumes that have to outlive it.
-    #[error(transparent)]
-    Volumes(#[from] KeepError),
-    /// It asks for a device that is not there.
-    #[error(transparent)]
-    Device(#[from] UnknownDevice),
-    /// The ledger.
-    #[error(transparent)]
-    Ledger(#[from] LedgerError),
-    /// Nobody is there to do it.
-    #[error("this node's agent has stopped or is leaving its cluster: try again shortly")]
-    Ended,
-}
-
-/// What is done to a container, and with it, when it is removed.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub struct Removal {
-    /// Whether it is killed if it runs.
-    pub force: bool,
-    /// Whether its volumes without a name go too.
-    pub volumes: bool,
-}
-
-/// A wish, and who waits until it was heard.
+/// A command for the agent, and the channel that acknowledges it.
 pub(crate) struct Wished {
     pub wish: LocalCommand,
     pub heard: oneshot::Sender<()>,
 }
 
-/// The node's own containers. Clones share them.
+/// The standalone containers of a node. Clones share them.
 #[derive(Clone)]
 pub struct StandaloneContainers(Arc<Shared>);
 
@@ -118,222 +68,146 @@ struct Shared {
     board: Board,
     wishes: mpsc::Sender<Wished>,
     uplink: Uplink,
-    events: OwnEvents,
-    /// Held while a container gets its name and its ports.
-    creating: tokio::sync::Mutex<()>,
-    /// Held while one comes into networks of the cluster or leaves them. It is taken first, as the managers may take their time.
-    joining: tokio::sync::Mutex<()>,
-    /// Those that were started and are removed once they have ended.
-    passing: Mutex<BTreeSet<TaskId>>,
+    /// The locks of the containers that have an operation in progress. They are taken before any of the following.
+    locks: std::sync::Mutex<BTreeMap<TaskId, Weak<Mutex<()>>>>,
+    /// Held while a container joins or leaves cluster networks.
+    joining: Mutex<()>,
+    /// Held while a container gets a name.
+    naming: Mutex<()>,
+    /// Held while a container gets host ports.
+    publishing: Mutex<()>,
+    /// Set once the daemon stops the containers because it is shutting down.
+    is_shutting_down: AtomicBool,
 }
 
 impl StandaloneContainers {
-    /// Those of a node, some of which may have been there before.
+    /// Creates the interface to the containers that `board` shows.
     pub(crate) fn new(
         id: NodeId,
         node: Arc<Node>,
         board: Board,
         wishes: mpsc::Sender<Wished>,
         uplink: Uplink,
-        events: OwnEvents,
-        known: &BTreeMap<TaskId, OwnTask>,
     ) -> Self {
-        known.iter().for_each(|(id, own)| node.beginnings.reads(*id, own.stdin));
-        let passing = known.iter().filter(|(_, own)| own.remove_when_ended).map(|(id, _)| *id).collect();
-        let (creating, joining, passing) = (Default::default(), Default::default(), Mutex::new(passing));
-        Self(Arc::new(Shared { id, node, board, wishes, uplink, events, creating, joining, passing }))
+        let (locks, joining, naming, publishing, is_shutting_down) = Default::default();
+        Self(Arc::new(Shared {
+            id,
+            node,
+            board,
+            wishes,
+            uplink,
+            locks,
+            joining,
+            naming,
+            publishing,
+            is_shutting_down,
+        }))
     }
 
-    /// Makes a container ready, with a place in each of these networks of the cluster; it is started by a call of its own.
-    pub async fn create(
-        &self,
-        id: TaskId,
-        spec: ServiceSpec,
-        joins: Vec<Join>,
-        own: OwnTask,
-        now: Timestamp,
-    ) -> Result<(), StandaloneError> {
-        own_task::check(&spec)?;
-        if joins.is_empty() {
-            return self.make(id, spec, Vec::new(), own, now).await;
-        }
-        let _joining = self.0.joining.lock().await;
-        // Before the managers are asked for anything.
-        self.check_name(&spec).await?;
-        let joined = self.join(id, &spec, joins).await?;
-        let places: Vec<_> = joined.iter().map(|it| place(id, it.address.network)).collect();
-        let made = self.make(id, spec, joined, own, now).await;
-        if made.is_err() {
-            self.give_back(places.into_iter()).await;
-        }
-        made
-    }
-
-    async fn make(
-        &self,
-        id: TaskId,
-        mut spec: ServiceSpec,
-        joined: Vec<Joined>,
-        own: OwnTask,
-        now: Timestamp,
-    ) -> Result<(), StandaloneError> {
-        let _creating = self.0.creating.lock().await;
-        self.check_name(&spec).await?;
-        self.check_way_for_ports(&spec, &joined)?;
-        spec.ports = publishing::publish(&self.0.node, spec.ports).await?;
-        let devices = self.devices(&spec).await?;
-        self.0.node.ledger.make_own(id, own);
-        self.0.node.beginnings.reads(id, own.stdin);
-        let task = own_task::task((id, self.0.id), spec, joined, devices, now);
-        self.wish(LocalCommand::Hold(Box::new(task))).await?;
-        // An agent that leaves its cluster takes nothing.
-        self.0.board.state(id).map(drop).ok_or(StandaloneError::Ended)
-    }
-
-    /// The devices that it names. Tasks of services may have them as well: who is on the node decides for himself.
-    async fn devices(&self, spec: &ServiceSpec) -> Result<GenericResources, UnknownDevice> {
-        let choices = spec.task.rules.devices.clone();
-        if choices.is_empty() {
-            return Ok(GenericResources::new());
-        }
-        let devices = self.0.node.devices.clone();
-        blocking(move || devices.known().choose(&choices)).await
-    }
-
-    async fn check_name(&self, spec: &ServiceSpec) -> Result<(), StandaloneError> {
-        let others = self.tasks().await?;
-        match others.iter().find(|other| other.spec.name == spec.name) {
-            Some(other) => Err(StandaloneError::NameTaken { name: spec.name.to_string(), id: other.id }),
-            None => Ok(()),
-        }
-    }
-
-    /// What happens to them.
-    pub fn events(&self) -> &OwnEvents {
-        &self.0.events
-    }
-
-    /// The names of those that run and that people have started: plugins are started again by themselves.
-    pub async fn running(&self) -> Result<Vec<String>, StandaloneError> {
-        let tasks = self.tasks().await?.into_iter();
-        let tasks = tasks.filter(|task| runs(task.status.state) && !is_plugin(task));
-        Ok(tasks.map(|task| task.spec.name.to_string()).collect())
-    }
-
-    /// The container that a person means.
+    /// Finds a standalone container by its name, its ID or a unique prefix of its ID.
     pub async fn find(&self, wanted: &str) -> Result<Task, StandaloneError> {
-        Ok(own_task::find(self.tasks().await?.iter(), wanted)?.clone())
+        let wanted = wanted.strip_prefix('/').unwrap_or(wanted);
+        Ok(self.0.board.with_own(|tasks| own_task::find(tasks.iter().copied(), wanted).cloned())?)
     }
 
-    /// Has a container end, and waits for that. One that was not started, or has ended, stays as it is.
-    pub async fn stop(&self, task: &Task, grace: Option<Duration>) -> Result<(), StandaloneError> {
-        let is_to_run = task.desired >= DesiredState::Running && !task.status.state.is_terminal();
-        if is_to_run || runs(task.status.state) {
-            self.wish(LocalCommand::Stop { task: task.id, grace }).await?;
-            self.0.board.until(task.id, has_ended).await;
-        }
-        Ok(())
+    /// Like [`Self::find`], but also finds a service's task on this node, by its ID, a prefix of it, or its container name.
+    pub async fn find_any(&self, wanted: &str) -> Result<Task, StandaloneError> {
+        let missing = match self.find(wanted).await {
+            Err(missing @ StandaloneError::Find(FindError::Missing(_))) => missing,
+            found => return found,
+        };
+        let is_meant = |id: &TaskId| {
+            let id = id.to_string();
+            !wanted.is_empty() && (id.starts_with(wanted) || wanted.ends_with(&format!(".{id}")))
+        };
+        let ids: Vec<TaskId> = self.0.board.ids().into_iter().filter(is_meant).collect();
+        let id = match ids[..] {
+            [] => return Err(missing),
+            [id] => id,
+            _ => return Err(FindError::Several(wanted.to_owned()).into()),
+        };
+        let ledger = self.0.node.ledger.clone();
+        blocking(move || ledger.task(id)).await?.ok_or(missing)
     }
 
-    /// Removes a container with its output.
-    pub async fn remove(&self, task: &Task, removal: Removal) -> Result<(), StandaloneError> {
-        let leaves_volumes = !removal.volumes && self.leaves_volumes(task).await?;
-        if runs(task.status.state) {
-            if !removal.force {
-                return Err(StandaloneError::Running { name: task.spec.name.to_string() });
-            }
-            self.stop(task, Some(Duration::ZERO)).await?;
-        }
-        if leaves_volumes {
-            let (node, id) = (self.0.node.clone(), task.id);
-            blocking(move || node.volumes.keep_of_task(id)).await?;
-        }
-        self.wish(LocalCommand::Remove(task.id)).await?;
-        self.until_gone(task.id).await;
-        self.0.node.beginnings.forget(task.id);
-        Ok(())
-    }
-
-    /// Whether a container's volumes without a name outlive it: not if it goes by itself, or nobody has ever started it.
-    async fn leaves_volumes(&self, task: &Task) -> Result<bool, StandaloneError> {
-        let (node, id) = (self.0.node.clone(), task.id);
-        let own = blocking(move || node.ledger.own()).await?;
-        Ok(own.get(&id).is_some_and(|own| !own.remove_when_ended) && !own_task::is_made_only(task))
-    }
-
-    /// Waits until a container is gone, and others can have its name and its ports.
-    pub async fn until_gone(&self, task: TaskId) {
-        self.0.board.until(task, |state| state.is_none()).await;
-    }
-
-    /// Waits until a container has ended, and says how; `None` for one that was not started, unless `is_start_awaited`.
-    pub async fn wait(
+    /// Runs an operation to completion even if its caller is dropped, as when a client disconnects during a restart. Only the
+    /// end of the agent cancels it.
+    pub async fn detached<T: Send + 'static>(
         &self,
-        task: &Task,
-        is_start_awaited: bool,
-    ) -> Result<Option<TaskStatus>, StandaloneError> {
-        let _reader = self.0.board.reader(task.id);
-        if !is_start_awaited && own_task::is_made_only(task) {
-            return Ok(None);
-        }
-        self.0.board.until(task.id, has_ended).await;
-        self.status(task.id).await.map(Some)
-    }
-
-    /// Removes what is to go by itself, once it has ended and nobody reads of it any more; for ever.
-    pub(crate) async fn clean(&self) {
-        let mut changes = self.0.board.changes();
-        loop {
-            changes.mark_unchanged();
-            let is_over = |id: &TaskId| has_ended(self.0.board.state(*id)) && !self.0.board.is_read(*id);
-            let over: Vec<TaskId> = self.passing().extract_if(.., is_over).collect();
-            for id in over {
-                if self.wish(LocalCommand::Remove(id)).await.is_err() {
-                    warn!(task = %id, "cannot remove exited container; retrying at next daemon start");
-                }
+        operation: impl Future<Output = Result<T, StandaloneError>> + Send + 'static,
+    ) -> Result<T, StandaloneError> {
+        let board = self.0.board.clone();
+        spawned(async move {
+            tokio::select! {
+                biased;
+                done = operation => done,
+                () = board.closed() => Err(StandaloneError::Ended),
             }
-            // Fails only when the sender is gone, which `self` holds.
-            let _ = changes.changed().await;
-        }
+        })
+        .await
     }
 
-    /// Told of each change of any task of the node.
+    /// Subscribes to changes of any task on the node.
     pub(crate) fn changes(&self) -> watch::Receiver<()> {
         self.0.board.changes()
     }
 
-    /// All of them, as the ledger has them.
+    /// Returns the tasks of all standalone containers.
     pub(crate) async fn tasks(&self) -> Result<Vec<Task>, StandaloneError> {
-        let node = self.0.node.clone();
-        let tasks = blocking(move || -> Result<_, LedgerError> {
-            let ids = node.ledger.own()?.into_keys();
-            ids.filter_map(|id| node.ledger.task(id).transpose()).collect::<Result<Vec<Task>, _>>()
-        });
-        Ok(tasks.await?)
+        Ok(self.0.board.with_own(|tasks| tasks.iter().copied().cloned().collect()))
     }
 
-    async fn status(&self, id: TaskId) -> Result<TaskStatus, StandaloneError> {
-        Ok(self.present(id).await?.status)
+    /// Returns a container's current task.
+    fn current(&self, id: TaskId) -> Result<Task, StandaloneError> {
+        self.0.board.own_task(id).ok_or_else(|| missing(id))
     }
 
-    /// Tells the agent a wish; returns once what it led to at once is written down.
+    fn observe(&self, id: TaskId) -> Result<Observed, StandaloneError> {
+        self.0.board.observe(id).ok_or_else(|| missing(id))
+    }
+
+    /// Reads a container's row in the task store.
+    async fn record(&self, id: TaskId) -> Result<OwnTask, StandaloneError> {
+        let ledger = self.0.node.ledger.clone();
+        blocking(move || ledger.own_task(id)).await?.ok_or_else(|| missing(id))
+    }
+
+    /// Takes a container's lock.
+    async fn lock(&self, id: TaskId) -> OwnedMutexGuard<()> {
+        let lock = {
+            let mut locks = self.0.locks.lock().unwrap_or_else(PoisonError::into_inner);
+            locks.retain(|_, lock| lock.strong_count() > 0);
+            let lock = locks.get(&id).and_then(Weak::upgrade).unwrap_or_default();
+            locks.insert(id, Arc::downgrade(&lock));
+            lock
+        };
+        lock.lock_owned().await
+    }
+
+    /// Sends a command to the agent. Returns once its immediate effects are in the task store and on the board.
     async fn wish(&self, wish: LocalCommand) -> Result<(), StandaloneError> {
         let (heard, is_heard) = oneshot::channel();
         self.0.wishes.send(Wished { wish, heard }).await.map_err(|_| StandaloneError::Ended)?;
         is_heard.await.map_err(|_| StandaloneError::Ended)
     }
+}
 
-    fn passing(&self) -> std::sync::MutexGuard<'_, BTreeSet<TaskId>> {
-        self.0.passing.lock().unwrap_or_else(PoisonError::into_inner)
+/// Runs an operation in its own task, and propagates its panic.
+async fn spawned<T: Send + 'static>(
+    operation: impl Future<Output = Result<T, StandaloneError>> + Send + 'static,
+) -> Result<T, StandaloneError> {
+    match tokio::spawn(operation).await {
+        Ok(done) => done,
+        Err(failed) if failed.is_panic() => panic::resume_unwind(failed.into_panic()),
+        Err(_) => Err(StandaloneError::Ended),
     }
 }
 
-/// Whether a container may run.
-fn runs(state: TaskState) -> bool {
-    matches!(state, TaskState::Starting | TaskState::Running)
+fn missing(id: TaskId) -> StandaloneError {
+    FindError::Missing(id.to_string()).into()
 }
 
-/// Whether nothing more comes of a task; one that is gone has ended too.
-fn has_ended(state: Option<TaskState>) -> bool {
-    state.is_none_or(TaskState::is_terminal)
+/// Returns the name by which users know a task's container.
+fn name_of(task: &Task) -> String {
+    if own_task::is_own(task) { task.spec.name.to_string() } else { task.name() }
 }

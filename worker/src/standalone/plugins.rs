@@ -4,14 +4,15 @@
 use crate::storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 use crate::{
     blocking::blocking,
+    board::Observed,
     clock::Clock,
-    ledger::OwnTask,
-    standalone::{Removal, StandaloneContainers, StandaloneError},
+    standalone::{NewContainer, Removal, StandaloneContainers, StandaloneError, Stop},
     storage::volume_plugins::{VolumePlugins, await_plugin},
 };
 use proto::{
+    convert::standalone::{ContainerRequest, References},
     error_chain::Chain,
-    model::{Task, TaskId, TaskStatus},
+    model::{Task, TaskId, TaskStatus, standalone::ContainerOptions},
     wire::container_output::Kind,
 };
 use std::{collections::BTreeMap, io, path::Path, sync::Arc, time::Duration};
@@ -20,7 +21,11 @@ use tokio::{
     time::{Instant, sleep},
 };
 use tracing::{info, warn};
-use worker_core::plugin::{Step, next_step};
+use worker_core::{
+    own_task::is_active,
+    plugin::{Step, next_step},
+};
+use worker_runtime::Stdin;
 
 /// How long changes are gathered before it is looked whether all plugins run.
 const GATHER: Duration = Duration::from_millis(100);
@@ -189,8 +194,11 @@ impl RunningPlugins {
         let spec = blocking(move || installed.prepare(&this)).await?;
         let (id, now) = (random_id()?, Clock::start().now().wall);
         let own = &self.0.own;
-        own.create(id, spec, Vec::new(), OwnTask::default(), now).await.map_err(failed)?;
-        let task = own.find(&id.to_string()).await.map_err(failed)?;
+        let (options, references) = (ContainerOptions::default(), References::default());
+        let request = ContainerRequest { spec, options, references, warnings: Vec::new() };
+        let new = NewContainer { request, joins: Vec::new(), remove_when_ended: false, stdin: Stdin::None };
+        own.create(id, new, now).await.map_err(failed)?;
+        let task = own.current(id).map_err(failed)?;
         let mut told = own.start(&task).await.map_err(failed)?;
         match told.recv().await.and_then(|output| output.kind) {
             Some(Kind::Started(_)) => Ok(task),
@@ -211,10 +219,13 @@ impl RunningPlugins {
         let socket = plugin.read_config()?.interface.socket;
         let socket = self.0.installed.places(&plugin.id).sockets.join(socket);
         let name = plugin.driver().to_owned();
+        let ended = async {
+            let Observed { task, mut run, .. } = self.0.own.observe(task.id).ok()?;
+            if is_active(&task) { run.ended().await } else { Some(task.status) }
+        };
         tokio::select! {
             answered = blocking(move || await_plugin(&name, socket, patience)) => answered.map_err(PluginsError::from),
-            ended = self.0.own.wait(task, true) => {
-                let status = ended.ok().flatten();
+            status = ended => {
                 let reason = status.map_or_else(|| "its container is gone".to_owned(), |status| reason(&status));
                 Err(PluginsError::NotRunning { name: plugin.name.clone(), reason })
             }
@@ -225,7 +236,7 @@ impl RunningPlugins {
     async fn end(&self, plugin: &InstalledPlugin) -> Result<(), PluginsError> {
         let failed = container_error(plugin);
         if let Some(task) = self.container(plugin).await? {
-            self.0.own.stop(&task, None).await.map_err(failed)?;
+            self.0.own.stop(&task, Stop::default()).await.map_err(failed)?;
             let removal = Removal { force: true, volumes: true };
             self.0.own.remove(&task, removal).await.map_err(failed)?;
         }

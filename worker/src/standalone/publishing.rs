@@ -1,4 +1,4 @@
-//! The node's ports that lead to its own containers: free ones where people name none, and none that services have.
+//! Assigns the host ports of a standalone container at each start.
 
 use crate::{
     blocking::blocking,
@@ -8,12 +8,17 @@ use crate::{
 };
 use proto::{
     error_chain::Chain,
-    model::{PortProtocol, PublishedPort},
+    model::{PortProtocol, PublishedPort, Task},
 };
-use std::{collections::BTreeSet, num::NonZeroU16, sync::Arc};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    num::NonZeroU16,
+    ops::RangeInclusive,
+    sync::Arc,
+};
 use worker_core::{
     network::{Opening, PortKey},
-    own_task,
+    own_task::{self, is_active, is_own},
 };
 
 /// Why ports can't be published.
@@ -27,9 +32,9 @@ pub enum PublishingError {
         /// The service.
         service: String,
     },
-    /// None is left to choose.
-    #[error("no free port from {} to {} on this node: remove containers, or specify a port", own_task::CHOSEN_PORTS.start(), own_task::CHOSEN_PORTS.end())]
-    NoneFree,
+    /// The range for an ephemeral port is exhausted.
+    #[error("no free port from {} to {} on this node: stop containers, or specify another port", .0.start(), .0.end())]
+    NoneFree(RangeInclusive<u16>),
     /// It can't be found out which are free.
     #[error("cannot determine which ports are free on this node: {0}")]
     Unknown(String),
@@ -38,10 +43,11 @@ pub enum PublishingError {
     Ledger(#[from] LedgerError),
 }
 
-/// Publishes the ports of a container on this node. That nobody else has those that were named is found out when it is started.
+/// Assigns free host ports to the ephemeral ones. Conflicts of fixed ports with processes and containers are found by the start.
 pub(super) async fn publish(
     node: &Arc<Node>,
     ports: Vec<PublishedPort>,
+    ranges: &BTreeMap<String, RangeInclusive<u16>>,
 ) -> Result<Vec<PublishedPort>, PublishingError> {
     if ports.is_empty() {
         return Ok(ports);
@@ -61,15 +67,21 @@ pub(super) async fn publish(
             }
         }
     }
+    if ports.iter().all(|port| port.published.is_some()) {
+        return Ok(ports);
+    }
     let listeners = Listeners::of(node.network.host()).await.map_err(unknown)?;
     let ledger = node.ledger.clone();
     let tasks = blocking(move || ledger.tasks()).await?;
-    taken.extend(tasks.iter().flat_map(|task| host_ports(&task.spec)).map(|port| port.key()));
+    let holds_ports = |task: &&Task| !task.status.state.is_terminal() && (!is_own(task) || is_active(task));
+    taken.extend(
+        tasks.iter().filter(holds_ports).flat_map(|task| host_ports(&task.spec)).map(|port| port.key()),
+    );
     let is_free = |protocol, port| {
         let key = key(protocol, port);
         !taken.contains(&key) && listeners.check_free(Opening { key, host_ip: None }).is_ok()
     };
-    own_task::publish(ports, is_free).ok_or(PublishingError::NoneFree)
+    own_task::publish(ports, ranges, is_free).map_err(PublishingError::NoneFree)
 }
 
 fn unknown(error: PortError) -> PublishingError {

@@ -20,20 +20,20 @@ use worker::Containers;
 /// What comes from a container.
 pub type Outputs = Pin<Box<dyn Stream<Item = Result<ContainerOutput, Status>> + Send>>;
 
-/// Those of the node; none while it is in no cluster.
+/// Lists the node's containers.
 pub async fn list(node: &Node) -> Result<ListContainersResponse, Status> {
-    let Some(containers) = of(node) else { return Ok(ListContainersResponse::default()) };
+    let Some(containers) = of(node).await? else { return Ok(ListContainersResponse::default()) };
     containers.list().await.map_err(|error| Status::internal(full_chain(&error)))
 }
 
 /// Begins to do something with a container. No manager hears of it, so it is the node that writes down who did it.
-pub fn open(
+pub async fn open(
     node: &Node,
     guest: Option<RemoteClient>,
     inputs: Streaming<ContainerInput>,
 ) -> Result<Outputs, Status> {
     let containers =
-        of(node).ok_or_else(|| Status::failed_precondition("this node is not part of a cluster"))?;
+        of(node).await?.ok_or_else(|| Status::not_found("no such container: this node has none"))?;
     // A caller that is gone says no more.
     let inputs = inputs.take_while(|input| ready(input.is_ok())).filter_map(|input| ready(input.ok()));
     Ok(told(containers.open(inputs.inspect(move |input| log_deed(guest.as_ref(), input)))))
@@ -52,6 +52,6 @@ pub fn told(outputs: mpsc::Receiver<ContainerOutput>) -> Outputs {
     Box::pin(ReceiverStream::new(outputs).map(Ok))
 }
 
-fn of(node: &Node) -> Option<Containers> {
-    Some(node.snapshot()?.agent.containers().clone())
+async fn of(node: &Node) -> Result<Option<Containers>, Status> {
+    Ok(node.existing_engine().await?.map(|agent| agent.containers().clone()))
 }

@@ -1,185 +1,291 @@
-//! Local API for standalone containers, which users run on this node alongside those of services.
+//! The lifecycle RPCs of standalone containers. They need neither a cluster nor a quorum.
 
 use crate::{
     api::containers::{Outputs, told},
-    node::{Node, Snapshot, Standing},
+    node::Node,
 };
 use futures::{Stream, StreamExt};
 use manager::api::container_proxy::check_confinement;
 use proto::{
+    convert::{
+        SPAN_MAX,
+        standalone::{ContainerRequest, container_request},
+    },
     error_chain::full_chain,
-    model::{Alias, Problems, ServiceSpec, TaskId, Timestamp},
+    model::{Alias, Name, Problems, Signal, Task, TaskId, Timestamp},
     wire::{
         self, ClusterEvents, ConnectContainerRequest, ConnectContainerResponse, ContainerStdin,
         CreateContainerRequest, CreateContainerResponse, DisconnectContainerRequest,
-        DisconnectContainerResponse, NetworkAttachment, RemoveContainerRequest, RemoveContainerResponse,
-        StartContainerRequest, StopContainerRequest, StopContainerResponse, WaitContainerRequest,
-        WaitContainerResponse, WatchEventsRequest,
+        DisconnectContainerResponse, EndpointOptions, KillContainerRequest, KillContainerResponse,
+        NetworkAttachment, PauseContainerRequest, PauseContainerResponse, RemoveContainerRequest,
+        RemoveContainerResponse, RenameContainerRequest, RenameContainerResponse, RestartContainerRequest,
+        RestartContainerResponse, StartContainerRequest, StopContainerRequest, StopContainerResponse,
+        UnpauseContainerRequest, UnpauseContainerResponse, UpdateContainerRequest, UpdateContainerResponse,
+        WaitContainerRequest, WaitContainerResponse, WatchEventsRequest,
     },
 };
-use std::{
-    pin::Pin,
-    time::{Duration, SystemTime, UNIX_EPOCH},
-};
+use std::{collections::BTreeMap, fmt::Display, future::Future, mem::take, pin::Pin, time::Duration};
 use tonic::Status;
-use worker::{Join, PlaceError, Removal, StandaloneContainers, StandaloneError, Stdin, ledger::OwnTask};
+use worker::{
+    FindError, Join, NewContainer, Removal, StandaloneContainers, StandaloneError, Stdin, Stop, WaitCondition,
+};
 
-/// What happens to containers.
+/// A stream of the node's events.
 pub type Events = Pin<Box<dyn Stream<Item = Result<ClusterEvents, Status>> + Send>>;
 
-/// What docker says of a container that could not be run at all.
-const NOT_RUN: i32 = 125;
+/// How many generated names are tried for a container without one.
+const NAME_ATTEMPTS: u32 = 10;
 
-/// Makes a container ready to be started.
+/// The containers that an RPC applies to.
+#[derive(Debug, Clone, Copy)]
+enum Scope {
+    Standalone,
+    WithServiceTasks,
+}
+
+/// Creates a container.
 pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<CreateContainerResponse, Status> {
-    let snapshot = place(node).await?;
     let stdin = match request.stdin() {
         ContainerStdin::None => Stdin::None,
         ContainerStdin::Once => Stdin::Once,
         ContainerStdin::Kept => Stdin::Kept,
     };
-    let mut spec = request.spec.ok_or_else(|| Status::invalid_argument("a container spec is required"))?;
-    let joins = joins(&mut spec).map_err(|problems| Status::invalid_argument(problems.to_string()))?;
-    let spec =
-        ServiceSpec::try_from(spec).map_err(|problems| Status::invalid_argument(problems.to_string()))?;
-    // Workers don't know what the cluster allows.
-    if let Some(manager) = &snapshot.manager {
-        check_confinement(&manager.store().snapshot(), &spec.task.container.confinement)?;
+    let CreateContainerRequest { spec, options, endpoints, remove_when_ended, .. } = request;
+    let mut spec = spec.ok_or_else(|| Status::invalid_argument("a container spec is required"))?;
+    let is_unnamed = spec.name.is_empty();
+    if is_unnamed {
+        spec.name = generated_name(0)?;
     }
+    let joins = joins(&mut spec, endpoints.into_iter().collect()).map_err(invalid)?;
+    let request = container_request(spec, options.unwrap_or_default(), remove_when_ended).map_err(invalid)?;
+    let own = node.engine().await?.own().clone();
+    check_policy(node, &request)?;
+    let mut new = NewContainer { request, joins, remove_when_ended, stdin };
+    let mut attempt = 1;
+    loop {
+        let id = random_id()?;
+        match own.create(id, new.clone(), Timestamp(jiff::Timestamp::now().as_millisecond())).await {
+            Ok(warnings) => return Ok(CreateContainerResponse { id: id.to_string(), warnings }),
+            Err(StandaloneError::NameTaken { .. }) if is_unnamed && attempt < NAME_ATTEMPTS => {
+                new.request.spec.name = generated_name(attempt)?.parse::<Name>().map_err(invalid)?;
+                attempt += 1;
+            }
+            Err(error) => return Err(status(error)),
+        }
+    }
+}
+
+/// Applies the cluster's security policy, which only a manager knows.
+fn check_policy(node: &Node, request: &ContainerRequest) -> Result<(), Status> {
+    let Some(manager) = node.snapshot().and_then(|snapshot| snapshot.manager) else { return Ok(()) };
+    let mut confinement = request.spec.task.container.confinement.clone();
+    // Custom lists can expose the same paths as `systempaths=unconfined`.
+    confinement.security.shows_system_paths |=
+        request.options.masked_paths.is_some() || request.options.readonly_paths.is_some();
+    check_confinement(&manager.store().snapshot(), &confinement)
+}
+
+/// Generates a name. After a collision it ends with the number of the attempt.
+fn generated_name(attempt: u32) -> Result<String, Status> {
+    let name = docker_core::names::random().map_err(|error| Status::internal(error.to_string()))?;
+    Ok(if attempt == 0 { name } else { format!("{name}{attempt}") })
+}
+
+fn random_id() -> Result<TaskId, Status> {
     let mut bits = [0; 16];
     getrandom::fill(&mut bits)
         .map_err(|error| Status::internal(format!("cannot generate a random ID: {error}")))?;
-    let id = TaskId::from_bits(u128::from_ne_bytes(bits));
-    let own = OwnTask { remove_when_ended: request.remove_when_ended, stdin };
-    snapshot.agent.own().create(id, spec, joins, own, now()).await.map_err(refused)?;
-    Ok(CreateContainerResponse { id: id.to_string() })
+    Ok(TaskId::from_bits(u128::from_ne_bytes(bits)))
 }
 
-/// Takes the networks of the cluster out of a spec: the managers find them by their names.
-fn joins(spec: &mut wire::ServiceSpec) -> Result<Vec<Join>, Problems> {
-    let mut problems = Problems::default();
-    let attachments =
-        spec.task.as_mut().map(|task| std::mem::take(&mut task.attachments)).unwrap_or_default();
-    let joins = attachments.into_iter().map(|it| join(it, "--network-alias", &mut problems)).collect();
+/// Takes the networks out of a spec, where they have names instead of IDs, and adds those that only `endpoints` names.
+fn joins(
+    spec: &mut wire::ServiceSpec,
+    mut endpoints: BTreeMap<String, EndpointOptions>,
+) -> Result<Vec<Join>, Problems> {
+    let (mut problems, mut joins) = (Problems::default(), Vec::new());
+    for attachment in spec.task.as_mut().map(|task| take(&mut task.attachments)).unwrap_or_default() {
+        let options = endpoints.remove(&attachment.network).unwrap_or_default();
+        joins.push(join(attachment, options, "--network-alias", &mut problems));
+    }
+    let others = endpoints.into_iter().map(|(network, options)| Join {
+        network,
+        aliases: Default::default(),
+        options,
+    });
+    joins.extend(others);
     problems.finish(joins)
 }
 
-fn join(attachment: NetworkAttachment, option: &str, problems: &mut Problems) -> Join {
-    let aliases = attachment.aliases.iter().map(|alias| alias.parse::<Alias>());
-    Join { network: attachment.network, aliases: problems.take_all(option, aliases).into_iter().collect() }
+fn join(
+    attachment: NetworkAttachment,
+    options: EndpointOptions,
+    flag: &str,
+    problems: &mut Problems,
+) -> Join {
+    let aliases = problems.take_all(flag, attachment.aliases.iter().map(|alias| alias.parse::<Alias>()));
+    Join { network: attachment.network, aliases: aliases.into_iter().collect(), options }
 }
 
-/// Has it be in one more network of the cluster.
+/// Connects a container to a network.
 pub async fn connect(
     node: &Node,
     request: ConnectContainerRequest,
 ) -> Result<ConnectContainerResponse, Status> {
     let mut problems = Problems::default();
-    let join = join(request.network.unwrap_or_default(), "--alias", &mut problems);
-    let join = problems.finish(join).map_err(|problems| Status::invalid_argument(problems.to_string()))?;
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
-    own.connect(&task, join).await.map_err(refused)?;
+    let join = join(
+        request.network.unwrap_or_default(),
+        request.options.unwrap_or_default(),
+        "--alias",
+        &mut problems,
+    );
+    let join = problems.finish(join).map_err(invalid)?;
+    let connect = move |own: StandaloneContainers, task: Task| async move { own.connect(&task, join).await };
+    apply(node, &request.container, Scope::Standalone, connect).await?;
     Ok(ConnectContainerResponse {})
 }
 
-/// Has it leave one.
+/// Disconnects a container from a network.
 pub async fn disconnect(
     node: &Node,
     request: DisconnectContainerRequest,
 ) -> Result<DisconnectContainerResponse, Status> {
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
-    own.disconnect(&task, &request.network).await.map_err(refused)?;
+    let network = request.network;
+    let disconnect =
+        move |own: StandaloneContainers, task: Task| async move { own.disconnect(&task, &network).await };
+    apply(node, &request.container, Scope::Standalone, disconnect).await?;
     Ok(DisconnectContainerResponse {})
 }
 
-/// Starts it.
+/// Starts a container. The stream reports that it runs, or why the start failed.
 pub async fn start(node: &Node, request: StartContainerRequest) -> Result<Outputs, Status> {
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
-    own.start(&task).await.map(told).map_err(refused)
+    let start = |own: StandaloneContainers, task: Task| async move { own.start(&task).await };
+    apply(node, &request.container, Scope::Standalone, start).await.map(told)
 }
 
-/// Has it end.
+/// Stops a container, and responds after its exit.
 pub async fn stop(node: &Node, request: StopContainerRequest) -> Result<StopContainerResponse, Status> {
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
-    own.stop(&task, request.grace_ms.map(Duration::from_millis)).await.map_err(refused)?;
+    let how = stop_options(request.grace_ms, &request.signal)?;
+    let stop = move |own: StandaloneContainers, task: Task| async move { own.stop(&task, how).await };
+    apply(node, &request.container, Scope::WithServiceTasks, stop).await?;
     Ok(StopContainerResponse {})
 }
 
-/// Waits for its end. One that nobody has started has no other exit code than 0, as in docker.
-pub async fn wait(node: &Node, request: WaitContainerRequest) -> Result<WaitContainerResponse, Status> {
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
-    let status = own.wait(&task, request.next_end).await.map_err(refused)?;
-    if request.removed {
-        own.until_gone(task.id).await;
-    }
-    let Some(status) = status else { return Ok(WaitContainerResponse::default()) };
-    let error = status.error.filter(|_| status.running_at.is_none()).unwrap_or_default().into();
-    Ok(WaitContainerResponse { code: status.exit.map_or(NOT_RUN, |exit| exit.code), error })
+/// Stops a container and starts it again.
+pub async fn restart(
+    node: &Node,
+    request: RestartContainerRequest,
+) -> Result<RestartContainerResponse, Status> {
+    let how = stop_options(request.grace_ms, &request.signal)?;
+    let restart = move |own: StandaloneContainers, task: Task| async move { own.restart(&task, how).await };
+    apply(node, &request.container, Scope::WithServiceTasks, restart).await?;
+    Ok(RestartContainerResponse {})
 }
 
-/// Removes it.
+/// Sends a signal to a container.
+pub async fn kill(node: &Node, request: KillContainerRequest) -> Result<KillContainerResponse, Status> {
+    let signal = signal(&request.signal)?.unwrap_or(Signal::KILL);
+    let kill = move |own: StandaloneContainers, task: Task| async move { own.kill(&task, signal).await };
+    apply(node, &request.container, Scope::WithServiceTasks, kill).await?;
+    Ok(KillContainerResponse {})
+}
+
+/// Pauses a container.
+pub async fn pause(node: &Node, request: PauseContainerRequest) -> Result<PauseContainerResponse, Status> {
+    let pause = |own: StandaloneContainers, task: Task| async move { own.pause(&task).await };
+    apply(node, &request.container, Scope::WithServiceTasks, pause).await?;
+    Ok(PauseContainerResponse {})
+}
+
+/// Resumes a paused container.
+pub async fn unpause(
+    node: &Node,
+    request: UnpauseContainerRequest,
+) -> Result<UnpauseContainerResponse, Status> {
+    let unpause = |own: StandaloneContainers, task: Task| async move { own.unpause(&task).await };
+    apply(node, &request.container, Scope::WithServiceTasks, unpause).await?;
+    Ok(UnpauseContainerResponse {})
+}
+
+/// Renames a container.
+pub async fn rename(node: &Node, request: RenameContainerRequest) -> Result<RenameContainerResponse, Status> {
+    let name = request.name.strip_prefix('/').unwrap_or(&request.name).parse::<Name>().map_err(invalid)?;
+    let rename = move |own: StandaloneContainers, task: Task| async move { own.rename(&task, name).await };
+    apply(node, &request.container, Scope::WithServiceTasks, rename).await?;
+    Ok(RenameContainerResponse {})
+}
+
+/// Updates a container's limits and restart policy.
+pub async fn update(node: &Node, request: UpdateContainerRequest) -> Result<UpdateContainerResponse, Status> {
+    let container = request.container.clone();
+    let update =
+        move |own: StandaloneContainers, task: Task| async move { own.update(&task, &request).await };
+    Ok(UpdateContainerResponse { warnings: apply(node, &container, Scope::WithServiceTasks, update).await? })
+}
+
+/// Waits for a container's exit or removal.
+pub async fn wait(node: &Node, request: WaitContainerRequest) -> Result<WaitContainerResponse, Status> {
+    let condition = match request.exited_after {
+        _ if request.removed => WaitCondition::Removed,
+        Some(time) => WaitCondition::ExitAfter(Timestamp(time)),
+        None if request.next_end => WaitCondition::HasExited,
+        None => WaitCondition::NotRunning,
+    };
+    let (own, task) = find(node, &request.container, Scope::Standalone).await?;
+    Ok(own.wait(&task, condition).await)
+}
+
+/// Removes a container.
 pub async fn remove(node: &Node, request: RemoveContainerRequest) -> Result<RemoveContainerResponse, Status> {
-    let own = of(node).await?;
-    let task = own.find(&request.container).await.map_err(refused)?;
     let removal = Removal { force: request.force, volumes: request.volumes };
-    own.remove(&task, removal).await.map_err(refused)?;
+    let remove = move |own: StandaloneContainers, task: Task| async move { own.remove(&task, removal).await };
+    apply(node, &request.container, Scope::WithServiceTasks, remove).await?;
     Ok(RemoveContainerResponse {})
 }
 
-/// Tells what happens to them.
+/// Streams the node's events.
 pub async fn watch(node: &Node, request: WatchEventsRequest) -> Result<Events, Status> {
-    Ok(Box::pin(of(node).await?.events().follow(request).map(Ok)))
+    Ok(Box::pin(node.events().follow(request).map(Ok)))
 }
 
-async fn of(node: &Node) -> Result<StandaloneContainers, Status> {
-    Ok(place(node).await?.agent.own().clone())
+/// Runs an operation on a container. It completes even if the client disconnects.
+async fn apply<T, F>(
+    node: &Node,
+    container: &str,
+    scope: Scope,
+    operation: impl FnOnce(StandaloneContainers, Task) -> F,
+) -> Result<T, Status>
+where
+    T: Send + 'static,
+    F: Future<Output = Result<T, StandaloneError>> + Send + 'static,
+{
+    let (own, task) = find(node, container, scope).await?;
+    own.detached(operation(own.clone(), task)).await.map_err(status)
 }
 
-/// The node with its agent, which runs only while it is in a cluster.
-pub async fn place(node: &Node) -> Result<Box<Snapshot>, Status> {
-    match node.settled().await {
-        Standing::Active(snapshot) => Ok(snapshot),
-        Standing::Outside => Err(Status::failed_precondition(
-            "this node cannot run containers until it is part of a cluster: run `shoal swarm init` to create a \
-             single-node cluster, or `shoal swarm join` to join one",
-        )),
-        Standing::Changing => {
-            Err(Status::unavailable("this node is joining or leaving a cluster: try again shortly"))
-        }
-        Standing::Locked(reason) => Err(Status::failed_precondition(reason)),
-        Standing::Trouble(reason) => Err(Status::unavailable(format!(
-            "this node cannot run new containers until it rejoins the cluster: {reason}"
-        ))),
-    }
+async fn find(node: &Node, container: &str, scope: Scope) -> Result<(StandaloneContainers, Task), Status> {
+    let missing = || status(FindError::Missing(container.to_owned()).into());
+    let own = node.existing_engine().await?.ok_or_else(missing)?.own().clone();
+    let found = match scope {
+        Scope::Standalone => own.find(container).await,
+        Scope::WithServiceTasks => own.find_any(container).await,
+    };
+    Ok((own, found.map_err(status)?))
 }
 
-fn refused(error: StandaloneError) -> Status {
-    let text = full_chain(&error);
-    match error {
-        StandaloneError::Options(_) => Status::invalid_argument(text),
-        StandaloneError::Find(_) => Status::not_found(text),
-        StandaloneError::NameTaken { .. } => Status::already_exists(text),
-        StandaloneError::Place(
-            PlaceError::CutOff | PlaceError::Unanswered(_) | PlaceError::Untold | PlaceError::Slow,
-        ) => Status::unavailable(text),
-        StandaloneError::Place(_)
-        | StandaloneError::Publishing(_)
-        | StandaloneError::Volumes(_)
-        | StandaloneError::Device(_)
-        | StandaloneError::Started { .. }
-        | StandaloneError::Running { .. } => Status::failed_precondition(text),
-        StandaloneError::Ended => Status::unavailable(text),
-        StandaloneError::Ledger(_) => Status::internal(text),
-    }
+fn stop_options(grace_ms: Option<u64>, signal_name: &str) -> Result<Stop, Status> {
+    let grace = grace_ms.map(|millis| Duration::from_millis(millis).min(SPAN_MAX));
+    Ok(Stop { grace, signal: signal(signal_name)? })
 }
 
-fn now() -> Timestamp {
-    // A clock before 1970 is wrong anyway.
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    Timestamp(i64::try_from(since.as_millis()).unwrap_or(i64::MAX))
+fn signal(name: &str) -> Result<Option<Signal>, Status> {
+    if name.is_empty() { Ok(None) } else { name.parse::<Signal>().map(Some).map_err(invalid) }
+}
+
+fn invalid(error: impl Display) -> Status {
+    Status::invalid_argument(error.to_string())
+}
+
+fn status(error: StandaloneError) -> Status {
+    Status::new(error.code(), full_chain(&error))
 }

@@ -1,20 +1,29 @@
 //! Probes that run a program in the container.
 
-use super::Subject;
+use super::{Attempt, Subject};
 use proto::error_chain::Chain;
 use std::time::Duration;
+use worker_core::health::ProbeResult;
 
-/// Runs it; what it wrote, or why that is no success.
-pub(super) async fn run(subject: &Subject, args: Vec<String>, timeout: Duration) -> Result<String, String> {
-    let done = subject.node.runtime.probe(subject.task, args, timeout).await;
-    let done = done.map_err(|error| Chain(&error).to_string())?;
-    let text = String::from_utf8_lossy(&done.output);
-    let wrote: Vec<&str> = text.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
-    let wrote = wrote.join("; ");
-    let with_words = |what: String| if wrote.is_empty() { what } else { format!("{what}: {wrote}") };
-    match done.code {
-        Some(0) => Ok(wrote),
-        Some(code) => Err(with_words(format!("exit code {code}"))),
-        None => Err(with_words(format!("timed out after {timeout:?}"))),
-    }
+/// The exit code that Docker logs for a probe that timed out.
+const TIMED_OUT: i32 = -1;
+
+/// Runs the program. It is killed after `timeout`.
+pub(super) async fn run(subject: &Subject, args: Vec<String>, timeout: Duration) -> Attempt {
+    let done = match subject.node.runtime.probe(subject.task, args, timeout).await {
+        Ok(done) => done,
+        Err(error) => return Attempt::of(Err(Chain(&error).to_string())),
+    };
+    let output = String::from_utf8_lossy(&done.output).into_owned();
+    let lines: Vec<&str> = output.lines().map(str::trim).filter(|line| !line.is_empty()).collect();
+    let lines = lines.join("; ");
+    let with_output = |cause: String| if lines.is_empty() { cause } else { format!("{cause}: {lines}") };
+    let seen = match done.code {
+        Some(0) => lines,
+        Some(code) => with_output(format!("exit code {code}")),
+        None => with_output(format!("timed out after {timeout:?}")),
+    };
+    let output = if done.code.is_some() { output } else { seen.clone() };
+    let result = ProbeResult { passed: done.code == Some(0), seen };
+    Attempt { result, exit_code: done.code.unwrap_or(TIMED_OUT), output }
 }

@@ -7,9 +7,13 @@ mod peer;
 mod tests;
 
 use super::node::Node;
-use futures::{StreamExt, future::OptionFuture, stream::FuturesUnordered};
+use futures::{FutureExt, StreamExt, future::OptionFuture, stream::FuturesUnordered};
+use jiff::Timestamp;
 use peer::Peer;
-use proto::model::{ProbeKind, ProbeRole, Task, TaskId, TaskState};
+use proto::{
+    model::{ProbeKind, ProbeRole, Task, TaskId, TaskState},
+    wire,
+};
 use std::{sync::Arc, time::Duration};
 use tokio::{
     sync::mpsc,
@@ -19,6 +23,7 @@ use tracing::debug;
 use worker_core::{
     agent::Outcome,
     health::{Check, Health, Plan, ProbeResult},
+    own_task::is_own,
 };
 
 /// Who is probed.
@@ -26,6 +31,23 @@ struct Subject {
     node: Arc<Node>,
     task: TaskId,
     peer: Peer,
+}
+
+/// One execution of a probe.
+struct Attempt {
+    result: ProbeResult,
+    /// The exit code and the output, for the health log.
+    exit_code: i32,
+    output: String,
+}
+
+impl Attempt {
+    /// Describes a probe that has no exit code of its own.
+    fn of(outcome: Result<String, String>) -> Self {
+        let passed = outcome.is_ok();
+        let seen = outcome.unwrap_or_else(|cause| cause);
+        Self { exit_code: i32::from(!passed), output: seen.clone(), result: ProbeResult { passed, seen } }
+    }
 }
 
 /// Probes a container that runs until this is dropped.
@@ -37,7 +59,10 @@ pub(super) async fn run(
 ) {
     let begun = Instant::now();
     let mut health = match task.status.state {
-        TaskState::Running => Health::resumed(plan, task.status.is_ready(), Duration::ZERO),
+        // A standalone container runs before its probes have passed.
+        TaskState::Running if !is_own(&task) || task.status.is_ready() => {
+            Health::resumed(plan, task.status.is_ready(), Duration::ZERO)
+        }
         _ => Health::new(plan, Duration::ZERO),
     };
     let subject = Subject { peer: Peer::of(&node, task.id), node, task: task.id };
@@ -60,31 +85,45 @@ pub(super) async fn run(
     }
 }
 
+/// Runs a probe, but not while the container is paused. An attempt that a pause interrupts is repeated.
 async fn ask(subject: &Subject, role: ProbeRole, check: Check) -> (ProbeRole, ProbeResult) {
-    let timeout = check.timeout;
-    let is_inside = matches!(check.kind, ProbeKind::Exec(_) | ProbeKind::Shell(_));
-    let answer = async {
-        match check.kind {
-            ProbeKind::Exec(args) => inside::run(subject, args, timeout).await,
-            ProbeKind::Shell(command) => {
-                inside::run(subject, vec!["/bin/sh".into(), "-c".into(), command], timeout).await
-            }
-            ProbeKind::Tcp { port } => subject.peer.connect(port).await.map(|_| "connected".to_owned()),
-            ProbeKind::Http { port, path, tls } => http::get(&subject.peer, port, &path, tls).await,
-            ProbeKind::Grpc { port, service } => peer::grpc_check(&subject.peer, port, service).await,
-            ProbeKind::Image | ProbeKind::Disabled => Err("there is nothing to probe".to_owned()),
+    let mut paused = subject.node.runs.paused(subject.task);
+    loop {
+        // Fails only after the container's removal.
+        let _ = paused.wait_for(|is_paused| !is_paused).await.map(drop);
+        let started_at = Timestamp::now().as_millisecond();
+        let Attempt { result, exit_code, output } = attempt(subject, check.clone()).await;
+        if paused.has_changed().unwrap_or(false) {
+            continue;
+        }
+        if role == ProbeRole::Health {
+            let finished_at = Timestamp::now().as_millisecond();
+            subject
+                .node
+                .runs
+                .log_probe(subject.task, wire::ProbeResult { started_at, finished_at, exit_code, output });
+        }
+        return (role, result);
+    }
+}
+
+async fn attempt(subject: &Subject, Check { kind, timeout, .. }: Check) -> Attempt {
+    let peer = &subject.peer;
+    let request = match kind {
+        // The runtime enforces their timeout. If they were dropped instead, the program would stay in the container.
+        ProbeKind::Exec(args) => return inside::run(subject, args, timeout).await,
+        ProbeKind::Shell(command) => {
+            return inside::run(subject, vec!["/bin/sh".into(), "-c".into(), command], timeout).await;
+        }
+        ProbeKind::Tcp { port } => {
+            async move { peer.connect(port).await.map(|_| "connected".to_owned()) }.boxed()
+        }
+        ProbeKind::Http { port, path, tls } => async move { http::get(peer, port, &path, tls).await }.boxed(),
+        ProbeKind::Grpc { port, service } => peer::grpc_check(peer, port, service).boxed(),
+        ProbeKind::Image | ProbeKind::Disabled => {
+            return Attempt::of(Err("there is nothing to probe".to_owned()));
         }
     };
-    let done = match is_inside {
-        // The process in between ends the program when its time is over, and says what it wrote until then. Were it given up
-        // before, the program would stay in the container.
-        true => Ok(answer.await),
-        false => tokio::time::timeout(timeout, answer).await,
-    };
-    let late = || Err(format!("timed out after {timeout:?}"));
-    let answer = match done.unwrap_or_else(|_| late()) {
-        Ok(seen) => ProbeResult { passed: true, seen },
-        Err(seen) => ProbeResult { passed: false, seen },
-    };
-    (role, answer)
+    let outcome = tokio::time::timeout(timeout, request).await;
+    Attempt::of(outcome.unwrap_or_else(|_| Err(format!("timed out after {timeout:?}"))))
 }

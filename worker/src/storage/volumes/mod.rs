@@ -180,6 +180,12 @@ impl Volumes {
         self.of_tasks.join(task.to_string())
     }
 
+    /// Returns the data directory of a named volume, or of a service task's anonymous volume at mount `index`. It may not exist.
+    pub(crate) fn data_path(&self, task: TaskId, index: usize, name: Option<&str>) -> PathBuf {
+        name.map_or_else(|| self.anonymous_dir(task).join(index.to_string()), |name| self.named.join(name))
+            .join(DATA)
+    }
+
     /// The plugins whose volumes there may be.
     pub(crate) fn plugins(&self) -> &VolumePlugins {
         &self.plugins
