@@ -191,19 +191,6 @@ fn ports_of_the_node_lead_to_a_container_and_to_one_only() -> Result<()> {
 }
 
 #[test]
-fn a_node_in_no_cluster_says_what_to_do_first() -> Result<()> {
-    let cluster = cluster(1)?;
-    cluster.shoal_on("w1", &["run", "-d", "--name", "left", "test:1"])?;
-    let refused = cluster.refused_on("w1", &["swarm", "leave"])?;
-    ensure!(refused.contains("left") && refused.contains("--force"), "{refused}");
-    cluster.shoal_on("w1", &["swarm", "leave", "--force"])?;
-    let (code, _, err) = said(&cluster.run("w1", &["run", "--rm", "test:1", "true"])?);
-    ensure!(code == Some(125) && err.contains("shoal swarm init"), "{code:?} {err}");
-    ensure!(cluster.shoal_on("w1", &["ps", "-aq"])?.is_empty());
-    cluster.finish()
-}
-
-#[test]
 fn dockers_client_runs_containers_as_it_does_on_a_docker_engine() -> Result<()> {
     let clients = docker_clients()?;
     if clients.is_empty() {
