@@ -37,7 +37,7 @@ pub enum Measure {
     Links,
     /// The node's cgroups.
     Cgroups,
-    /// The files in the node's folders.
+    /// The files in the node's directories, except for the replica store.
     Files,
     /// What these take of the disk, in KiB.
     Disk,
@@ -96,6 +96,9 @@ impl TestCluster {
             let (more, bytes) = files_below(folder)?;
             (files, disk) = (files + more, disk + bytes);
         }
+        // A worker receives replicas when a manager is down, at any point of a run. The catalog bounds their number.
+        let (replica_files, replica_bytes) = files_below(&node.data_dir().join("replicas"))?;
+        (files, disk) = (files.saturating_sub(replica_files), disk.saturating_sub(replica_bytes));
         // Only development clusters have that file: systemd keeps the log of a real node.
         disk = disk.saturating_sub(fs::metadata(node.log())?.blocks() * 512);
         let links = self.sh_on(name, "host", "ls /sys/class/net | wc -l")?;
@@ -185,6 +188,9 @@ fn files_below(folder: &Path) -> Result<(u64, u64)> {
             (files, bytes) = (files + 1 + below.0, bytes + metadata.blocks() * 512 + below.1);
         }
         Ok((files, bytes))
+    }
+    if !folder.exists() {
+        return Ok((0, 0));
     }
     Ok(walk(folder, fs::metadata(folder)?.dev())?)
 }

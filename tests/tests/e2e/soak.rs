@@ -20,6 +20,8 @@ use tests::{
 
 /// How long a node is away: longer than the managers wait for it.
 const AWAY: Duration = Duration::from_secs(4);
+/// The blobs of the three images: a manifest and a config each, and four layers.
+const CATALOG_BLOBS: usize = 10;
 
 /// Does what people do, with everything that a service may have, and removes it all.
 fn churn(cluster: &TestCluster, turn: usize) -> Result<()> {
@@ -166,5 +168,10 @@ fn what_nodes_use_does_not_grow() -> Result<()> {
     println!("{}", looks.table());
     let grown = looks.grown();
     ensure!(grown.is_empty(), "{grown:#?}");
+    for node in cluster.names() {
+        let blobs = fs::read_dir(cluster.node(&node).data_dir().join("replicas/blobs"));
+        let blobs = blobs.map_or(0, Iterator::count);
+        ensure!(blobs <= CATALOG_BLOBS, "{node} has {blobs} replicas");
+    }
     cluster.finish()
 }
