@@ -320,10 +320,7 @@ fn images_start_although_firewalls_close_the_port_of_workers() -> Result<()> {
 fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_it() -> Result<()> {
     let cluster = TestCluster::start_with_separate_images(3, 2, &[])?;
     let mut names = node_names(&cluster)?;
-    // Of equally loaded replicas, the one with the lowest ID is assigned first.
-    let managers: Vec<String> =
-        names.values().filter(|name| MANAGERS.contains(&name.as_str())).cloned().collect();
-    let [corrupt, survivor, publisher] = [0, 1, 2].map(|index| managers[index].as_str());
+    let [corrupt, survivor, publisher] = MANAGERS;
     for name in ["damaged", "orphan"] {
         load(&cluster, publisher, &format!("{name}:1"), name)?;
         let create = format!("service create -d --mode global --constraint {NOWHERE} --name {name} {name}:1");
@@ -338,13 +335,19 @@ fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_i
     bytes[middle] ^= 1;
     fs::write(&file, bytes)?;
     await_three_copies(&cluster, survivor, "orphan:1", &names)?;
-    update(&format!("--constraint-rm {NOWHERE} --constraint-add node.hostname==w1 damaged"))?;
-    await_versions(&cluster, survivor, "damaged", &only_on("w1", "damaged"))?;
-    ensure!(
-        has_logged(&cluster, "w1", "node sent a corrupt blob")?,
-        "w1 did not try {corrupt}{}",
-        cluster.logs()
+    // The choice of a source depends on load, so w1 cannot connect to the others until it has tried the corrupt one.
+    let firewall = format!(
+        "nft 'add table inet closed; add chain inet closed output {{ type filter hook output priority 0; }}; \
+         add rule inet closed output ip daddr != {} tcp dport 2377 tcp flags syn / syn,ack reject with tcp reset'",
+        cluster.node(corrupt).addr()
     );
+    cluster.sh_on("w1", "host", &firewall)?;
+    update(&format!("--constraint-rm {NOWHERE} --constraint-add node.hostname==w1 damaged"))?;
+    cluster.wait_until("w1 rejects the corrupt blob", SOON, || {
+        has_logged(&cluster, "w1", "node sent a corrupt blob")
+    })?;
+    cluster.sh_on("w1", "host", "nft delete table inet closed")?;
+    await_versions(&cluster, survivor, "damaged", &only_on("w1", "damaged"))?;
     update("--constraint-rm node.hostname==w1 damaged")?;
     await_versions(&cluster, survivor, "damaged", &everywhere(&cluster, "damaged"))?;
     ensure!(has_logged(&cluster, corrupt, "deleted a corrupt replica")?, "{corrupt} trusted its own replica");
