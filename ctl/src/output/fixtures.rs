@@ -103,8 +103,11 @@ pub fn web() -> wire::Service {
     task.constraints = vec!["node.role==worker".into()];
     task.preferences = vec!["spread=node.labels.zone".into()];
     task.max_replicas_per_node = 2;
-    task.attachments =
-        vec![wire::NetworkAttachment { network: id("networkfront"), aliases: vec!["www".into()] }];
+    task.attachments = vec![wire::NetworkAttachment {
+        network: id("networkfront"),
+        aliases: vec!["www".into()],
+        ..Default::default()
+    }];
     task.log =
         Some(wire::LogConfig { max_size_bytes: 10 << 20, max_files: 3, named: true, ..Default::default() });
     let container = task.container.as_mut().expect("made above");

@@ -80,7 +80,7 @@ pub fn parse_name(text: &str) -> Result<Connection, AttachmentError> {
         // An id is a valid name too.
         _ => Connection::Cluster(NetworkAttachment {
             network: text.parse::<Name>()?.to_string(),
-            aliases: Vec::new(),
+            ..Default::default()
         }),
     })
 }
@@ -91,7 +91,7 @@ mod tests {
 
     fn cluster(network: &str, aliases: &[&str]) -> Result<Connection, AttachmentError> {
         let aliases = aliases.iter().map(ToString::to_string).collect();
-        Ok(Connection::Cluster(NetworkAttachment { network: network.into(), aliases }))
+        Ok(Connection::Cluster(NetworkAttachment { network: network.into(), aliases, ..Default::default() }))
     }
 
     #[test]

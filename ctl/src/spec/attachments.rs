@@ -56,8 +56,12 @@ pub fn edit(args: &UpdateArgs, ids: &NetworkIds, task: &mut TaskSpec, problems: 
         }
     }
     let (own, cluster) = divided(ADD, &args.network_add, problems);
-    for NetworkAttachment { network, aliases } in cluster {
-        let attachment = NetworkAttachment { network: id(network), aliases };
+    for NetworkAttachment { network, aliases, .. } in cluster {
+        let network = id(network);
+        // The option cannot set a fixed address, so it does not remove one.
+        let known = task.attachments.iter().find(|known| known.network == network);
+        let ipv4_address = known.map(|known| known.ipv4_address.clone()).unwrap_or_default();
+        let attachment = NetworkAttachment { network, aliases, ipv4_address };
         lists::put(&mut task.attachments, attachment, |old, new| old.network == new.network);
     }
     if let Some(own) = own.first() {
@@ -134,7 +138,11 @@ mod tests {
     }
 
     fn in_front() -> TaskSpec {
-        let front = NetworkAttachment { network: "id-front".into(), aliases: vec!["www".into()] };
+        let front = NetworkAttachment {
+            network: "id-front".into(),
+            aliases: vec!["www".into()],
+            ..Default::default()
+        };
         TaskSpec { attachments: vec![front], ..Default::default() }
     }
 

@@ -201,7 +201,11 @@ IMAGE: image name `Nginx` is not valid: use lower-case letters, digits and singl
     fn networks_are_sent_by_name() {
         let spec = created("--network name=front,alias=www --endpoint-mode dnsrr nginx").unwrap();
         assert_eq!(spec.endpoint_mode(), wire::EndpointMode::Dnsrr);
-        let front = wire::NetworkAttachment { network: "front".into(), aliases: vec!["www".into()] };
+        let front = wire::NetworkAttachment {
+            network: "front".into(),
+            aliases: vec!["www".into()],
+            ..Default::default()
+        };
         assert_eq!(spec.task.unwrap().attachments, [front]);
     }
 

@@ -77,7 +77,7 @@ fn attach(
         if options != EndpointOptions::default() {
             by_network.insert(network.clone(), options);
         }
-        task.attachments.push(NetworkAttachment { network, aliases });
+        task.attachments.push(NetworkAttachment { network, aliases, ..Default::default() });
     }
     by_network
 }

@@ -18,7 +18,7 @@ fn network(name: &str, services: &[&str]) -> Network {
 
 fn in_front(aliases: &[&str]) -> Vec<NetworkAttachment> {
     let aliases = aliases.iter().map(ToString::to_string).collect();
-    vec![NetworkAttachment { network: network("front", &[]).id, aliases }]
+    vec![NetworkAttachment { network: network("front", &[]).id, aliases, ..Default::default() }]
 }
 
 /// A service `web` in the network `front`, and the networks `back` and `ingress` that nobody uses.
@@ -130,7 +130,11 @@ async fn a_service_is_connected_and_disconnected_by_name() {
     let fake = Fake::start(script());
     let ran = fake.shoal(&["network", "connect", "-d", "--alias", "shop", "back", "web"]).await;
     assert_eq!(ran, printed("", "", 0));
-    let added = NetworkAttachment { network: network("back", &[]).id, aliases: vec!["shop".into()] };
+    let added = NetworkAttachment {
+        network: network("back", &[]).id,
+        aliases: vec!["shop".into()],
+        ..Default::default()
+    };
     assert_eq!(attachments(&fake), [in_front(&["www"]), vec![added.clone()]].concat());
     let twice = fake.shoal(&["network", "connect", "-d", "back", "web"]).await;
     assert!(

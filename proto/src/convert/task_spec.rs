@@ -5,6 +5,7 @@ use crate::{
     model::{Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec, network::NETWORKS_MAX},
     wire,
 };
+use std::net::Ipv4Addr;
 
 impl From<&TaskSpec> for wire::TaskSpec {
     fn from(task: &TaskSpec) -> Self {
@@ -92,6 +93,7 @@ impl From<&NetworkAttachment> for wire::NetworkAttachment {
         wire::NetworkAttachment {
             network: attachment.network.to_string(),
             aliases: attachment.aliases.iter().map(Alias::to_string).collect(),
+            ipv4_address: attachment.ipv4_address.map(|address| address.to_string()).unwrap_or_default(),
         }
     }
 }
@@ -104,13 +106,21 @@ fn attachments(wires: Vec<wire::NetworkAttachment>, problems: &mut Problems) -> 
     let mut attachments: Vec<NetworkAttachment> = Vec::new();
     for wire in wires {
         let aliases = problems.take_all("--network", wire.aliases.into_iter().map(Alias::try_from));
+        let ipv4_address = problems.take("--network", fixed_address(&wire.ipv4_address)).flatten();
         let Some(network) = problems.take("--network", wire.network.parse()) else { continue };
         if attachments.iter().any(|known| known.network == network) {
             problems.add("--network", format!("network {network} is specified twice"));
         }
-        attachments.push(NetworkAttachment { network, aliases: aliases.into_iter().collect() });
+        attachments.push(NetworkAttachment { network, aliases: aliases.into_iter().collect(), ipv4_address });
     }
     attachments
+}
+
+fn fixed_address(text: &str) -> Result<Option<Ipv4Addr>, &'static str> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    text.parse().map(Some).map_err(|_| "invalid ipv4_address: expected an address such as 10.0.9.5")
 }
 
 #[cfg(test)]
@@ -130,6 +140,22 @@ mod tests {
         task_spec(wire, &mut problems);
         let options: Vec<&str> = problems.0.iter().map(|problem| problem.field.as_str()).collect();
         assert_eq!(options, ["--constraint", "--constraint", "--placement-pref", "--network"]);
+    }
+
+    #[test]
+    fn a_fixed_address_is_validated_and_round_trips() {
+        let network = crate::model::NetworkId::from_bits(1).to_string();
+        for (address, is_valid) in [("", true), ("10.0.9.5", true), ("10.0.9", false), ("fd00::5", false)] {
+            let sent = wire::NetworkAttachment {
+                network: network.clone(),
+                aliases: Vec::new(),
+                ipv4_address: address.into(),
+            };
+            let mut problems = Problems::default();
+            let read = attachments(vec![sent.clone()], &mut problems);
+            assert_eq!(problems.0.is_empty(), is_valid, "{address}");
+            assert_eq!(wire::NetworkAttachment::from(&read[0]) == sent, is_valid, "{address}");
+        }
     }
 
     #[test]

@@ -27,7 +27,8 @@ use std::{
 /// | 8 | the node access setting, tmpfs mount options, more permissive names |
 /// | 9 | the image catalog |
 /// | 10 | build constraints |
-pub const FEATURE_LEVEL: u32 = 10;
+/// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
+pub const FEATURE_LEVEL: u32 = 11;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -43,6 +44,9 @@ pub const IMAGE_CATALOG_LEVEL: u32 = 9;
 
 /// First level at which [`ClusterSpec::build_constraints`] can be set, and at which a node can build.
 pub const BUILDS_LEVEL: u32 = 10;
+
+/// First level at which a service can have a fixed IPv4 address, which may be outside the network's IP range.
+pub const FIXED_ADDRESS_LEVEL: u32 = 11;
 
 pub use unreleased_levels::*;
 

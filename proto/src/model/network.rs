@@ -131,6 +131,16 @@ pub struct NetworkAttachment {
     pub network: NetworkId,
     /// Further names of the service there.
     pub aliases: BTreeSet<Alias>,
+    /// The fixed address of the service's only task. The service then has no VIP in this network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub ipv4_address: Option<Ipv4Addr>,
+}
+
+impl NetworkAttachment {
+    /// Returns an attachment without aliases or a fixed address.
+    pub fn new(network: NetworkId) -> Self {
+        Self { network, aliases: BTreeSet::new(), ipv4_address: None }
+    }
 }
 
 /// How a service's name is answered.

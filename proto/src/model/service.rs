@@ -8,7 +8,7 @@ use super::{
     log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
-use std::{collections::BTreeMap, num::NonZeroU16, sync::Arc, time::Duration};
+use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
 
 /// What the user asked for. Written by people only, never by a loop.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -130,6 +130,16 @@ impl TaskSpec {
     /// or all with `--force`.
     pub fn runs_as(&self, other: &TaskSpec) -> bool {
         self == other || self.without_usual_drivers() == other.without_usual_drivers()
+    }
+
+    /// Returns the task's fixed address in a network, if it has one.
+    pub fn fixed_address(&self, network: NetworkId) -> Option<Ipv4Addr> {
+        self.attachments.iter().find(|attachment| attachment.network == network)?.ipv4_address
+    }
+
+    /// Returns whether the task has a fixed address in any network.
+    pub fn has_fixed_address(&self) -> bool {
+        self.attachments.iter().any(|attachment| attachment.ipv4_address.is_some())
     }
 
     fn without_usual_drivers(&self) -> TaskSpec {

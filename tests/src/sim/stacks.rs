@@ -48,7 +48,7 @@ fn attach(spec: &mut StackSpec, state: &State, ids: &NewIds) {
     let Some(name) = spec.networks.first().map(|network| network.name.clone()) else { return };
     let present = state.network_named(&name).map(|network| network.id);
     let network = present.or(ids.networks.get(&name).copied());
-    let attachment = |network| proto::model::NetworkAttachment { network, aliases: Default::default() };
+    let attachment = proto::model::NetworkAttachment::new;
     if let Some(first) = spec.services.first_mut() {
         first.spec.task.attachments = network.map(attachment).into_iter().collect();
     }

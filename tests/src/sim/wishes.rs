@@ -9,7 +9,7 @@ use proto::model::{
     FailureAction, NetworkAttachment, NetworkId, Probe, ProbeKind, RestartCondition, RolloutOrder,
     ServiceMode, ServiceSpec,
 };
-use std::{collections::BTreeSet, num::NonZeroU16, time::Duration};
+use std::{num::NonZeroU16, time::Duration};
 
 /// How digests of images begin whose containers fail at once, whatever their names are.
 pub const BROKEN_DIGEST: &str = "sha256:bad";
@@ -216,7 +216,7 @@ fn with_needs(mut spec: ServiceBuilder, rng: &mut Rng) -> ServiceBuilder {
 pub fn some_networks(state: &State, rng: &mut Rng) -> Vec<NetworkAttachment> {
     let networks = state.networks().filter(|network| !network.spec.ingress);
     let chosen: Vec<NetworkId> = networks.map(|network| network.id).filter(|_| rng.chance(30)).collect();
-    chosen.into_iter().map(|network| NetworkAttachment { network, aliases: BTreeSet::new() }).collect()
+    chosen.into_iter().map(NetworkAttachment::new).collect()
 }
 
 /// A spec with a change that people often make.

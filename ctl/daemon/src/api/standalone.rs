@@ -119,11 +119,14 @@ fn joins(
 
 fn join(
     attachment: NetworkAttachment,
-    options: EndpointOptions,
+    mut options: EndpointOptions,
     flag: &str,
     problems: &mut Problems,
 ) -> Join {
     let aliases = problems.take_all(flag, attachment.aliases.iter().map(|alias| alias.parse::<Alias>()));
+    if options.ipv4_address.is_empty() {
+        options.ipv4_address = attachment.ipv4_address;
+    }
     Join { network: attachment.network, aliases: aliases.into_iter().collect(), options }
 }
 

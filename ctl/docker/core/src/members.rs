@@ -160,6 +160,7 @@ const OWN: &[&str] = &[
     "ContentVersion",
     "DeviceCgroupRules",
     "Devices",
+    "FixedAddress",
     "FollowImage",
     "FollowTags",
     "HostIP",

@@ -126,6 +126,8 @@ pub struct Network {
     target: String,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     aliases: Vec<String>,
+    #[serde(skip_serializing_if = "String::is_empty")]
+    fixed_address: String,
 }
 
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -213,7 +215,11 @@ pub fn log_options(log: &wire::LogConfig) -> BTreeMap<Cow<'static, str>, String>
 
 impl From<wire::NetworkAttachment> for Network {
     fn from(attachment: wire::NetworkAttachment) -> Self {
-        Network { target: attachment.network, aliases: attachment.aliases }
+        Network {
+            target: attachment.network,
+            aliases: attachment.aliases,
+            fixed_address: attachment.ipv4_address,
+        }
     }
 }
 

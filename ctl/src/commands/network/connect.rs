@@ -34,7 +34,8 @@ pub async fn run(session: &Session, args: ConnectArgs) -> Result<(), CliError> {
     let options = Some(options).filter(|options| *options != EndpointOptions::default());
     let client = session.client().await?;
     if let Some(container) = target::own_container(&client, &args.target).await {
-        let network = Some(NetworkAttachment { network: args.network, aliases: args.aliases });
+        let network =
+            Some(NetworkAttachment { network: args.network, aliases: args.aliases, ..Default::default() });
         let request = ConnectContainerRequest { container, network, options };
         return client.node().connect_container(request).await.map(drop).map_err(CliError::node);
     }
@@ -69,7 +70,11 @@ fn attach(spec: &mut ServiceSpec, network: &Network, aliases: &[String]) -> Resu
         );
         problems.add("NETWORK", message);
     }
-    task.attachments.push(NetworkAttachment { network: network.id.clone(), aliases: aliases.to_vec() });
+    task.attachments.push(NetworkAttachment {
+        network: network.id.clone(),
+        aliases: aliases.to_vec(),
+        ..Default::default()
+    });
     problems.finish(())
 }
 

@@ -72,7 +72,7 @@ mod tests {
     fn a_service_is_taken_out_of_the_network_it_is_in() {
         let network = fixtures::network("front");
         let mut spec = fixtures::web().spec.unwrap();
-        let attachment = NetworkAttachment { network: network.id.clone(), aliases: Vec::new() };
+        let attachment = NetworkAttachment { network: network.id.clone(), ..Default::default() };
         spec.task.get_or_insert_default().attachments = vec![attachment];
         detach(&mut spec, &network, false).unwrap();
         assert!(spec.task.clone().unwrap().attachments.is_empty());

@@ -49,12 +49,13 @@ pub(super) fn decide(
     wanting
 }
 
-/// Whether tasks of a service are still in a network that it leaves: those that call it there go on
+/// Whether tasks behind a VIP that the service no longer needs are still in the network. Clients keep reaching them
 /// until the rollout has replaced them.
 fn is_left_slowly(state: &State, service: &Service, network: NetworkId) -> bool {
     service.spec.endpoint_mode == EndpointMode::Vip
         && state
             .tasks_of(service.id)
+            .filter(|task| task.spec.task.fixed_address(network).is_none())
             .any(|task| holds_node(task) && task.addresses.iter().any(|address| address.network == network))
 }
 

@@ -143,11 +143,18 @@ pub fn lacks_vip<'a>(state: &'a State, service: &Service, spec: &ServiceSpec) ->
     wants_vips(state, service).find(is_lacking)
 }
 
-/// The networks in which a service is to have a virtual address.
+/// Returns the networks in which a service needs a VIP. A fixed address takes the place of the VIP.
 pub fn wants_vips<'a>(state: &'a State, service: &Service) -> impl Iterator<Item = &'a Network> {
     let is_vip = service.spec.endpoint_mode == EndpointMode::Vip && !service.removing;
     let attached: Vec<NetworkId> = match is_vip {
-        true => service.spec.task.attachments.iter().map(|it| it.network).collect(),
+        true => service
+            .spec
+            .task
+            .attachments
+            .iter()
+            .filter(|it| it.ipv4_address.is_none())
+            .map(|it| it.network)
+            .collect(),
         false => Vec::new(),
     };
     attached

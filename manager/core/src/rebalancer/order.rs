@@ -27,6 +27,8 @@ pub(super) enum Obstacle<'a> {
     Written(&'a str),
     /// Both would have the same hardware address.
     Address,
+    /// Both would have the same fixed IP address.
+    FixedAddress,
 }
 
 impl<'a> Obstacle<'a> {
@@ -42,7 +44,8 @@ impl<'a> Obstacle<'a> {
         let is_alone = |name: &&str| is_only_one || volume_binding::is_of_one_slot(name);
         let written =
             container.mounts.iter().filter_map(volume_binding::written).find(is_alone).map(Self::Written);
-        written.or(container.confinement.mac_address.map(|_| Self::Address))
+        let fixed = service.spec.task.has_fixed_address().then_some(Self::FixedAddress);
+        written.or(container.confinement.mac_address.map(|_| Self::Address)).or(fixed)
     }
 }
 
@@ -57,6 +60,9 @@ impl fmt::Display for Obstacle<'_> {
             ),
             Self::Address => {
                 f.write_str("its replacement would have the same --mac-address at the same time")
+            }
+            Self::FixedAddress => {
+                f.write_str("its replacement would have the same ipv4_address at the same time")
             }
         }
     }

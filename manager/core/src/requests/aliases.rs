@@ -183,7 +183,7 @@ mod tests {
     use crate::testing::{TestHarness, network_spec, node, service};
 
     fn attachment(network: NetworkId, alias: &str) -> NetworkAttachment {
-        NetworkAttachment { network, aliases: [alias.parse().unwrap()].into() }
+        NetworkAttachment { network, aliases: [alias.parse().unwrap()].into(), ipv4_address: None }
     }
 
     fn said(harness: &TestHarness, name: &str, attachment: NetworkAttachment) -> String {
@@ -257,7 +257,7 @@ mod tests {
         let network = harness.add_network(network_spec("front.net"));
         harness.create(service("web").network(network));
         harness.create(service("db.front.net").network(network));
-        let attachments = [NetworkAttachment { network, aliases: BTreeSet::new() }];
+        let attachments = [NetworkAttachment::new(network)];
         let is_free = |name: &str| check(&harness.state, &name.parse().unwrap(), &attachments).is_ok();
         assert_eq!(["shop.api", "php7.4", "web.net"].map(is_free), [true; 3]);
         assert_eq!(["web.front.net", "db", "tasks.web", "1.web"].map(is_free), [false; 4]);

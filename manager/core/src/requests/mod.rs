@@ -11,6 +11,7 @@ pub mod connection;
 pub mod container;
 pub mod data;
 pub mod find;
+pub mod fixed_address;
 pub mod grant;
 mod metric_login;
 mod needs;

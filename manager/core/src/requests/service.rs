@@ -3,6 +3,7 @@
 use super::{
     aliases::{self, AliasError},
     autoscale,
+    fixed_address::{self, FixedAddressError},
     needs::{self, Leaving},
     node_support::{self, NeedsUpgrade},
     policy::{self, NotAllowed},
@@ -93,6 +94,9 @@ pub enum ServiceError {
     /// A name is another's.
     #[error("--network: {0}")]
     Alias(#[from] AliasError),
+    /// The service cannot have its fixed address.
+    #[error("ipv4_address: {0}")]
+    FixedAddress(#[from] FixedAddressError),
     /// Published ports of a node come in by the node's own network.
     #[error(
         "--publish: mode=host requires a network with a route to the node: publish the port without \
@@ -239,6 +243,7 @@ pub fn create(
     policy::check(state, None, &spec)?;
     check_ingress(state, &spec)?;
     needs::check(state, None, &spec)?;
+    fixed_address::check(state, None, &spec)?;
     aliases::check(state, &spec.name, &spec.task.attachments)?;
     let rests_on = needs::rests_on(state, None, &spec);
     let new = cron::updated(None, updater::new_service(id, spec, now), now);
@@ -287,6 +292,7 @@ pub(super) fn update_to(
         check_ingress(state, &spec)?;
     }
     needs::check(state, Some(&service.spec), &spec)?;
+    fixed_address::check(state, Some(service), &spec)?;
     if spec.task.attachments != service.spec.task.attachments {
         aliases::check(state, &spec.name, &spec.task.attachments)?;
     }
@@ -345,6 +351,7 @@ fn come_back(state: &State, service: &Service, restored: Service) -> Result<Tran
     }
     check_budget(&restored.spec)?;
     needs::check(state, Some(&service.spec), &restored.spec)?;
+    fixed_address::check(state, Some(service), &restored.spec)?;
     if restored.spec.task.attachments != service.spec.task.attachments {
         aliases::check(state, &restored.spec.name, &restored.spec.task.attachments)?;
     }

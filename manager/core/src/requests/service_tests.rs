@@ -115,7 +115,7 @@ fn tasks_of_internal_networks_are_not_promised_a_way_to_their_nodes() {
     let mut spec = service("web").network(back).build();
     spec.task.container.hosts = vec!["h:host-gateway".parse().unwrap()];
     assert_eq!(create(&harness.state, NEW, spec.clone(), harness.now), Err(ServiceError::NoWayToHost));
-    spec.task.attachments.push(NetworkAttachment { network: front, aliases: Default::default() });
+    spec.task.attachments.push(NetworkAttachment::new(front));
     assert!(create(&harness.state, NEW, spec.clone(), harness.now).is_ok());
     spec.task.attachments.clear();
     assert!(create(&harness.state, NEW, spec.clone(), harness.now).is_ok());

@@ -2,11 +2,14 @@
 
 use crate::{
     allocator::no_free_address,
-    ipam::{Numbers, is_usable},
-    state::{Change, State},
+    ipam::{Numbers, host_index, is_usable},
+    state::{Change, IpamOwner, State},
 };
-use proto::model::{Network, NetworkAddress, NetworkId, NetworkKind, NodeId};
-use std::collections::{BTreeMap, BTreeSet};
+use proto::model::{Network, NetworkAddress, NetworkId, NetworkKind, NodeId, TaskSpec};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    net::Ipv4Addr,
+};
 
 /// The numbers of the networks in which tasks were placed so far.
 pub(super) struct Addresses<'a> {
@@ -17,19 +20,24 @@ pub(super) struct Addresses<'a> {
 }
 
 /// What [`Addresses::scarce`] says of a state as it is. Most networks have more than one number left, which is soon found out.
-pub(super) fn scarce_in<'a>(state: &'a State, networks: &[&'a Network]) -> Result<Vec<Scarce<'a>>, String> {
+pub(super) fn scarce_in<'a>(
+    state: &'a State,
+    task: &TaskSpec,
+    networks: &[&'a Network],
+) -> Result<Vec<Scarce<'a>>, String> {
     let has_two = |network: &&Network| {
         let mut held = state.held_in(network.id).map(|(number, _)| number).peekable();
         let mut free = network.ipv4.numbers().filter(|number| {
             while held.next_if(|held| held < number).is_some() {}
             is_usable(network, *number) && held.peek() != Some(number)
         });
+        let reserved = state.fixed_addresses_in(network.id).count();
         // On such a link nodes have numbers of their own.
-        !matches!(network.spec.kind, NetworkKind::Macvlan(_)) && free.nth(1).is_some()
+        !matches!(network.spec.kind, NetworkKind::Macvlan(_)) && free.nth(1 + reserved).is_some()
     };
-    match networks.iter().all(has_two) {
+    match !task.has_fixed_address() && networks.iter().all(has_two) {
         true => Ok(Vec::new()),
-        false => Addresses::new(state).scarce(networks),
+        false => Addresses::new(state).scarce(task, networks),
     }
 }
 
@@ -46,30 +54,57 @@ impl<'a> Addresses<'a> {
         Self { state, numbers: BTreeMap::new(), resting: BTreeMap::new() }
     }
 
-    /// Of some networks those in which not every node can have a task. Fails with what there is to say
-    /// if no node can.
-    pub fn scarce(&mut self, networks: &[&'a Network]) -> Result<Vec<Scarce<'a>>, String> {
+    /// Returns the networks of a task that only their current nodes have an address for. Fails with the task's status
+    /// message if no node has one.
+    pub fn scarce(&mut self, task: &TaskSpec, networks: &[&'a Network]) -> Result<Vec<Scarce<'a>>, String> {
         let mut scarce = Vec::new();
         for network in networks {
+            let fixed = task.fixed_address(network.id);
+            let fixed = fixed.map(|address| self.available(network, address)).transpose()?;
             let numbers = self.numbers_of(network);
-            match numbers.left() {
-                0 => return Err(no_free_address(network)),
-                1 if numbers.is_scarce() => {
-                    scarce.push(Scarce { name: network.spec.name.as_str(), members: numbers.members() })
-                }
-                _ => {}
+            let is_scarce = match fixed {
+                Some(number) => numbers.is_full_with(number),
+                None if numbers.left() == 0 => return Err(no_free_address(network)),
+                None => numbers.is_scarce(),
+            };
+            if is_scarce {
+                scarce.push(Scarce { name: network.spec.name.as_str(), members: numbers.members() });
             }
         }
         Ok(scarce)
     }
 
+    /// Returns the host index of a fixed address, or the status message of a task that has to wait for it.
+    fn available(&mut self, network: &'a Network, address: Ipv4Addr) -> Result<u32, String> {
+        let subject = format!("fixed address {address} in network {}", network.spec.name);
+        let number =
+            host_index(network, address).ok_or_else(|| format!("{subject} is not a host address"))?;
+        match self.state.holder(network.id, number) {
+            Some(owner @ IpamOwner::Task(_)) => Err(format!(
+                "{subject} is in use by {owner}: waiting for it to stop; if its node is down for good, remove the node"
+            )),
+            Some(owner) => Err(format!("{subject} is in use by {owner}")),
+            None if self.numbers_of(network).was_allocated(number) => Err(format!("{subject} is in use")),
+            None => Ok(number),
+        }
+    }
+
     /// Leases a number for a task on a node in each of its networks, of which none is scarce there:
     /// the numbers, and what the node holds newly for that.
-    pub fn lease(&mut self, node: NodeId, networks: &[&'a Network]) -> (Vec<NetworkAddress>, Vec<Change>) {
+    pub fn lease(
+        &mut self,
+        node: NodeId,
+        task: &TaskSpec,
+        networks: &[&'a Network],
+    ) -> (Vec<NetworkAddress>, Vec<Change>) {
         let (mut addresses, mut changes) = (Vec::new(), Vec::new());
         for network in networks {
             let resting = self.resting_on(node, network.id);
-            let placed = self.numbers_of(network).place(node, &resting);
+            let placed = match task.fixed_address(network.id).and_then(|address| host_index(network, address))
+            {
+                Some(number) => self.numbers_of(network).place_fixed(node, number),
+                None => self.numbers_of(network).place(node, &resting),
+            };
             let placed = placed.expect("scarce networks were looked at before the node was chosen");
             addresses.push(NetworkAddress { network: network.id, number: placed.number });
             if let Some(lease) = placed.lease {

@@ -56,7 +56,7 @@ pub fn fits(
         return Err(format!("the service has no VIP in network {} yet", network.spec.name));
     }
     let networks = networks_of(state, spec).map_err(|missing| missing.to_string())?;
-    let scarce = Addresses::new(state).scarce(&networks)?;
+    let scarce = Addresses::new(state).scarce(&spec.task, &networks)?;
     let mut rooms = NodeSet::new(state, liveness);
     rooms.turn_to(state, service.id, true);
     let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);

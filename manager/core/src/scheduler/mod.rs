@@ -222,7 +222,7 @@ impl<'a> Placing<'a> {
         let free = self.return_to_data(free, &networks);
         let mut chosen_from: Option<(Need<'a>, Source)> = None;
         for (nth, &task) in free.iter().enumerate() {
-            let scarce = match self.addresses.scarce(&networks) {
+            let scarce = match self.addresses.scarce(&task.spec.task, &networks) {
                 Ok(scarce) => scarce,
                 Err(message) => return self.say_all(&free[nth..], &message),
             };
@@ -282,7 +282,7 @@ impl<'a> Placing<'a> {
         networks: &[&'a Network],
         explain: impl Fn(&NodeCapacity<'_>, &Need<'_>, &Unfit<'_>) -> String,
     ) {
-        let scarce = match self.addresses.scarce(networks) {
+        let scarce = match self.addresses.scarce(&task.spec.task, networks) {
             Ok(scarce) => scarce,
             Err(message) => return self.say(task, &message),
         };
@@ -305,7 +305,7 @@ impl<'a> Placing<'a> {
     fn assign(&mut self, task: &Task, place: usize, networks: &[&'a Network], generic: GenericResources) {
         let room = &self.rooms[place];
         self.company.join(task.service, room);
-        let (addresses, mut leases) = self.addresses.lease(room.id, networks);
+        let (addresses, mut leases) = self.addresses.lease(room.id, &task.spec.task, networks);
         let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };
         if leases.is_empty() {
             return self.placed.decision.propose(None, [assigned]);

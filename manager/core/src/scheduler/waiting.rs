@@ -221,7 +221,7 @@ pub(super) fn bonds<'a>(state: &State, task: &'a Task) -> Vec<(&'a str, NodeId)>
 /// The networks of a task, and those of them in which not every node can have it; or what it waits for if none can.
 fn networks<'a>(state: &'a State, task: &Task) -> Result<(Vec<NetworkId>, Vec<Scarce<'a>>), String> {
     let networks = networks_of(state, &task.spec).map_err(|missing| missing.to_string())?;
-    let scarce = scarce_in(state, &networks)?;
+    let scarce = scarce_in(state, &task.spec.task, &networks)?;
     Ok((networks.iter().map(|network| network.id).collect(), scarce))
 }
 

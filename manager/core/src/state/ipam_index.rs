@@ -7,9 +7,11 @@
 
 use super::{ObjectId, Refusal, State};
 use crate::orchestrator::slots::holds_node;
-use proto::model::{NetworkId, NodeId, NodeLease, ServiceId, Task, TaskId};
+use proto::model::{
+    NetworkId, NodeId, NodeLease, Service, ServiceId, Task, TaskId, cluster::FIXED_ADDRESS_LEVEL,
+};
 use serde::{Deserialize, Serialize};
-use std::fmt;
+use std::{fmt, net::Ipv4Addr};
 
 /// Who holds a number.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -53,7 +55,13 @@ impl State {
         self.blocks.range(all).map(|(&(_, block), &node)| (block, node))
     }
 
-    /// Refuses a number that does not exist, or that someone else holds.
+    /// Returns the fixed addresses that services reserve in a network, whether or not a task holds them.
+    pub fn fixed_addresses_in(&self, network: NetworkId) -> impl Iterator<Item = (Ipv4Addr, &Service)> {
+        let services = self.services_with_fixed_address.iter().filter_map(move |&id| self.service(id));
+        services.filter_map(move |service| Some((service.spec.task.fixed_address(network)?, &**service)))
+    }
+
+    /// Rejects a host index that cannot be allocated, or that has another owner.
     pub(super) fn check_number(
         &self,
         network: NetworkId,
@@ -61,8 +69,15 @@ impl State {
         wanted_by: IpamOwner,
     ) -> Result<(), Refusal> {
         let known = self.network(network).ok_or(Refusal::NotFound(ObjectId::Network(network)))?;
+        // A task's fixed address may be outside the IP range.
+        let may_be_fixed = matches!(wanted_by, IpamOwner::Task(_))
+            && self.cluster().is_some_and(|cluster| cluster.feature_level >= FIXED_ADDRESS_LEVEL);
+        let is_valid = match may_be_fixed {
+            true => crate::ipam::is_host(known, number),
+            false => crate::ipam::is_usable(known, number),
+        };
         match self.holder(network, number) {
-            _ if !crate::ipam::is_usable(known, number) => Err(Refusal::NoSuchNumber { network, number }),
+            _ if !is_valid => Err(Refusal::NoSuchNumber { network, number }),
             Some(holder) if holder != wanted_by => Err(Refusal::NumberTaken { network, number, holder }),
             _ => Ok(()),
         }

@@ -17,6 +17,8 @@ mod ipam_index;
 #[cfg(test)]
 mod journals;
 #[cfg(test)]
+mod level_11_sample;
+#[cfg(test)]
 mod level_7_sample;
 #[cfg(test)]
 mod level_8_sample;
@@ -95,6 +97,8 @@ pub struct State {
     services_in_ingress: Set<ServiceId>,
     /// Those whose number of tasks follows their load.
     services_autoscaled: Set<ServiceId>,
+    /// Services that have a fixed address and are not being removed.
+    services_with_fixed_address: Set<ServiceId>,
     /// Services of which every node has a task.
     services_everywhere: Set<ServiceId>,
     /// Services whose tasks are placed by where those of others are, by whose they are.

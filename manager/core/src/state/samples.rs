@@ -4,6 +4,7 @@
 
 use super::{
     AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
+    level_11_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
@@ -60,6 +61,7 @@ fn sample() -> State {
     level_7_sample::add(&mut harness, store, front);
     level_8_sample::add(&mut harness);
     level_9_sample::add(&mut harness);
+    level_11_sample::add(&mut harness, front);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
@@ -194,6 +196,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= 9 {
             level_9_sample::assert_present(&state);
+        }
+        if level >= 11 {
+            level_11_sample::assert_present(&state);
         }
     }
 }

@@ -421,7 +421,14 @@ impl ServiceBuilder {
 
     /// Attaches it to a network.
     pub fn network(mut self, network: NetworkId) -> Self {
-        self.0.task.attachments.push(NetworkAttachment { network, aliases: Default::default() });
+        self.0.task.attachments.push(NetworkAttachment::new(network));
+        self
+    }
+
+    /// Attaches it to a network with a fixed IPv4 address.
+    pub fn fixed_address(mut self, network: NetworkId, address: &str) -> Self {
+        let ipv4_address = Some(address.parse().expect("tests use valid addresses"));
+        self.0.task.attachments.push(NetworkAttachment { ipv4_address, ..NetworkAttachment::new(network) });
         self
     }
 

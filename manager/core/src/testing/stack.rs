@@ -54,7 +54,7 @@ impl StackBuilder {
 
     /// Connects the last service to a network.
     pub fn attached(mut self, network: NetworkId) -> Self {
-        let attachment = proto::model::NetworkAttachment { network, aliases: Default::default() };
+        let attachment = proto::model::NetworkAttachment::new(network);
         self.last().spec.task.attachments.push(attachment);
         self
     }

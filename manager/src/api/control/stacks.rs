@@ -300,7 +300,7 @@ mod tests {
         let mut wanted = wire::StackSpec::from(&spec);
         let attach = |wanted: &mut wire::StackSpec, names: &[&str]| {
             let attachment =
-                |name: &&str| wire::NetworkAttachment { network: name.to_string(), aliases: vec![] };
+                |name: &&str| wire::NetworkAttachment { network: name.to_string(), ..Default::default() };
             let task = wanted.services[0].spec.as_mut().unwrap().task.as_mut().unwrap();
             task.attachments = names.iter().map(attachment).collect();
         };

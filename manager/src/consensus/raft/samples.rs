@@ -5,7 +5,8 @@
 use super::{Entry, Member, RaftId, TypeConfig, Written};
 use manager_core::{
     state::{Change, Expect, NewTask, ObjectId, Transaction},
-    testing::cluster,
+    testing::{cluster, service},
+    updater::new_service,
 };
 use openraft::{
     CommittedLeaderId, EntryPayload, LogId, Membership, SnapshotMeta, StoredMembership, Vote,
@@ -16,7 +17,7 @@ use openraft::{
     },
 };
 use proto::model::{
-    DesiredState, NodeId, ServiceId, SlotKey, TaskId, TaskState, TaskStatus, Timestamp,
+    DesiredState, NetworkId, NodeId, ServiceId, SlotKey, TaskId, TaskState, TaskStatus, Timestamp,
     cluster::FEATURE_LEVEL,
 };
 use proto::testing::StoredValue;
@@ -108,6 +109,15 @@ fn build_constraint_entries() -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }
 
+/// An entry that creates a service with a fixed address at level 11.
+fn fixed_address_entries() -> AppendEntriesRequest<TypeConfig> {
+    let spec = service("resolver").fixed_address(NetworkId::from_bits(4), "10.9.0.53").build();
+    let change = Change::PutService(Box::new(new_service(ServiceId::from_bits(6), spec, Timestamp(1_000))));
+    let batch = vec![Written::from(Transaction::of(vec![change]))];
+    let payload = EntryPayload::Normal(Entry { batches: vec![batch].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -165,6 +175,9 @@ impl Samples {
         }
         if level >= 10 {
             samples.message(&build_constraint_entries());
+        }
+        if level >= 11 {
+            samples.message(&fixed_address_entries());
         }
         samples.written
     }

@@ -72,7 +72,7 @@ impl ConnectionBody {
     ) -> Result<ConnectContainerRequest, Problems> {
         let mut problems = Problems::default();
         let (aliases, options) = self.endpoint_config.into_wire(&mut problems);
-        let network = Some(NetworkAttachment { network, aliases });
+        let network = Some(NetworkAttachment { network, aliases, ..Default::default() });
         problems.finish(ConnectContainerRequest { container, network, options: Some(options) })
     }
 

@@ -91,7 +91,11 @@ fn wanted(all: Vec<GenericResource>) -> (HashMap<String, u64>, Vec<String>) {
 
 impl From<Network> for wire::NetworkAttachment {
     fn from(network: Network) -> Self {
-        wire::NetworkAttachment { network: network.target, aliases: network.aliases }
+        wire::NetworkAttachment {
+            network: network.target,
+            aliases: network.aliases,
+            ipv4_address: network.fixed_address,
+        }
     }
 }
 

@@ -9,7 +9,7 @@ use crate::{networks::addresses_of, state::State};
 use proto::model::{BLOCK_SIZE, Network, NetworkKind, Node, NodeId, NodeLease};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    net::IpAddr,
+    net::{IpAddr, Ipv4Addr},
     ops::RangeInclusive,
 };
 
@@ -28,6 +28,8 @@ pub struct Numbers<'a> {
     blocks: Intervals,
     /// The leases that were made or extended here.
     leases: BTreeMap<NodeId, NodeLease>,
+    /// The host indexes that were allocated here, and are not in the state yet.
+    allocated: Vec<u32>,
 }
 
 /// A number for a task on a node.
@@ -39,13 +41,28 @@ pub struct Placed {
     pub lease: Option<NodeLease>,
 }
 
-/// Whether a number of a network may be given to anyone at all.
+/// Whether a host index of a network can be allocated dynamically.
 pub fn is_usable(network: &Network, number: u32) -> bool {
+    network.ipv4.is_free_for_use(number) && is_host(network, number)
+}
+
+/// Whether a host index is valid for a container, inside or outside the network's IP range.
+pub fn is_host(network: &Network, number: u32) -> bool {
+    let subnet = network.ipv4.subnet;
+    let broadcast = u32::from(subnet.broadcast()) - u32::from(subnet.network());
     let has_meaning_in_ipv6 = network.ipv6.is_some_and(|pool| {
         let address = pool.address(number);
         address == pool.gateway || address == pool.subnet.network()
     });
-    network.ipv4.is_free_for_use(number) && !has_meaning_in_ipv6
+    (1..broadcast).contains(&number)
+        && network.ipv4.address(number) != network.ipv4.gateway
+        && !has_meaning_in_ipv6
+}
+
+/// Returns the host index of an address, or `None` if no container in the network can have it.
+pub fn host_index(network: &Network, address: Ipv4Addr) -> Option<u32> {
+    let number = u32::from(address).checked_sub(u32::from(network.ipv4.subnet.network()))?;
+    is_host(network, number).then_some(number)
 }
 
 /// How many numbers of a network can be given out.
@@ -72,11 +89,13 @@ fn top_quarter(numbers: &RangeInclusive<u32>) -> RangeInclusive<u32> {
 }
 
 impl<'a> Numbers<'a> {
-    /// The numbers of a network as the state has them.
+    /// Returns the host indexes of a network in a state. Fixed addresses count as allocated.
     pub fn of(state: &State, network: &'a Network) -> Self {
         let held =
             state.held_in(network.id).map(|(number, _)| number).chain(numbers_of_nodes(state, network));
-        Self::new(network, held, state.blocks_in(network.id).map(|(block, _)| block))
+        let fixed =
+            state.fixed_addresses_in(network.id).filter_map(|(address, _)| host_index(network, address));
+        Self::new(network, held.chain(fixed), state.blocks_in(network.id).map(|(block, _)| block))
     }
 
     /// The numbers of a network of which some are held, and some blocks are leased.
@@ -104,7 +123,7 @@ impl<'a> Numbers<'a> {
             blocks.remove(block..=block);
             loose.remove(numbers_of(block));
         }
-        Self { network, free, loose, blocks, leases: BTreeMap::new() }
+        Self { network, free, loose, blocks, leases: BTreeMap::new(), allocated: Vec::new() }
     }
 
     /// How many numbers nobody holds.
@@ -201,6 +220,17 @@ impl<'a> Numbers<'a> {
         if self.free.lowest_in(&(number..=number)).is_none() || !self.has_room_on(node) {
             return None;
         }
+        self.place_fixed(node, number)
+    }
+
+    /// Whether a host index was allocated since the state was read.
+    pub fn was_allocated(&self, number: u32) -> bool {
+        self.allocated.contains(&number)
+    }
+
+    /// Allocates a given host index, which must have no owner, and adds the node to the network if necessary. Returns
+    /// `None` if no address is left for the node's router.
+    pub fn place_fixed(&mut self, node: NodeId, number: u32) -> Option<Placed> {
         self.take(number);
         let lease = if self.takes_part(node) { None } else { Some(self.join(node)?) };
         Some(Placed { number, lease })
@@ -249,7 +279,14 @@ impl<'a> Numbers<'a> {
         self.loose.lowest_in(&range).or_else(|| self.free.highest_in(&range))
     }
 
+    /// Whether a task with this fixed host index would leave no address for the router of a new node.
+    pub fn is_full_with(&self, number: u32) -> bool {
+        let is_free = self.free.lowest_in(&(number..=number)).is_some();
+        self.network.spec.kind.has_routers() && self.left() == u32::from(is_free)
+    }
+
     fn take(&mut self, number: u32) {
+        self.allocated.push(number);
         self.free.remove(number..=number);
         self.loose.remove(number..=number);
     }
@@ -257,7 +294,7 @@ impl<'a> Numbers<'a> {
 
 /// The numbers that nodes themselves have on the link that a network is on: of all addresses they say they have, or are
 /// reached by.
-fn numbers_of_nodes(state: &State, network: &Network) -> Vec<u32> {
+pub(crate) fn numbers_of_nodes(state: &State, network: &Network) -> Vec<u32> {
     if !matches!(network.spec.kind, NetworkKind::Macvlan(_)) {
         return Vec::new();
     }

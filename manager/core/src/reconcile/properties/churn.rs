@@ -126,7 +126,7 @@ impl World {
             }
             Event::Attach { service, networks } => {
                 let Some(id) = pick(services(harness), service) else { return };
-                let attach = |network| NetworkAttachment { network, aliases: Default::default() };
+                let attach = NetworkAttachment::new;
                 harness.update(id, |spec| {
                     spec.task.attachments = ids.of(networks).into_iter().map(attach).collect();
                 });

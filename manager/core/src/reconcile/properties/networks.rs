@@ -104,7 +104,7 @@ pub(super) fn happen(harness: &mut TestHarness, event: NetworkEvent, number: u32
             harness.update(service, |spec| {
                 let attachments = &mut spec.task.attachments;
                 if attachments.iter().all(|it| it.network != network.id) {
-                    attachments.push(NetworkAttachment { network: network.id, aliases: BTreeSet::new() });
+                    attachments.push(NetworkAttachment::new(network.id));
                 }
             });
         }

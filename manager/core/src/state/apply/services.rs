@@ -208,6 +208,9 @@ impl State {
         if !service.removing && service.spec.autoscale.is_some() {
             self.services_autoscaled.insert_mut(service.id);
         }
+        if !service.removing && service.spec.task.has_fixed_address() {
+            self.services_with_fixed_address.insert_mut(service.id);
+        }
         if matches!(service.spec.mode, ServiceMode::Global | ServiceMode::GlobalJob) {
             self.services_everywhere.insert_mut(service.id);
         }
@@ -217,6 +220,7 @@ impl State {
     fn forget_index_of(&mut self, id: ServiceId) {
         self.services_in_ingress.remove_mut(&id);
         self.services_autoscaled.remove_mut(&id);
+        self.services_with_fixed_address.remove_mut(&id);
         self.services_everywhere.remove_mut(&id);
         self.forget_follower(id);
         if let Some(service) = self.services.get(&id)
@@ -245,7 +249,13 @@ impl State {
 fn are_indexed_alike(one: &Service, other: &Service) -> bool {
     let flags = |service: &Service| {
         let spec = &service.spec;
-        (service.removing, spec.publishes_ingress(), spec.autoscale.is_some(), discriminant(&spec.mode))
+        (
+            service.removing,
+            spec.publishes_ingress(),
+            spec.autoscale.is_some(),
+            spec.task.has_fixed_address(),
+            discriminant(&spec.mode),
+        )
     };
     let (spec, others) = (&one.spec, &other.spec);
     flags(one) == flags(other) && spec.name == others.name && spec.task.rules == others.task.rules

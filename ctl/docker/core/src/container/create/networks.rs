@@ -62,7 +62,11 @@ pub(super) fn read(body: &CreateBody, options: &mut ContainerOptions, problems: 
                 }
             }
         }
-        networks.attachments.push(NetworkAttachment { network: name.to_owned(), aliases });
+        networks.attachments.push(NetworkAttachment {
+            network: name.to_owned(),
+            aliases,
+            ..Default::default()
+        });
         if endpoint != EndpointOptions::default() {
             networks.endpoints.insert(name.to_owned(), endpoint);
         }
