@@ -65,6 +65,8 @@ pub fn read(source: &Source, profiles: &[String], report: &Report) -> Option<Loa
     let named: Vec<String> = if profiles.is_empty() { named.collect() } else { profiles.to_vec() };
     project.choose(&named, report);
     project.check_names(report);
+    project.expand_volumes_from(report);
+    project.resolve_links(report);
     if let Some(services) =
         tree.as_map_mut().and_then(|root| root.get_mut("services")).and_then(Node::as_map_mut)
     {

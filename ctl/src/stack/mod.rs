@@ -1,8 +1,10 @@
 //! Stacks: from Compose files to what the managers are asked for.
 
+mod aliases;
 pub mod builds;
 pub mod deployed;
 mod devices;
+pub mod fixed_addresses;
 pub mod image_source;
 mod networks;
 mod options;
@@ -19,5 +21,7 @@ pub use spec::{NAMESPACE, scoped, stack_spec};
 mod compatibility_tests;
 #[cfg(test)]
 mod docker_tests;
+#[cfg(test)]
+mod engine_keys_tests;
 #[cfg(test)]
 mod tests;

@@ -1,6 +1,9 @@
 //! The networks of a stack: those that its services use, and which network each key stands for.
 
-use super::spec::{NAMESPACE, name_of, scoped};
+use super::{
+    aliases::{self, Aliases},
+    spec::{NAMESPACE, name_of, scoped},
+};
 use crate::{
     args::{Cli, Command, network::NetworkCommand},
     parse::{
@@ -25,6 +28,8 @@ const OWN: [&str; 3] = ["bridge", "host", "none"];
 /// What the networks of a project are called in the cluster.
 pub struct Networks {
     names: BTreeMap<String, String>,
+    /// The aliases from `container_name` and `links`.
+    implied: Aliases,
 }
 
 /// A network of a service, as the value of `--network`.
@@ -37,12 +42,29 @@ pub struct Connected {
 
 impl Networks {
     /// Names the networks of a project.
-    pub fn of_project(project: &Project, stack: &str) -> Self {
+    pub fn of_project(project: &Project, stack: &str, report: &Report) -> Self {
         let name = |network: &Network| name_of(stack, &network.key, network.name.as_ref(), network.external);
         let mut names: BTreeMap<String, String> =
             project.networks.iter().map(|(key, network)| (key.clone(), name(network))).collect();
         names.entry(DEFAULT.into()).or_insert_with(|| scoped(stack, DEFAULT));
-        Self { names }
+        let networks = Self { names, implied: Aliases::new() };
+        Self { implied: aliases::implied(project, stack, &networks, report), ..networks }
+    }
+
+    /// Returns the name in the cluster for a network's key.
+    pub fn name(&self, key: &str) -> String {
+        self.names.get(key).cloned().unwrap_or_else(|| key.to_owned())
+    }
+
+    /// Returns the names of a service's networks that have DNS, each with the aliases that the file lists there.
+    pub fn with_dns<'a>(&self, service: &'a Service) -> BTreeMap<String, &'a [At<String>]> {
+        let mut joined: BTreeMap<String, &'a [At<String>]> =
+            service.networks.iter().map(|it| (self.name(&it.network), it.aliases.as_slice())).collect();
+        if joined.is_empty() && service.network_mode.is_none() {
+            joined.insert(self.name(DEFAULT), &[]);
+        }
+        joined.retain(|name, _| !OWN.contains(&name.as_str()));
+        joined
     }
 
     /// The networks of one service. It answers to its key in each.
@@ -71,13 +93,19 @@ impl Networks {
         aliases: &[At<String>],
         report: &Report,
     ) -> Connected {
-        let name = self.names.get(&key.value).cloned().unwrap_or_else(|| key.value.clone());
+        let name = self.name(key);
         if OWN.contains(&name.as_str()) {
             return Connected { at: key.clone(), option: name };
         }
         let usable = |alias: &&At<String>| !alias.is_empty() && is_usable(alias, report);
-        let aliases: BTreeSet<&str> =
-            aliases.iter().chain([service]).filter(usable).map(|alias| alias.value.as_str()).collect();
+        let implied = self.implied.get(&(service.value.clone(), name.clone())).into_iter().flatten();
+        let aliases: BTreeSet<&str> = aliases
+            .iter()
+            .chain(implied)
+            .chain([service])
+            .filter(usable)
+            .map(|alias| alias.value.as_str())
+            .collect();
         let mut fields = vec![format!("name={name}")];
         fields.extend(aliases.into_iter().map(|alias| format!("alias={alias}")));
         let option = fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",");

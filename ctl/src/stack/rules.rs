@@ -3,9 +3,10 @@
 use super::{options::Options, spec::scoped};
 use compose::{
     At,
-    model::{Placement, Project},
+    model::{Placement, Project, Service},
 };
 use proto::model::{Affinity, AffinityTo, TasksOf};
+use std::collections::BTreeSet;
 
 /// Gives the rules as options.
 pub fn set(placement: &Placement, stack: &str, project: &Project, options: &mut Options) {
@@ -21,6 +22,19 @@ pub fn set(placement: &Placement, stack: &str, project: &Project, options: &mut 
     }
     options.set_each("--toleration", &placement.tolerations);
     options.set_text("--strategy", placement.strategy.as_ref());
+}
+
+/// Prefers the nodes of the services in `volumes_from`, because mounts are local to a node. The rule is soft, because a service
+/// that only provides data has no running task. A service with its own affinities keeps just those.
+pub fn follow_volumes(service: &Service, stack: &str, options: &mut Options) {
+    let placement = &service.deploy.placement;
+    if service.is_global() || !placement.affinities.is_empty() || !placement.anti_affinities.is_empty() {
+        return;
+    }
+    let sources: BTreeSet<&str> = service.volumes_from.iter().map(|source| source.service.as_str()).collect();
+    for source in sources {
+        options.set_own("--affinity", format!("service=={},weight=100", scoped(stack, source)));
+    }
 }
 
 fn in_stack(text: &At<String>, stack: &str, project: &Project) -> String {

@@ -1,7 +1,7 @@
 //! A service of a Compose file as options of `service create`.
 
 use super::{
-    builds, devices,
+    builds, devices, fixed_addresses,
     networks::{Connected, Networks},
     options::Options,
     payloads,
@@ -56,6 +56,7 @@ pub fn service_spec(
     deploy(service, &mut options, report);
     devices::set(&service.deploy.reservations.devices, &mut options, report);
     rules::set(&service.deploy.placement, stack, project, &mut options);
+    rules::follow_volumes(service, stack, &mut options);
     container(service, &mut options, report);
     options.set_own("--label", format!("{IMAGE}={}", image.value));
     options.set_own("--label", format!("{NAMESPACE}={stack}"));
@@ -77,6 +78,7 @@ pub fn service_spec(
     not_yet(service, report);
     let exec = service.healthcheck.as_ref().and_then(|check| health(check, &mut options));
     let mut spec = options.create(image, &service.command, report)?;
+    fixed_addresses::set(service, networks, &mut spec, report);
     if let Some(args) = exec {
         // A program without a shell is nothing that an option can say.
         let container = spec.task.get_or_insert_default().container.get_or_insert_default();

@@ -26,7 +26,7 @@ pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::Stac
             place.unwrap_or_else(|| (compose::SourceLocation::outside("STACK"), Default::default()));
         report.error(&place, &path, error);
     }
-    let networks = Networks::of_project(project, stack);
+    let networks = Networks::of_project(project, stack, report);
     let ports = ChosenPorts::of(project, stack, &[]);
     let stack_service = |service: &Service| {
         let spec = service::service_spec(service, stack, project, &networks, &ports, report)?;

@@ -60,7 +60,7 @@ pub struct Build {
     pub deferred_errors: Vec<Finding>,
 }
 
-/// The choice between `image` and `build` for a service that has both.
+/// When a service's image is taken from its registry, and the choice between `image` and `build` if it has both.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum PullPolicy {
     /// Use the image if it exists.
@@ -68,7 +68,7 @@ pub enum PullPolicy {
     Missing,
     /// Use the image only if the cluster has it.
     Never,
-    /// Use the image.
+    /// Use the registry's current image.
     Always,
     /// Build.
     Build,
@@ -165,24 +165,32 @@ fn secret(fields: Fields) -> Option<(String, At<String>)> {
 }
 
 impl PullPolicy {
-    pub(super) fn read(service: &Fields, has_build: bool) -> PullPolicy {
-        if !has_build {
-            service.not_honoured(&[("pull_policy", "a node pulls an image when it is missing")]);
-            return PullPolicy::default();
-        }
-        let Some(policy) = service.nonempty_text("pull_policy") else { return PullPolicy::default() };
-        match policy.as_str() {
+    pub(super) fn read(service: &Fields, has_build: bool) -> Option<At<PullPolicy>> {
+        let policy = service.nonempty_text("pull_policy")?;
+        let warn = |message: &str| service.report.warn(&policy.place, &policy.path, message);
+        let value = match policy.as_str() {
             "missing" | "if_not_present" => PullPolicy::Missing,
             "never" => PullPolicy::Never,
-            "build" => PullPolicy::Build,
-            "always" | "daily" | "weekly" | "refresh" => PullPolicy::Always,
-            other if other.starts_with("every_") => PullPolicy::Always,
-            other => {
-                let message =
-                    format!("ignored: unknown policy `{other}`; use build, always, missing or never");
-                service.report.warn(&policy.place, &policy.path, message);
-                PullPolicy::default()
+            "always" => PullPolicy::Always,
+            "build" if has_build => PullPolicy::Build,
+            "build" => {
+                warn("ignored: the service has no build section");
+                return None;
             }
-        }
+            periodic
+                if matches!(periodic, "daily" | "weekly" | "refresh") || periodic.starts_with("every_") =>
+            {
+                warn(
+                    "treated as always: the tag is resolved at each deployment; to also check it periodically, set \
+                     deploy.x-follow-image",
+                );
+                PullPolicy::Always
+            }
+            other => {
+                warn(&format!("ignored: unknown policy `{other}`; use build, always, missing or never"));
+                return None;
+            }
+        };
+        Some(policy.with(value))
     }
 }

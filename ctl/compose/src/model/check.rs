@@ -121,7 +121,8 @@ impl Project {
         }
     }
 
-    fn leads_to(&self, from: &str, to: &str) -> bool {
+    /// Returns whether `from` is `to`, or depends on it directly or indirectly.
+    pub(super) fn leads_to(&self, from: &str, to: &str) -> bool {
         let (mut seen, mut next) = (BTreeSet::new(), vec![from]);
         while let Some(name) = next.pop() {
             if name == to {

@@ -9,12 +9,14 @@ mod deploy;
 mod device_requests;
 mod disks;
 mod healthcheck;
+mod links;
 mod mounts;
 mod network;
 mod project;
 mod references;
 mod schedule;
 mod service;
+mod volumes_from;
 
 pub use autoscale::Autoscale;
 pub use build::{Build, PullPolicy};
@@ -23,9 +25,11 @@ pub use deploy::{Deploy, Placement, Resources, RestartPolicy, Rollout, UpdateCon
 pub use device_requests::DeviceRequest;
 pub use disks::Disks;
 pub use healthcheck::Healthcheck;
+pub use links::Link;
 pub use mounts::{Mount, MountKind};
 pub use network::{Attachment, Ipam, Network, Pool};
 pub use project::{FileObject, Project, Volume};
 pub use references::{Condition, Dependency, FileReference, Port};
 pub use schedule::Schedule;
 pub use service::{Logging, NetworkMode, Service, Ulimit};
+pub use volumes_from::VolumesFrom;

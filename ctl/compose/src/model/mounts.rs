@@ -132,7 +132,8 @@ fn mount(fields: Fields) -> Option<Mount> {
         options.extend(made.map(|made| ("bind-create-src", made.with("true".to_owned()))));
         options.extend(bind.text("propagation").map(|word| ("bind-propagation", word)));
         options.extend(bind.text("recursive").map(|word| ("bind-recursive", word)));
-        bind.not_honoured(&[("selinux", "SELinux relabeling is not supported")]);
+        // Containers get no SELinux label, so their files need no relabeling.
+        bind.accepted(&["selinux"]);
         bind.finish();
     }
     if let Some(volume) = fields.fields("volume") {

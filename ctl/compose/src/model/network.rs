@@ -2,6 +2,7 @@
 
 use super::project::external;
 use crate::{fields::Fields, node::Node, place::At, report::Report};
+use std::net::Ipv4Addr;
 
 /// A network.
 #[derive(Debug, Clone, PartialEq)]
@@ -55,6 +56,8 @@ pub struct Attachment {
     pub network: At<String>,
     /// Further names there.
     pub aliases: Vec<At<String>>,
+    /// The fixed address of the service's only task.
+    pub ipv4_address: Option<At<Ipv4Addr>>,
 }
 
 impl Network {
@@ -109,14 +112,26 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
     entries
         .filter_map(|(network, node)| {
             if node.is_null() {
-                return Some(Attachment { network, aliases: Vec::new() });
+                return Some(Attachment { network, aliases: Vec::new(), ipv4_address: None });
             }
             let fields = Fields::of(node, network.path.clone(), service.report)?;
             let aliases = fields.texts("aliases");
+            let ipv4_address = fields.nonempty_text("ipv4_address").and_then(|text| {
+                let invalid =
+                    |_| format!("invalid IPv4 address `{}`: expected one such as 10.0.9.5", text.value);
+                let address = service.report.take(
+                    &text.place,
+                    &text.path,
+                    text.parse::<Ipv4Addr>().map_err(invalid),
+                )?;
+                Some(text.with(address))
+            });
             let fixed = "each task has its own addresses, which the cluster assigns";
             fields.not_honoured(&[
-                ("ipv4_address", fixed),
-                ("ipv6_address", fixed),
+                (
+                    "ipv6_address",
+                    "it has the same offset in its subnet as the IPv4 address; set ipv4_address",
+                ),
                 ("link_local_ips", fixed),
                 ("mac_address", fixed),
                 ("driver_opts", "per-service network driver options are not supported"),
@@ -125,7 +140,7 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
                 ("interface_name", "interface names are assigned automatically"),
             ]);
             fields.finish();
-            Some(Attachment { network, aliases })
+            Some(Attachment { network, aliases, ipv4_address })
         })
         .collect()
 }

@@ -1,8 +1,9 @@
 //! A service.
 
 use super::{
-    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Mount, Port,
-    PullPolicy, confinement, device_requests, disks, mounts, network, references,
+    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Link, Mount, Port,
+    PullPolicy, VolumesFrom, confinement, device_requests, disks, links, mounts, network, references,
+    volumes_from,
 };
 use crate::{
     fields::Fields,
@@ -20,8 +21,14 @@ pub struct Service {
     pub image: Option<At<String>>,
     /// The instructions for building the image.
     pub build: Option<Build>,
-    /// The choice between `image` and `build`.
-    pub pull_policy: PullPolicy,
+    /// The pull policy, if the file sets one.
+    pub pull_policy: Option<At<PullPolicy>>,
+    /// An additional DNS name in all of its networks.
+    pub container_name: Option<At<String>>,
+    /// The services that it reaches under additional DNS names.
+    pub links: Vec<Link>,
+    /// The services whose mounts it shares. Once the project is read, `mounts` includes them.
+    pub volumes_from: Vec<VolumesFrom>,
     /// What the image runs on.
     pub platform: Option<At<String>>,
     /// Replaces the image's entrypoint.
@@ -141,7 +148,6 @@ pub struct Logging {
 const NOT_HONOURED: &[(&str, &str)] = &[
     ("annotations", "annotations are not supported; use labels"),
     ("attach", "a deployment does not stream container output; use `shoal service logs`"),
-    ("container_name", "containers are named SERVICE.SLOT.ID; use the service name to reach them"),
     ("cpu_count", "set deploy.resources.limits.cpus instead"),
     ("cpu_percent", "set deploy.resources.limits.cpus instead"),
     ("cpu_period", "set deploy.resources.limits.cpus instead"),
@@ -155,7 +161,6 @@ const NOT_HONOURED: &[(&str, &str)] = &[
     ("domainname", "set hostname instead"),
     ("external_links", "attach both services to the same network instead"),
     ("isolation", "applies only to Windows containers"),
-    ("links", "services on the same network resolve each other by name; use network aliases for other names"),
     ("models", "AI models are not supported"),
     ("oom_kill_disable", "the OOM killer cannot be disabled; set oom_score_adj"),
     ("post_start", "lifecycle hooks are not supported"),
@@ -163,7 +168,6 @@ const NOT_HONOURED: &[(&str, &str)] = &[
     ("provider", "provider services are not supported; a service must run a container"),
     ("storage_opt", "storage driver options, such as a size limit, are not supported"),
     ("use_api_socket", "the API socket is not mounted into containers"),
-    ("volumes_from", "mount the same named volume in both services instead"),
 ];
 
 impl Service {
@@ -186,6 +190,9 @@ impl Service {
         let service = Service {
             build: Build::read(&fields, image.is_some()),
             pull_policy: PullPolicy::read(&fields, has_build),
+            container_name: fields.nonempty_text("container_name"),
+            links: links::read(&fields),
+            volumes_from: volumes_from::read(&fields),
             image,
             platform: fields.text("platform"),
             entrypoint,
@@ -237,6 +244,18 @@ impl Service {
         }
         fields.finish();
         Some(service)
+    }
+
+    /// Returns whether the service runs one task on every node.
+    pub fn is_global(&self) -> bool {
+        self.deploy.mode.as_ref().is_some_and(|mode| matches!(mode.as_str(), "global" | "global-job"))
+    }
+
+    /// Returns whether the file allows the service more than one task.
+    pub fn has_several_tasks(&self) -> bool {
+        self.is_global()
+            || self.deploy.autoscale.is_some()
+            || self.deploy.replicas.as_ref().is_some_and(|replicas| replicas.value > 1)
     }
 }
 

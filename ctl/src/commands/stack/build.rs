@@ -119,10 +119,11 @@ impl<'a> Plan<'a> {
     ) -> ImageSource {
         let Some(build) = &service.build else { return ImageSource::Image };
         let name = scoped(&self.read.stack, &service.key);
+        let policy = service.pull_policy.as_ref().map(|policy| policy.value).unwrap_or_default();
         let candidate = Candidate {
             stack: &self.read.stack,
             image: service.image.as_ref().map(|image| image.as_str()),
-            policy: service.pull_policy,
+            policy,
             has_context: has_context(build),
             deployed: self.deployed.get(&name),
         };
@@ -134,7 +135,7 @@ impl<'a> Plan<'a> {
                 return ImageSource::Image;
             }
             Some(ImageSource::ImageOrBuild) => {
-                if !exists(client, request, &name, image, service.pull_policy, when).await {
+                if !exists(client, request, &name, image, policy, when).await {
                     session.printer.note(&format!(
                         "shoal: service {name} is built from source, because image {image} was not found"
                     ));
@@ -144,10 +145,7 @@ impl<'a> Plan<'a> {
             }
             Some(source) => source,
         };
-        if source != ImageSource::Build
-            && mode == BuildMode::Auto
-            && service.pull_policy != PullPolicy::Always
-        {
+        if source != ImageSource::Build && mode == BuildMode::Auto && policy != PullPolicy::Always {
             let reason = if candidate.has_context {
                 format!("it uses image {image}; to build it, pass --build or set pull_policy: build")
             } else {

@@ -45,7 +45,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let spec = request.spec.get_or_insert_default();
     plan.apply(&client, spec).await?;
     let images::Pinned { services, republished } =
-        images::pin(session, &client, spec, when, &request.registry_logins, plan.services()).await?;
+        images::pin(session, &client, &read, spec, when, &request.registry_logins, plan.services()).await?;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);

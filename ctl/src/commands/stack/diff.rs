@@ -31,8 +31,9 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
     plan.apply(&client, spec).await?;
-    let services =
-        images::pin(session, &client, spec, when, &Default::default(), plan.services()).await?.services;
+    let services = images::pin(session, &client, &read, spec, when, &Default::default(), plan.services())
+        .await?
+        .services;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
     show(session, &client, request).await
 }

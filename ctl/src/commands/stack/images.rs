@@ -1,19 +1,25 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::Session;
+use super::{Session, project::Read};
 use crate::{
     client::Client,
     commands::image::resolve::{apply, image_of, resolve, warn},
     docker_config,
-    error::CliError,
+    error::{CliError, ComposeErrors},
     parse::choice::{self, ResolveImage},
+    stack::scoped,
 };
+use compose::{At, model::PullPolicy};
 use docker_core::image::familiar;
 use futures::future::join_all;
 use proto::{
     convert::{registry_of, split_tag},
+    image_reference::CLUSTER_REGISTRY,
     model::{Problems, TagRange},
-    wire::{ListServicesRequest, RegistryLogin, ResolveImageResponse, Service, ServiceSpec, StackSpec},
+    wire::{
+        InspectImageRequest, ListServicesRequest, RegistryLogin, ResolveImageResponse, Service, ServiceSpec,
+        StackSpec,
+    },
 };
 use std::collections::{BTreeMap, BTreeSet, HashMap, hash_map::Entry};
 
@@ -38,6 +44,7 @@ pub struct Pinned {
 pub async fn pin(
     session: &Session,
     client: &Client,
+    read: &Read,
     spec: &mut StackSpec,
     when: ResolveImage,
     logins: &HashMap<String, RegistryLogin>,
@@ -46,7 +53,11 @@ pub async fn pin(
     let listed = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
     let by_name = |service: Service| Some((service.spec.as_ref()?.name.clone(), service));
     let present = listed.into_inner().services.into_iter().filter_map(by_name).collect();
-    let choice = Choice { present, when, built };
+    let services = read.loaded.project.services.values();
+    let policies = services
+        .filter_map(|service| Some((scoped(&read.stack, &service.key), service.pull_policy.clone()?)))
+        .collect();
+    let choice = Choice { present, when, built, policies };
     let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
     // A login is a registry's, so services of one image have the same.
     let wanted: BTreeMap<&str, Option<&RegistryLogin>> =
@@ -56,12 +67,38 @@ pub async fn pin(
         (image.to_owned(), resolved)
     });
     let answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
+    for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
+        let image = image_of(service);
+        if choice.needs_local_image(service, &answers)
+            && !is_on_node(client, image).await
+            && let Some(policy) = choice.policies.get(&service.name)
+        {
+            let message =
+                format!("image {image} is not in the cluster: load or build it, or change pull_policy");
+            read.report.error(&policy.place, &policy.path, message);
+        }
+    }
+    if read.report.has_errors() {
+        return Err(ComposeErrors(read.report.errors()).into());
+    }
     choice.apply(spec, &answers).iter().for_each(|resolved| warn(session, resolved));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
     })
+}
+
+/// Returns whether the connected node has an image. A context cannot query the node's store.
+async fn is_on_node(client: &Client, image: &str) -> bool {
+    let request = InspectImageRequest { image: image.to_owned() };
+    client.manager_images().is_none() && client.node().inspect_image(request).await.is_ok()
+}
+
+/// Returns whether the cluster serves a resolved image itself.
+fn is_in_cluster(resolved: &ResolveImageResponse) -> bool {
+    resolved.is_published
+        || (registry_of(&resolved.reference) == CLUSTER_REGISTRY && resolved.warning.is_empty())
 }
 
 /// What decides which image a service gets.
@@ -71,17 +108,64 @@ struct Choice {
     when: ResolveImage,
     /// The services whose images come from builds.
     built: BTreeSet<String>,
+    /// The pull policies that the file sets, by service name.
+    policies: BTreeMap<String, At<PullPolicy>>,
 }
 
 impl Choice {
-    /// Whether the registry is asked what the service's image stands for.
+    fn policy(&self, spec: &ServiceSpec) -> Option<PullPolicy> {
+        self.policies.get(&spec.name).map(|policy| policy.value)
+    }
+
+    /// Whether the service's image is resolved. Its pull policy overrides `--resolve-image`, unless that is `never`.
     fn asks(&self, spec: &ServiceSpec) -> bool {
-        match self.when {
+        match (self.when, self.policy(spec)) {
             _ if self.built.contains(&spec.name) => false,
-            ResolveImage::Always => true,
-            ResolveImage::Changed => self.before(spec).is_none(),
-            ResolveImage::Never => false,
+            (ResolveImage::Never, _) => false,
+            (_, Some(PullPolicy::Always)) => true,
+            (ResolveImage::Changed, _) => self.before(spec).is_none(),
+            // Resolving a name in the cluster's own registry pulls nothing.
+            (_, Some(PullPolicy::Missing)) => {
+                self.before(spec).is_none() || registry_of(image_of(spec)) == CLUSTER_REGISTRY
+            }
+            (ResolveImage::Always, _) => true,
         }
+    }
+
+    /// Returns the resolved image that the service may use.
+    fn found(
+        &self,
+        spec: &ServiceSpec,
+        answers: &BTreeMap<String, ResolveImageResponse>,
+    ) -> Option<ResolveImageResponse> {
+        let image = image_of(spec);
+        let mut found = answers.get(image).filter(|_| self.asks(spec))?.clone();
+        match self.policy(spec) {
+            Some(PullPolicy::Never) if !is_in_cluster(&found) => return None,
+            Some(PullPolicy::Always) if found.is_published => {
+                found.warning = format!(
+                    "image {image} is not pulled despite pull_policy: always, because it was loaded, built or tagged in \
+                     the cluster: run `shoal image pull {image}` on a manager to use the registry's"
+                );
+            }
+            _ => {}
+        }
+        Some(found)
+    }
+
+    /// Whether a service must not pull its image, does not run it yet, and cannot get it from the cluster.
+    fn needs_local_image(
+        &self,
+        spec: &ServiceSpec,
+        answers: &BTreeMap<String, ResolveImageResponse>,
+    ) -> bool {
+        let deployed = self.present.get(&spec.name).and_then(|service| service.spec.as_ref());
+        let is_deployed = self.before(spec).is_some()
+            || deployed.is_some_and(|deployed| image_of(deployed) == image_of(spec));
+        self.policy(spec) == Some(PullPolicy::Never)
+            && self.asks(spec)
+            && !is_deployed
+            && self.found(spec, answers).is_none()
     }
 
     fn before(&self, spec: &ServiceSpec) -> Option<ResolveImageResponse> {
@@ -123,8 +207,8 @@ impl Choice {
                 continue;
             }
             let image = image_of(spec).to_owned();
-            // An answer is for those only that it was asked for.
-            let found = answers.get(&image).filter(|_| self.asks(spec));
+            let found = self.found(spec, answers);
+            let found = found.as_ref();
             let kept = self.newer(spec).or_else(|| found.and_then(|found| self.kept(spec, found)));
             let pinned = kept
                 .or_else(|| found.filter(|found| found.reference != image || found.is_published).cloned());
@@ -203,7 +287,7 @@ mod tests {
             warning: warning.to_owned(),
             ..Default::default()
         };
-        let warnings = Choice { present, when, built: BTreeSet::new() }
+        let warnings = Choice { present, when, built: BTreeSet::new(), policies: BTreeMap::new() }
             .apply(&mut stack, &[("app:1".to_owned(), answer)].into());
         let images = stack.services.iter().filter_map(|service| service.spec.as_ref());
         (images.map(|spec| image_of(spec).to_owned()).collect(), warnings.len())
@@ -239,6 +323,7 @@ mod tests {
             present: [("web".to_owned(), web)].into(),
             when: ResolveImage::Always,
             built: BTreeSet::new(),
+            policies: BTreeMap::new(),
         };
         let kept = |file: &str| choice.newer(&following(file)).map(|kept| kept.reference);
         for file in ["app:1.2.0", "docker.io/library/app:1.2.0"] {
@@ -262,6 +347,7 @@ mod tests {
             present: [("web".to_owned(), web)].into(),
             when: ResolveImage::Always,
             built: BTreeSet::new(),
+            policies: BTreeMap::new(),
         };
         let services = vec![StackService { spec: Some(service("web", "app:1")), ..Default::default() }];
         let mut stack = StackSpec { services, ..Default::default() };
@@ -269,6 +355,38 @@ mod tests {
             ResolveImageResponse { reference: "app:1".into(), is_published: true, ..Default::default() };
         choice.apply(&mut stack, &[("app:1".to_owned(), answer)].into());
         assert_eq!(image_of(stack.services[0].spec.as_ref().unwrap()), "app:1");
+    }
+
+    #[test]
+    fn the_pull_policy_decides_whether_the_registrys_image_is_used() {
+        use PullPolicy::{Always, Missing, Never};
+        let (old, new) = ("app:1@sha256:a", "app:1@sha256:b");
+        let answer = ResolveImageResponse { reference: new.into(), ..Default::default() };
+        let answers = BTreeMap::from([("app:1".to_owned(), answer)]);
+        for (when, policy, name, image, needs_local_image) in [
+            (ResolveImage::Changed, Always, "web", new, false),
+            (ResolveImage::Never, Always, "web", old, false),
+            (ResolveImage::Always, Missing, "web", old, false),
+            (ResolveImage::Always, Missing, "worker", new, false),
+            (ResolveImage::Always, Never, "web", old, false),
+            (ResolveImage::Always, Never, "worker", "app:1", true),
+        ] {
+            let web = Service { spec: Some(service("web", old)), ..Default::default() };
+            let at =
+                At { value: policy, place: compose::SourceLocation::outside("f"), path: Default::default() };
+            let choice = Choice {
+                present: [("web".to_owned(), web)].into(),
+                when,
+                built: BTreeSet::new(),
+                policies: [(name.to_owned(), at)].into(),
+            };
+            let spec = service(name, "app:1");
+            assert_eq!(choice.needs_local_image(&spec, &answers), needs_local_image, "{policy:?} {name}");
+            let services = vec![StackService { spec: Some(spec), ..Default::default() }];
+            let mut stack = StackSpec { services, ..Default::default() };
+            choice.apply(&mut stack, &answers);
+            assert_eq!(image_of(stack.services[0].spec.as_ref().unwrap()), image, "{policy:?} {name}");
+        }
     }
 
     #[test]

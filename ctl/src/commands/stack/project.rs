@@ -9,12 +9,12 @@ use crate::{
     client::Client,
     commands::payload::content,
     error::{CliError, ComposeErrors},
-    stack::{self, deployed, stack_spec},
+    stack::{self, deployed, fixed_addresses, stack_spec},
 };
 use compose::{Loaded, Report, Source};
 use proto::{
     convert::check_stack_size,
-    wire::{ApplyStackRequest, Content, ListNetworksRequest, ServiceSpec, StackSpec},
+    wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
 
@@ -108,6 +108,16 @@ impl Read {
             let networks: Vec<_> =
                 listed.into_inner().networks.into_iter().filter_map(|it| it.spec).collect();
             deployed::convert_bridges(spec, &self.loaded.project, &networks, &report);
+        }
+        if fixed_addresses::are_used(&self.loaded.project) {
+            let cluster =
+                client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?;
+            fixed_addresses::drop_unsupported(
+                spec,
+                &self.loaded.project,
+                cluster.into_inner().feature_level,
+                &report,
+            );
         }
         Ok(report)
     }

@@ -1,0 +1,65 @@
+//! The DNS aliases that `container_name` and `links` give to services.
+//!
+//! An alias applies to a whole network, whereas Docker shows a link only to the container that declares it. A name that would
+//! resolve to several services is therefore omitted.
+
+use super::{networks::Networks, spec::scoped};
+use compose::{At, Report, model::Project};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Aliases by the key of the service and the name of the network.
+pub type Aliases = BTreeMap<(String, String), Vec<At<String>>>;
+
+/// Returns the aliases of a project's services, and warns about the names that cannot be aliases.
+pub fn implied(project: &Project, stack: &str, networks: &Networks, report: &Report) -> Aliases {
+    let warn =
+        |name: &At<String>, reason: &str| report.warn(&name.place, &name.path, format!("ignored: {reason}"));
+    // The services that each name resolves to, by network and lowercase name.
+    let mut owners: BTreeMap<(String, String), BTreeSet<&str>> = BTreeMap::new();
+    let mut candidates: Vec<(&str, String, &At<String>)> = Vec::new();
+    for (key, service) in &project.services {
+        let joined = networks.with_dns(service);
+        for (network, aliases) in &joined {
+            let aliases = aliases.iter().map(|alias| alias.value.clone());
+            for name in aliases.chain([key.clone(), scoped(stack, key)]) {
+                owners.entry((network.clone(), name.to_ascii_lowercase())).or_default().insert(key.as_str());
+            }
+        }
+        if let Some(name) = &service.container_name {
+            if joined.is_empty() {
+                warn(name, "it would be a DNS alias, but the service is in no network with DNS");
+            }
+            candidates.extend(joined.keys().map(|network| (key.as_str(), network.clone(), name)));
+        }
+        for link in &service.links {
+            let Some((other, target)) = project.services.get_key_value(&link.service.value) else { continue };
+            let mut shared = networks.with_dns(target);
+            shared.retain(|network, _| joined.contains_key(network));
+            if shared.is_empty() {
+                warn(&link.service, "the two services share no network: attach both to one");
+            }
+            if let Some(alias) = &link.alias {
+                candidates.extend(shared.into_keys().map(|network| (other.as_str(), network, alias)));
+            }
+        }
+    }
+    for (key, network, name) in &candidates {
+        owners.entry((network.clone(), name.to_ascii_lowercase())).or_default().insert(*key);
+    }
+    let mut aliases = Aliases::new();
+    for (key, network, name) in candidates {
+        let owners = &owners[&(network.clone(), name.to_ascii_lowercase())];
+        match owners.iter().find(|owner| **owner != key) {
+            Some(other) => {
+                warn(
+                    name,
+                    &format!(
+                        "this name also refers to service `{other}` in network {network}: choose another"
+                    ),
+                );
+            }
+            None => aliases.entry((key.to_owned(), network)).or_default().push(name.clone()),
+        }
+    }
+    aliases
+}

@@ -1,0 +1,117 @@
+//! The keys that Compose defines for containers on one engine: `container_name`, `links`, `volumes_from` and others.
+
+use super::{
+    fixed_addresses::drop_unsupported,
+    tests::{loaded, shop_of},
+};
+use compose::Report;
+use proto::wire::{StackSpec, TaskSpec};
+
+fn file(services: &str) -> String {
+    format!("services: {{{services}}}\nnetworks: {{back: {{}}, front: {{}}}}\nvolumes: {{logs: {{}}}}")
+}
+
+/// The stack with these services, and its warnings.
+fn stack(services: &str) -> (StackSpec, Vec<String>) {
+    let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &file(services))]);
+    assert_eq!(errors, [""; 0], "{services}");
+    (spec, warnings)
+}
+
+fn error(services: &str) -> String {
+    shop_of("f.yml", &[("f.yml", &file(services))]).1.join("\n")
+}
+
+fn task(stack: &StackSpec, key: &str) -> TaskSpec {
+    let mut specs = stack.services.iter().filter_map(|service| service.spec.as_ref());
+    specs.find(|spec| spec.name == format!("shop_{key}")).and_then(|spec| spec.task.clone()).unwrap()
+}
+
+fn aliases(stack: &StackSpec, key: &str) -> Vec<String> {
+    task(stack, key).attachments.iter().map(|it| format!("{}={}", it.network, it.aliases.join(","))).collect()
+}
+
+fn mounts(stack: &StackSpec, key: &str) -> Vec<String> {
+    let mounts = task(stack, key).container.unwrap().mounts;
+    mounts
+        .iter()
+        .map(|it| format!("{}:{}{}", it.source, it.target, if it.read_only { ":ro" } else { "" }))
+        .collect()
+}
+
+#[test]
+fn container_names_and_links_become_aliases() {
+    let (spec, warnings) = stack(
+        "db: {image: x, container_name: my-db, networks: [back, front]}, \
+         web: {image: x, links: ['db:sql', db], networks: [back]}",
+    );
+    assert_eq!(warnings, [""; 0]);
+    assert_eq!(aliases(&spec, "db"), ["shop_back=db,my-db,sql", "shop_front=db,my-db"]);
+    let dependencies: Vec<&str> = spec.services[1].depends_on.iter().map(|it| it.service.as_str()).collect();
+    assert_eq!(dependencies, ["shop_db"]);
+}
+
+#[test]
+fn a_name_for_several_services_is_omitted() {
+    let (spec, warnings) = stack(
+        "a: {image: x, links: ['b:db']}, b: {image: x, links: ['a:DB']}, c: {image: x, container_name: shop_a}",
+    );
+    assert_eq!(warnings.len(), 3, "{warnings:?}");
+    for key in ["a", "b", "c"] {
+        assert_eq!(aliases(&spec, key), [format!("shop_default={key}")]);
+    }
+    assert_eq!(spec.services.iter().flat_map(|service| &service.depends_on).count(), 1, "no cycle");
+}
+
+#[test]
+fn volumes_from_copies_binds_and_volumes() {
+    let (spec, warnings) = stack(
+        "a: {image: x, volumes_from: ['web:ro']}, \
+         data: {image: x, tmpfs: /t, volumes: ['logs:/logs', '/etc/app:/conf:ro,z', /var/my_db]}, \
+         web: {image: x, volumes_from: [data], volumes: ['/srv:/logs/:Z']}",
+    );
+    assert_eq!(warnings, [""; 0]);
+    let shared = "shop_data_anonymous_var.my-5fdb:/var/my_db";
+    assert!(mounts(&spec, "data").contains(&shared.to_owned()), "{:?}", mounts(&spec, "data"));
+    assert_eq!(mounts(&spec, "web")[1..], ["/etc/app:/conf:ro", shared]);
+    assert_eq!(mounts(&spec, "a").iter().filter(|mount| mount.ends_with(":ro")).count(), 3);
+    assert_eq!(task(&spec, "web").affinities, ["service==shop_data,weight=100"]);
+    let cycle = error("a: {image: x, volumes_from: [b]}, b: {image: x, volumes_from: [a]}");
+    assert!(cycle.contains("cycle of volumes_from"), "{cycle}");
+}
+
+#[test]
+fn entries_that_have_no_effect_get_a_warning() {
+    for (keys, expected) in [
+        ("container_name: c, network_mode: host", "no network with DNS"),
+        ("links: [gone]", "`gone` is not defined"),
+        ("links: [db], networks: [back]", "share no network"),
+        ("volumes_from: [gone]", "`gone` is not defined"),
+        ("volumes_from: ['container:old']", "mount its volumes by name"),
+        ("volumes_from: [db]", "use a named volume"),
+        ("pull_policy: build", "no build section"),
+        ("pull_policy: every_12h", "x-follow-image"),
+    ] {
+        let (_, warnings) =
+            stack(&format!("db: {{image: x, scale: 2, volumes: [/v]}}, web: {{image: x, {keys}}}"));
+        assert!(matches!(&warnings[..], [only] if only.contains(expected)), "{keys}: {warnings:?}");
+    }
+}
+
+#[test]
+fn a_single_replica_can_have_a_fixed_address() {
+    let db = |address: &str, keys: &str| {
+        format!("db: {{image: x, networks: {{back: {{ipv4_address: {address}}}}}, {keys}}}")
+    };
+    let (mut spec, warnings) = stack(&db("10.9.0.5", ""));
+    assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), warnings.len()), ("10.9.0.5", 0));
+    assert!(error(&db("10.9.0", "")).contains("invalid IPv4 address"));
+    for keys in ["scale: 2", "deploy: {mode: global}"] {
+        assert!(error(&db("10.9.0.5", keys)).contains("ipv4_address: multiple tasks"), "{keys}");
+    }
+
+    let (read, _) = loaded("f.yml", &[("f.yml", &file(&db("10.9.0.5", "")))]);
+    let report = Report::default();
+    drop_unsupported(&mut spec, &read.project, 10, &report);
+    assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), report.warnings().len()), ("", 1));
+}

@@ -1,0 +1,72 @@
+//! Compose keys for containers on one engine, in a stack.
+
+use anyhow::{Result, ensure};
+use std::fs;
+use tests::cluster::{SOON, TestCluster};
+
+const SHOP: &str = r#"
+services:
+  db:
+    image: test:1
+    pull_policy: never
+    container_name: shop-database
+    stop_signal: SIGKILL
+    command: [sh, -c, "echo hello > /www/index.html; exec httpd -f -h /www"]
+    volumes: [/www, "./conf:/conf:z"]
+    networks: {back: {ipv4_address: 10.77.0.2}}
+  web:
+    image: test:1
+    pull_policy: missing
+    stop_signal: SIGKILL
+    command: [sleep, "1000"]
+    links: ["db:sql"]
+    volumes_from: ["db:ro"]
+    networks: [back]
+networks:
+  back: {ipam: {config: [{subnet: 10.77.0.0/24, ip_range: 10.77.0.128/25}]}}
+"#;
+
+#[test]
+fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Result<()> {
+    let cluster = TestCluster::start(1, 0)?;
+    cluster.load_busybox()?;
+    let file = cluster.dir().join("compose.yaml");
+    let deploy = |text: &str| -> Result<(bool, String)> {
+        fs::write(&file, text)?;
+        let output =
+            cluster.run("m1", &["stack", "deploy", "-q", "-c", &file.display().to_string(), "shop"])?;
+        Ok((output.status.success(), String::from_utf8(output.stderr)?))
+    };
+    for (from, to, expected) in [
+        ("10.77.0.2}", "10.78.0.2}", "10.78.0.2 is not a host address of network `shop_back`"),
+        ("pull_policy: never", "scale: 2", "multiple tasks would have the same address"),
+        ("test:1", "shoal.internal/absent:1", "is not in the cluster: load or build it"),
+    ] {
+        let (is_deployed, stderr) = deploy(&SHOP.replace(from, to))?;
+        ensure!(!is_deployed && stderr.contains(expected), "{to}: {stderr}");
+    }
+    let (is_deployed, stderr) = deploy(SHOP)?;
+    ensure!(is_deployed && !stderr.contains("ignored"), "{stderr}");
+
+    let web = cluster.container("shop_web")?;
+    let is_served = || -> Result<bool> { Ok(web.http("http://10.77.0.2/")?.contains("hello")) };
+    cluster.wait_until("db serves at its fixed address", SOON, is_served)?;
+    for name in ["db", "shop-database", "sql"] {
+        cluster.wait_until(&format!("{name} resolves"), SOON, || Ok(web.resolve(name)? == ["10.77.0.2"]))?;
+    }
+    let script = "busybox cat /www/index.html; busybox touch /conf/new 2>/dev/null || echo read-only";
+    assert_eq!(cluster.shoal(&["exec", "shop_web.1", "sh", "-c", script])?.trim(), "hello\nread-only");
+
+    let pid = cluster.container("shop_db")?.pid;
+    let (is_deployed, stderr) = deploy(SHOP)?;
+    ensure!(is_deployed, "{stderr}");
+    assert_eq!(cluster.container("shop_db")?.pid, pid, "a redeploy replaces no task");
+
+    cluster.shoal(&["service", "update", "-q", "--force", "shop_db"])?;
+    assert_ne!(cluster.container("shop_db")?.pid, pid);
+    cluster.wait_until("the new task has the same address", SOON, is_served)?;
+    cluster.refused(&["service", "scale", "shop_db=2"])?;
+
+    cluster.shoal(&["stack", "rm", "shop"])?;
+    cluster.finish()
+}
