@@ -64,6 +64,9 @@ async fn ps(args: &str, table: &ProcessTable) -> Result<Top, ApiError> {
 pub async fn stats(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let found = find_container(backend, &call.name).await?;
     let follows = call.query.get("stream").is_none() || call.query.flag("stream");
+    if follows && call.query.flag("one-shot") {
+        return Err(ApiError::bad_request("cannot have stream=true and one-shot=true: add stream=false"));
+    }
     let mut samples = Samples { backend: backend.clone(), found, source: None, previous: None };
     samples.connect().await?;
     if follows {

@@ -46,7 +46,13 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     }
     DetachKeys::parse(&config.detach_keys).map_err(|error| ApiError::bad_request(error.to_string()))?;
     let container_id = find_running(backend, &call.name).await?.known.id().to_owned();
-    let id = backend.execs.add(Exec { container_id, config, progress: Progress::Created, inputs: None })?;
+    let id = backend.execs.add(Exec {
+        container_id,
+        config,
+        progress: Progress::Created,
+        pid: 0,
+        inputs: None,
+    })?;
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id }))
 }
 
@@ -155,7 +161,7 @@ impl Run {
 
     fn note(&self, kind: Option<&Kind>) {
         match kind {
-            Some(Kind::Started(started)) => self.execs.progressed(&self.id, Progress::Running(started.pid)),
+            Some(Kind::Started(started)) => self.execs.started(&self.id, started.pid),
             Some(Kind::Ended(ended)) => self.execs.progressed(&self.id, Progress::Ended(ended.code)),
             _ => {}
         }
@@ -199,8 +205,8 @@ async fn say(inputs: &mpsc::Sender<ContainerInput>, kind: container_input::Kind)
 
 /// Says how far a program has come.
 pub fn inspect(backend: &Backend, call: &Call) -> Result<ApiResponse, ApiError> {
-    let Exec { container_id, config, progress, .. } = backend.execs.get(&call.name)?;
-    Ok(ApiResponse::ok(&InspectedExec::new(call.name.clone(), container_id, &config, progress)))
+    let Exec { container_id, config, progress, pid, .. } = backend.execs.get(&call.name)?;
+    Ok(ApiResponse::ok(&InspectedExec::new(call.name.clone(), container_id, &config, progress, pid)))
 }
 
 /// Makes a program's terminal as large as the client's.
@@ -208,7 +214,7 @@ pub async fn resize(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErr
     let size = size(&call)?;
     let Exec { inputs, progress, .. } = backend.execs.get(&call.name)?;
     match inputs {
-        Some(inputs) if matches!(progress, Progress::Running(_)) => {
+        Some(inputs) if progress == Progress::Running => {
             say(&inputs, container_input::Kind::Resize(size)).await;
             Ok(ApiResponse::empty(StatusCode::OK))
         }

@@ -25,6 +25,8 @@ pub struct Exec {
     pub config: ExecConfig,
     /// How far it has come.
     pub progress: Progress,
+    /// The PID of its process on the node, or 0 before the start.
+    pub pid: u32,
     /// The way to it while it runs.
     pub inputs: Option<mpsc::Sender<ContainerInput>>,
 }
@@ -39,9 +41,7 @@ impl Execs {
     /// Takes one in, and says its id.
     pub fn add(&self, exec: Exec) -> Result<String, ApiError> {
         let mut known = self.known();
-        known.retain(|_, (exec, since)| {
-            matches!(exec.progress, Progress::Running(_)) || since.elapsed() < KEPT
-        });
+        known.retain(|_, (exec, since)| exec.progress == Progress::Running || since.elapsed() < KEPT);
         if known.len() >= KNOWN_MAX {
             let reason = format!("the limit of {KNOWN_MAX} exec instances is reached: try again later");
             return Err(ApiError::new(StatusCode::SERVICE_UNAVAILABLE, reason));
@@ -70,10 +70,10 @@ impl Execs {
         let (exec, since) = known.get_mut(id).ok_or_else(|| missing(id))?;
         match exec.progress {
             Progress::Created => {
-                (exec.progress, *since) = (Progress::Running(0), Instant::now());
+                (exec.progress, *since) = (Progress::Running, Instant::now());
                 Ok(exec.clone())
             }
-            Progress::Running(_) => Err(ApiError::conflict(format!("exec {id} is already running"))),
+            Progress::Running => Err(ApiError::conflict(format!("exec {id} is already running"))),
             Progress::Ended(_) => Err(ApiError::conflict(format!("exec {id} has already run"))),
         }
     }
@@ -82,6 +82,13 @@ impl Execs {
     pub fn joined(&self, id: &str, inputs: mpsc::Sender<ContainerInput>) {
         if let Some((exec, _)) = self.known().get_mut(id) {
             exec.inputs = Some(inputs);
+        }
+    }
+
+    /// Records the PID of an exec's process.
+    pub fn started(&self, id: &str, pid: u32) {
+        if let Some((exec, _)) = self.known().get_mut(id) {
+            exec.pid = pid;
         }
     }
 
@@ -99,7 +106,7 @@ impl Execs {
     pub fn lost(&self, id: &str) {
         // As a shell says of a program that a hang-up ended; whether it has, nobody knows.
         const LOST: i32 = 129;
-        if self.get(id).is_ok_and(|exec| matches!(exec.progress, Progress::Running(_))) {
+        if self.get(id).is_ok_and(|exec| exec.progress == Progress::Running) {
             self.progressed(id, Progress::Ended(LOST));
         }
     }

@@ -55,10 +55,9 @@ async fn pull_progress(
     // A registry rejects a pull before any progress, so that can still set the status code.
     let first = steps.message().await.map_err(|status| of_registry(&image, status))?;
     let steps = stream::iter(first.map(Ok)).chain(steps);
-    Ok(ApiResponse::stream(
-        "application/json",
-        steps.map(move |step| lines(&image, local_id.as_deref(), step)),
-    ))
+    let heading = written(&[StreamLine::pulling(&image)]);
+    let progress = steps.map(move |step| lines(&image, local_id.as_deref(), step));
+    Ok(ApiResponse::stream("application/json", stream::iter([heading]).chain(progress)))
 }
 
 fn lines(image: &str, local_id: Option<&str>, step: Result<PullProgress, Status>) -> Result<Bytes, BoxError> {

@@ -27,6 +27,8 @@ use tonic::{Code, Status};
 /// A shell's exit codes for an executable that is missing, and for one that cannot run.
 const MISSING: i32 = 127;
 const NOT_RUN: i32 = 126;
+/// The start of the node's error for a request that refers to a missing container, as `VolumesFrom` can.
+const NO_CONTAINER: &str = "no such container";
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -57,6 +59,10 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     check_image(backend, &image, call.query.get("platform")).await?;
     let created = match backend.node().create_container(request).await {
         Ok(created) => created.into_inner(),
+        // Clients take a 404 for a missing image, and pull it.
+        Err(status) if status.code() == Code::NotFound && status.message().starts_with(NO_CONTAINER) => {
+            return Err(ApiError::bad_request(status.message()));
+        }
         Err(status) => return Err(name_error(backend, name, status).await),
     };
     warnings.extend(created.warnings);

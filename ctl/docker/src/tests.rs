@@ -178,8 +178,10 @@ async fn a_pull_ends_with_the_digest_of_what_came() {
     let last = PullProgress { image_id: "sha256:a".into(), digest: "sha256:b".into(), ..Default::default() };
     let backend = backend(ClusterMembership::Outside, "PullImage", &last);
     let told = lines(&backend, "POST", "/images/create?fromImage=nginx&tag=1").await;
-    assert_eq!(told[0]["status"], "Digest: sha256:b");
-    assert_eq!(told[1]["status"], "Status: Downloaded newer image for nginx:1");
+    assert_eq!(told[0]["status"], "Pulling from library/nginx");
+    assert_eq!(told[0]["id"], "1");
+    assert_eq!(told[1]["status"], "Digest: sha256:b");
+    assert_eq!(told[2]["status"], "Status: Downloaded newer image for nginx:1");
     let (status, refused) =
         ask(&backend, "POST", "/images/create?fromImage=nginx&platform=plan9/amd64").await;
     assert_eq!(status, StatusCode::BAD_REQUEST, "{refused}");

@@ -115,20 +115,20 @@ struct Process {
 pub enum Progress {
     /// It was not started.
     Created,
-    /// It runs; its process, once that is known.
-    Running(u32),
+    /// It is starting or running.
+    Running,
     /// It ended with this code, or could not be started.
     Ended(i32),
 }
 
 impl InspectedExec {
-    /// Describes a program in the container of this id.
-    pub fn new(id: String, container_id: String, config: &ExecConfig, progress: Progress) -> Self {
+    /// Describes an exec instance. `pid` is 0 until its process has started, and is kept after the exit.
+    pub fn new(id: String, container_id: String, config: &ExecConfig, progress: Progress, pid: u32) -> Self {
         let mut command = config.cmd.iter().cloned();
-        let (is_running, exit_code, pid) = match progress {
-            Progress::Created => (false, None, 0),
-            Progress::Running(pid) => (true, None, pid),
-            Progress::Ended(code) => (false, Some(code), 0),
+        let (is_running, exit_code) = match progress {
+            Progress::Created => (false, None),
+            Progress::Running => (true, None),
+            Progress::Ended(code) => (false, Some(code)),
         };
         InspectedExec {
             id,
@@ -177,11 +177,11 @@ mod tests {
     #[test]
     fn an_exit_code_is_told_only_once_there_is_one() {
         let told = |progress| {
-            let exec = InspectedExec::new("e".into(), "c".into(), &ExecConfig::default(), progress);
+            let exec = InspectedExec::new("e".into(), "c".into(), &ExecConfig::default(), progress, 5);
             let exec = serde_json::to_value(exec).unwrap();
             (exec["Running"].clone(), exec["ExitCode"].clone())
         };
-        assert_eq!(told(Progress::Running(5)), (json!(true), json!(null)));
+        assert_eq!(told(Progress::Running), (json!(true), json!(null)));
         assert_eq!(told(Progress::Ended(0)), (json!(false), json!(0)));
     }
 }

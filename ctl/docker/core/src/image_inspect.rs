@@ -1,6 +1,7 @@
 //! One image as docker's API describes it, and how it came about.
 
 use crate::{
+    container::inspect::GraphDriver,
     image::{familiar, virtual_size},
     times::rfc3339,
     version::ApiVersion,
@@ -8,10 +9,14 @@ use crate::{
 use jiff::Timestamp;
 use proto::wire::{ImageSummary, InspectImageResponse};
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
 /// Since when docker leaves the parent of an image out that has none, as all do that were not built on the node.
 const NO_PARENT_SINCE: ApiVersion = ApiVersion(1, 52);
+/// The first version without `Container` and `ContainerConfig`.
+const NO_CONTAINER_SINCE: ApiVersion = ApiVersion(1, 45);
+/// The first version whose `Config` omits the fields that the image does not set.
+const SPARSE_CONFIG_SINCE: ApiVersion = ApiVersion(1, 50);
 
 /// One image.
 #[derive(Debug, Serialize)]
@@ -26,6 +31,12 @@ pub struct InspectedImage {
     comment: Option<String>,
     created: String,
     #[serde(skip_serializing_if = "Option::is_none")]
+    container: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    container_config: Option<Value>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    docker_version: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
     author: Option<String>,
     config: Value,
     architecture: String,
@@ -35,6 +46,8 @@ pub struct InspectedImage {
     size: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
     virtual_size: Option<u64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    graph_driver: Option<GraphDriver>,
     #[serde(rename = "RootFS")]
     root_fs: RootFs,
 }
@@ -56,7 +69,13 @@ impl InspectedImage {
             whole["history"].as_array().and_then(|history| string(&history.last()?["comment"]));
         // Older versions have these fields even if they are empty.
         let empty = (version < NO_PARENT_SINCE).then(String::new);
+        let has_container = version < NO_CONTAINER_SINCE;
+        let config = &whole["config"];
         Ok(InspectedImage {
+            container: has_container.then(|| string(&whole["container"]).unwrap_or_default()),
+            container_config: has_container.then(|| with_zero_values(&whole["container_config"])),
+            docker_version: string(&whole["docker_version"]).or_else(|| empty.clone()),
+            graph_driver: (version < NO_PARENT_SINCE).then(GraphDriver::overlay),
             comment: string(&whole["comment"]).or(last_comment).or_else(|| empty.clone()),
             author: string(&whole["author"]).or(empty),
             variant: string(&whole["variant"]),
@@ -64,7 +83,7 @@ impl InspectedImage {
             repo_digests: names(&summary.digests),
             parent: (version < NO_PARENT_SINCE).then_some(""),
             created: rfc3339(summary.created_at),
-            config: whole.get("config").cloned().unwrap_or(Value::Null),
+            config: if version < SPARSE_CONFIG_SINCE { with_zero_values(config) } else { config.clone() },
             architecture: image.arch,
             os: image.os,
             size: summary.size_bytes,
@@ -73,6 +92,19 @@ impl InspectedImage {
             id: summary.id,
         })
     }
+}
+
+/// Adds the fields that Docker returns even if the image does not set them, because clients index them unconditionally.
+fn with_zero_values(config: &Value) -> Value {
+    let mut complete = json!({
+        "Hostname": "", "Domainname": "", "User": "", "AttachStdin": false, "AttachStdout": false,
+        "AttachStderr": false, "Tty": false, "OpenStdin": false, "StdinOnce": false, "Env": null, "Cmd": null,
+        "Image": "", "Volumes": null, "WorkingDir": "", "Entrypoint": null, "OnBuild": null, "Labels": null,
+    });
+    for (name, value) in config.as_object().into_iter().flatten() {
+        complete[name] = value.clone();
+    }
+    complete
 }
 
 fn names(names: &[String]) -> Vec<String> {
@@ -171,7 +203,7 @@ mod tests {
         };
         let told =
             |version| serde_json::to_value(InspectedImage::new(answer.clone(), version).unwrap()).unwrap();
-        let mut expected = serde_json::json!({
+        let mut expected = json!({
             "Id": "sha256:cafe",
             "RepoTags": ["nginx:1.27", "registry:5000/team/web:v1"],
             "RepoDigests": ["nginx@sha256:abc"],
@@ -183,9 +215,15 @@ mod tests {
             "RootFS": {"Type": "layers", "Layers": ["sha256:l1"]},
         });
         assert_eq!(told(ApiVersion::NEWEST), expected);
-        for field in ["Parent", "Comment", "Author"] {
+        for field in ["Parent", "Comment", "Author", "DockerVersion"] {
             expected[field] = "".into();
         }
+        expected["GraphDriver"] = json!({"Name": "overlay2", "Data": {}});
+        assert_eq!(told(ApiVersion(1, 50)), expected);
+        expected["Container"] = "".into();
+        expected["ContainerConfig"] = with_zero_values(&Value::Null);
+        expected["Config"] = with_zero_values(&Value::Null);
+        expected["Config"]["Cmd"] = json!(["nginx"]);
         assert_eq!(told(ApiVersion(1, 44)), expected);
         expected["VirtualSize"] = 142_300_000.into();
         assert_eq!(told(ApiVersion(1, 43)), expected);

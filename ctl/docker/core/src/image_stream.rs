@@ -1,6 +1,9 @@
 //! What docker's API says while images come and go: one JSON object a line.
 
-use proto::wire::PullProgress;
+use proto::{
+    image_reference::{DEFAULT_TAG, Parts, canonical_name, split_registry},
+    wire::PullProgress,
+};
 use serde::Serialize;
 
 /// One line.
@@ -57,6 +60,14 @@ impl StreamLine {
     /// What is being done.
     pub fn status(status: String) -> Self {
         StreamLine { status: Some(status), ..Default::default() }
+    }
+
+    /// Returns the first line of a pull, which clients print as `TAG: Pulling from REPOSITORY`.
+    pub fn pulling(image: &str) -> Self {
+        let Parts { name, tag, digest } = Parts::split(image);
+        let name = canonical_name(name);
+        let id = Some(digest.or(tag).unwrap_or(DEFAULT_TAG).to_owned());
+        StreamLine { id, ..Self::status(format!("Pulling from {}", split_registry(&name).1)) }
     }
 
     /// Why it came to nothing.

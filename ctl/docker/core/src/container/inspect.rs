@@ -64,9 +64,16 @@ pub(crate) struct Size {
 
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "PascalCase")]
-struct GraphDriver {
+pub(crate) struct GraphDriver {
     name: &'static str,
     data: BTreeMap<String, String>,
+}
+
+impl GraphDriver {
+    /// Returns the storage driver of all containers and images.
+    pub(crate) fn overlay() -> Self {
+        GraphDriver { name: DRIVER, data: BTreeMap::new() }
+    }
 }
 
 #[derive(Debug, Serialize)]
@@ -132,7 +139,7 @@ impl From<&KnownContainer> for InspectedContainer {
             app_armor_profile: app_armor_profile.unwrap_or_default().to_owned(),
             exec_ids: None,
             host_config: HostConfig::of(known),
-            graph_driver: GraphDriver { name: DRIVER, data: BTreeMap::new() },
+            graph_driver: GraphDriver::overlay(),
             size: None,
             mounts: known.mounts(),
             config: Config::of(known),

@@ -1,6 +1,6 @@
 //! Processes (`top`) and resource usage (`stats`) of a container.
 
-use crate::container::inspect::timestamp;
+use crate::container::{config::Empty, inspect::timestamp};
 use jiff::{Timestamp, tz::TimeZone};
 use proto::wire::{ContainerProcess, ContainerUsage, InterfaceUsage, ProcessTable};
 use serde::Serialize;
@@ -80,6 +80,8 @@ pub struct Stats {
     pids_stats: Processes,
     blkio_stats: Disks,
     num_procs: u32,
+    /// Filled only on Windows.
+    storage_stats: Empty,
     cpu_stats: Processors,
     precpu_stats: Processors,
     memory_stats: Memory,
@@ -111,6 +113,15 @@ struct Processors {
     cpu_usage: ProcessorTime,
     system_cpu_usage: u64,
     online_cpus: u32,
+    throttling_data: Throttling,
+}
+
+#[derive(Debug, Default, Serialize)]
+struct Throttling {
+    periods: u64,
+    throttled_periods: u64,
+    /// In nanoseconds.
+    throttled_time: u64,
 }
 
 #[derive(Debug, Default, Serialize)]
@@ -162,6 +173,7 @@ impl Stats {
                 io_service_bytes_recursive: [disk("read", now.read_bytes), disk("write", now.written_bytes)],
             },
             num_procs: 0,
+            storage_stats: Empty {},
             cpu_stats: now.into(),
             precpu_stats: before.map(Into::into).unwrap_or_default(),
             memory_stats: Memory {
@@ -184,6 +196,11 @@ impl From<&ContainerUsage> for Processors {
             },
             system_cpu_usage: usage.node_cpu_ns,
             online_cpus: usage.cpus,
+            throttling_data: Throttling {
+                periods: usage.cpu_periods,
+                throttled_periods: usage.cpu_throttled_periods,
+                throttled_time: usage.cpu_throttled_ns,
+            },
         }
     }
 }
