@@ -77,3 +77,38 @@ target_dir() {
   (cd "$REPO" && cargo metadata --format-version 1 --no-deps --offline --locked) |
     sed -n 's/.*"target_directory":"\([^"]*\)".*/\1/p'
 }
+
+has() { command -v "$1" >/dev/null; }
+
+# Unpacks Debian's dockerd, which the differential test and the benchmarks start in namespaces of their own.
+fetch_dockerd() {
+  local dir package
+  # The last package has the OpenAPI description. runc and iptables must be installed.
+  fetch() { apt_get download docker.io containerd tini libdevmapper1.02.1 golang-github-docker-docker-dev; }
+  dir=$(target_dir)/dockerd
+  [ ! -e "$dir/complete" ] || return 0
+  rm -rf "$dir"
+  mkdir -p "$dir"
+  cd "$dir"
+  fetch || { apt_get update && fetch; }
+  for package in *.deb; do dpkg -x "$package" .; done
+  rm ./*.deb
+  touch complete
+}
+
+# Installs a current Docker client, buildx and Compose from conda-forge; Debian 12 has no buildx. Without micromamba, which only some
+# releases of Debian have, their tests report that they did not run.
+fetch_docker_build_clients() {
+  local dir
+  dir=$(target_dir)/docker-build-clients
+  [ ! -e "$dir/complete" ] || return 0
+  if ! has micromamba && apt-cache show micromamba 2>/dev/null | grep '^Package:' >/dev/null; then install_packages micromamba; fi
+  if ! has micromamba; then
+    warn "micromamba is not installed, so the tests that build with Docker's clients do not run"
+    return 0
+  fi
+  rm -rf "$dir"
+  micromamba create --yes --quiet --prefix "$dir" --override-channels --channel conda-forge \
+    docker-cli=29.5.2 docker-buildx=0.34.1 docker-compose=5.5.1
+  touch "$dir/complete"
+}
