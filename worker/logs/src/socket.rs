@@ -14,7 +14,7 @@ use proto::model::log::{HostPort, LogAddress, TlsFiles};
 use std::{
     fs::File,
     io::{self, Write},
-    net::SocketAddr,
+    net::{IpAddr, SocketAddr},
     os::fd::{AsRawFd, OwnedFd},
     path::Path,
     time::Duration,
@@ -143,6 +143,7 @@ async fn patiently<T, E: From<io::Error>>(work: impl Future<Output = Result<T, E
 
 async fn tcp(to: &HostPort) -> io::Result<TcpStream> {
     let stream = TcpStream::connect((to.host.as_str(), to.port)).await?;
+    check_route(stream.local_addr()?.ip(), stream.peer_addr()?.ip())?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
@@ -155,7 +156,21 @@ async fn udp(to: &HostPort) -> io::Result<UdpSocket> {
     let any: SocketAddr = if to.is_ipv4() { ([0_u8; 4], 0).into() } else { ([0_u16; 8], 0).into() };
     let socket = UdpSocket::bind(any).await?;
     socket.connect(to).await?;
+    check_route(socket.local_addr()?.ip(), to.ip())?;
     Ok(socket)
+}
+
+/// Rejects a connection over the host's route to a standalone container, which also reaches its unpublished ports. The source
+/// address of that route is the link-local address of the node's uplink.
+fn check_route(local: IpAddr, peer: IpAddr) -> io::Result<()> {
+    let is_link_local =
+        |address: IpAddr| matches!(address.to_canonical(), IpAddr::V4(it) if it.is_link_local());
+    if is_link_local(local) && !is_link_local(peer) {
+        let reason =
+            format!("{peer} is a container's address: publish its port, and use an address of the node");
+        return Err(io::Error::new(io::ErrorKind::PermissionDenied, reason));
+    }
+    Ok(())
 }
 
 fn datagrams_to(path: &Path) -> io::Result<UnixDatagram> {
@@ -222,5 +237,15 @@ mod tests {
         assert!(fs::read(&file).unwrap() == long);
         let mut sealed = fs::OpenOptions::new().write(true).open(file).unwrap();
         assert!(sealed.write_all(b"y").is_err(), "nobody can change it any more");
+    }
+
+    #[test]
+    fn only_the_route_to_a_container_is_rejected() {
+        let is_allowed =
+            |local: &str, peer: &str| check_route(local.parse().unwrap(), peer.parse().unwrap()).is_ok();
+        assert!(!is_allowed("169.254.8.1", "172.18.0.2"));
+        assert!(!is_allowed("::ffff:169.254.8.1", "::ffff:172.18.0.2"));
+        assert!(is_allowed("169.254.8.1", "169.254.8.2"));
+        assert!(is_allowed("192.0.2.1", "192.0.2.7"));
     }
 }

@@ -1,5 +1,6 @@
 //! Autoscaler loop: scales services with their load while this manager is the leader.
 
+mod container_routes;
 mod prometheus;
 
 use crate::{clock::Clock, consensus::store::Store, dispatcher::Hub};

@@ -1,12 +1,18 @@
 //! Asks a Prometheus server for one value.
 
+use super::container_routes::{CheckedResolver, check_route};
 use proto::{
     http_proxy::ProxyConfig,
     model::{MetricLogin, MetricQuery},
 };
 use reqwest::{Client, Proxy, StatusCode, Url, redirect::Policy};
 use serde::Deserialize;
-use std::{error::Error, sync::OnceLock, time::Duration};
+use std::{
+    error::Error,
+    net::IpAddr,
+    sync::{Arc, OnceLock},
+    time::Duration,
+};
 
 /// How long a server may take: meanwhile no service is scaled.
 const PATIENCE: Duration = Duration::from_secs(2);
@@ -90,6 +96,11 @@ impl Prometheus {
         let path = format!("{}/api/v1/query", query.url.trim_end_matches('/'));
         let url = Url::parse_with_params(&path, [("query", &query.query)]).map_err(|_| QueryError::Url)?;
         let server = url.origin().ascii_serialization();
+        // The client's resolver sees only host names.
+        if let Ok(address) = url.host_str().unwrap_or_default().trim_matches(['[', ']']).parse::<IpAddr>() {
+            check_route(address)
+                .map_err(|error| QueryError::Unreachable { url: server.clone(), why: error.to_string() })?;
+        }
         let unreachable = |error: reqwest::Error| {
             let error = error.without_url();
             // The innermost cause says what happened, and the others where, which is known.
@@ -134,7 +145,12 @@ fn client() -> reqwest::Result<Client> {
         ProxyConfig::of_process().proxy_for(url.scheme(), url.host_str()?, url.port_or_known_default()?)
     });
     // A redirect could lead to a server that the user has not named.
-    Client::builder().timeout(PATIENCE).redirect(Policy::none()).proxy(proxy).build()
+    Client::builder()
+        .timeout(PATIENCE)
+        .redirect(Policy::none())
+        .proxy(proxy)
+        .dns_resolver(Arc::new(CheckedResolver))
+        .build()
 }
 
 fn read(url: &str, status: StatusCode, body: &[u8]) -> Result<f64, QueryError> {
