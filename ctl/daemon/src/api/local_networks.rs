@@ -3,7 +3,7 @@
 use crate::node::Node;
 use proto::{
     error_chain::full_chain,
-    model::{NetworkId, Timestamp},
+    model::{Name, NetworkId, Timestamp},
     wire::{
         CreateLocalNetworkRequest, ListLocalNetworksRequest, ListLocalNetworksResponse, LocalNetwork,
         RemoveLocalNetworkRequest, RemoveLocalNetworkResponse,
@@ -13,7 +13,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use tonic::Status;
 use worker::{PlaceError, StandaloneContainers};
 
-/// Creates a local network.
+/// Creates a local network. A manager rejects the name of a cluster network, which the local one would hide from containers.
 pub async fn create(node: &Node, request: CreateLocalNetworkRequest) -> Result<LocalNetwork, Status> {
     let agent = node.engine().await?;
     let mut bits = [0; 16];
@@ -24,6 +24,12 @@ pub async fn create(node: &Node, request: CreateLocalNetworkRequest) -> Result<L
     let mut cluster = Vec::new();
     if let Some(manager) = node.snapshot().and_then(|snapshot| snapshot.manager) {
         let state = manager.store().snapshot();
+        let name = request.spec.as_ref().and_then(|spec| spec.name.parse::<Name>().ok());
+        if let Some(name) = name.filter(|name| state.network_named(name).is_some()) {
+            return Err(Status::already_exists(format!(
+                "network with name {name} already exists in the cluster: use that network, or choose another name"
+            )));
+        }
         cluster.extend(state.networks().map(|network| network.ipv4.subnet));
         cluster.extend(state.cluster().into_iter().flat_map(|it| it.spec.address_pools.ipv4.clone()));
     }

@@ -5,9 +5,11 @@ use crate::{args::network::CreateArgs, error::CliError, spec};
 use proto::wire::CreateNetworkRequest;
 
 /// Creates a network, and prints its ID.
-pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
+pub async fn run(session: &Session, mut args: CreateArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let id = if is_local(&args, Endpoint::of(&client).await, session.is_docker()) {
+    let (endpoint, is_docker) = (Endpoint::of(&client).await, session.is_docker());
+    args.attachable |= is_attachable_by_default(&args, endpoint, is_docker);
+    let id = if is_local(&args, endpoint, is_docker) {
         let request = spec::create_local_network(&args)?;
         client.engine().create_local_network(request).await.map_err(CliError::node)?.into_inner().id
     } else {
@@ -17,16 +19,32 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     Ok(session.printer.line(&id)?)
 }
 
-/// Selects the scope. A manager defaults to the cluster, except that `docker` defaults to a local bridge there too.
+/// Selects the scope. A manager defaults to the cluster, except that `docker` creates local bridge and macvlan networks
+/// there too.
 fn is_local(args: &CreateArgs, endpoint: Endpoint, is_docker: bool) -> bool {
     let driver = args.driver.as_deref();
     match (args.scope.as_deref(), endpoint) {
+        // A context has no local networks, and a cluster's bridge network is local to each node.
+        (Some("local"), Endpoint::Cluster) if driver == Some("bridge") => false,
         (Some(scope), _) => scope == "local",
         _ if args.ingress || driver == Some("overlay") => false,
         (None, Endpoint::Engine) => true,
-        (None, Endpoint::Manager) => is_docker && matches!(driver, None | Some("bridge")),
+        (None, Endpoint::Manager) => match driver {
+            Some("bridge") => is_docker && !args.attachable,
+            Some("macvlan") => is_docker,
+            _ => false,
+        },
         (None, Endpoint::Cluster) => false,
     }
+}
+
+/// Whether this is a plain `docker network create` on a manager, whose overlay must serve both services and `docker run`.
+fn is_attachable_by_default(args: &CreateArgs, endpoint: Endpoint, is_docker: bool) -> bool {
+    is_docker
+        && endpoint == Endpoint::Manager
+        && args.driver.is_none()
+        && args.scope.is_none()
+        && !args.ingress
 }
 
 #[cfg(test)]
@@ -39,9 +57,11 @@ mod tests {
     fn the_scope_follows_the_options_and_then_the_node() {
         // As shoal on a manager, as docker on a manager, on another node, and through a context.
         for (options, expected) in [
-            ("", [false, true, true, false]),
+            ("", [false, false, true, false]),
             ("-d bridge", [false, true, true, false]),
-            ("-d macvlan", [false, false, true, false]),
+            ("-d bridge --attachable", [false, false, true, false]),
+            ("-d bridge --scope local", [true, true, true, false]),
+            ("-d macvlan", [false, true, true, false]),
             ("-d overlay", [false; 4]),
             ("-d bridge --scope swarm", [false; 4]),
             ("--scope local", [true; 4]),
@@ -60,6 +80,11 @@ mod tests {
             assert_eq!(
                 cases.map(|(endpoint, is_docker)| is_local(&args, endpoint, is_docker)),
                 expected,
+                "{options}"
+            );
+            assert_eq!(
+                cases.map(|(endpoint, is_docker)| is_attachable_by_default(&args, endpoint, is_docker)),
+                [false, options.is_empty(), false, false],
                 "{options}"
             );
         }
