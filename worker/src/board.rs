@@ -179,6 +179,11 @@ impl Board {
         self.closed.cancel();
     }
 
+    /// Whether the agent has ended.
+    pub(crate) fn is_closed(&self) -> bool {
+        self.closed.is_cancelled()
+    }
+
     /// Waits until the agent has ended.
     pub(crate) async fn closed(&self) {
         self.closed.cancelled().await;

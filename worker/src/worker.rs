@@ -9,7 +9,7 @@ use crate::{
     containers::Containers,
     driver::{Driver, Ended},
     executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
-    ledger::{Ledger, LedgerError},
+    ledger::LedgerError,
     network::{host_routes::surrounded, kernel::NodeKernel, networks::Networks},
     recover::{RecoverError, Recovered, recover, with_mounts},
     session::{Sessions, network_checks::NetworkChecks},
@@ -21,11 +21,12 @@ use proto::{
     error_chain::Chain,
     model::{NodeId, Task, TaskId, id::IdError},
 };
-use std::{collections::BTreeSet, sync::Arc};
+use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{disk::DiskError, sealed::SealError};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,
+    time::timeout,
 };
 use tokio_util::sync::CancellationToken;
 use tracing::warn;
@@ -39,6 +40,10 @@ use worker_runtime::{Running, Runtime, RuntimeConfig, RuntimeError};
 
 /// Messages between the parts of a worker that may wait.
 const MESSAGES_MAX: usize = 256;
+
+/// How long a worker outside a cluster delays its stop to disconnect containers from cluster networks. The daemon aborts a
+/// worker that takes 5 seconds to stop.
+const LEAVE_NETWORKS_TIMEOUT: Duration = Duration::from_secs(4);
 
 /// Why a worker can't be opened, or ended before it was told to.
 #[derive(Debug, thiserror::Error)]
@@ -70,11 +75,21 @@ pub enum WorkerError {
 }
 
 impl WorkerError {
-    /// Whether a full disk, another daemon or a limit on threads keeps an intact task store from being opened.
+    /// Whether a full disk, another daemon, a resource limit or an I/O error keeps a task store from being opened that may
+    /// be intact.
     pub fn is_store_busy(&self) -> bool {
+        let (Self::Disk(error) | Self::Ledger(LedgerError::Read(error) | LedgerError::Write(error))) = self
+        else {
+            return false;
+        };
         matches!(
-            self,
-            Self::Disk(DiskError::Full { .. } | DiskError::InUse { .. } | DiskError::Thread { .. })
+            error,
+            DiskError::Full { .. }
+                | DiskError::InUse { .. }
+                | DiskError::Thread { .. }
+                | DiskError::Prepare { .. }
+                | DiskError::Write { .. }
+                | DiskError::Random { .. }
         )
     }
 }
@@ -104,7 +119,7 @@ pub struct Handle {
     containers: Containers,
     own: StandaloneContainers,
     plugins: RunningPlugins,
-    ledger: Ledger,
+    node: Arc<Node>,
     store: StoreCloser,
     clear: mpsc::Sender<()>,
     over: watch::Receiver<bool>,
@@ -138,16 +153,20 @@ impl Handle {
 
     /// Every task of the node, ended ones included. Waits for the disk.
     pub fn tasks(&self) -> Result<Vec<Task>, LedgerError> {
-        self.ledger.tasks()
+        self.node.ledger.tasks()
     }
 
     /// What people are to know of the node: its disk is full.
     pub fn warning(&self) -> Option<String> {
-        self.ledger.check_durable().err().map(|error| error.to_string())
+        self.node.ledger.check_durable().err().map(|error| error.to_string())
     }
 
-    /// Closes the task store after the worker has ended, so that the next worker can open it while handles remain.
+    /// Closes the DNS servers and the task store after the worker has ended, so that the next worker can take them over
+    /// while handles remain.
     pub async fn close(&self) {
+        // A worker that was aborted has not closed it.
+        self.board.close();
+        self.node.name_servers.close_all().await;
         let store = self.store.clone();
         blocking(move || store.close()).await;
     }
@@ -257,9 +276,18 @@ impl Worker {
         let own = StandaloneContainers::new(node_id, node.clone(), board.clone(), sender, uplink.clone());
         let volumes = node.volumes.plugins().clone();
         let plugins = RunningPlugins::new(&config.data_dir, own.clone(), volumes);
-        let ledger = node.ledger.clone();
         let builds = BuildRunner::new(node.clone(), &config.network.run_dir);
-        let handle = Handle { board, builds, containers, own, plugins, ledger, store, clear, over: is_over };
+        let handle = Handle {
+            board,
+            builds,
+            containers,
+            own,
+            plugins,
+            node: node.clone(),
+            store,
+            clear,
+            over: is_over,
+        };
         handle.board.show(&agent);
         Ok(Self {
             config,
@@ -357,12 +385,23 @@ impl Worker {
         });
         let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
         following.spawn(async move { stopped.run_until_cancelled(own.keep_places()).await.unwrap_or(()) });
+        let has_left_networks = CancellationToken::new();
         if is_standalone {
             let (own, stopped) = (self.handle.own.clone(), stop_following.clone());
+            let has_left = has_left_networks.clone();
             following.spawn(async move {
-                stopped.run_until_cancelled(own.leave_cluster_networks()).await.unwrap_or(())
+                stopped.run_until_cancelled(own.leave_cluster_networks()).await;
+                has_left.cancel();
             });
         }
+        let stop = async move {
+            stop.await;
+            // The next cluster would stop a container that still has an address from the previous one.
+            if is_standalone && timeout(LEAVE_NETWORKS_TIMEOUT, has_left_networks.cancelled()).await.is_err()
+            {
+                warn!("timed out disconnecting containers from the previous cluster's networks");
+            }
+        };
 
         let driver = Driver {
             agent: self.agent,
@@ -421,4 +460,20 @@ async fn write_down(node: &Node, first: &[Action]) -> Result<(), LedgerError> {
     };
     let (ledger, changes) = (node.ledger.clone(), first.iter().filter_map(change).collect::<Vec<_>>());
     if changes.is_empty() { Ok(()) } else { blocking(move || ledger.apply(&changes)).await }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use std::io;
+
+    #[test]
+    fn an_io_error_does_not_count_as_a_damaged_store() {
+        let denied =
+            || DiskError::Prepare { path: "store".into(), source: io::ErrorKind::PermissionDenied.into() };
+        assert!(WorkerError::Disk(denied()).is_store_busy());
+        assert!(WorkerError::Ledger(LedgerError::Read(denied())).is_store_busy());
+        let tampered = DiskError::Tampered { table: "ledger.tasks", key: String::new() };
+        assert!(!WorkerError::Ledger(LedgerError::Read(tampered)).is_store_busy());
+    }
 }

@@ -107,14 +107,22 @@ fn members_of_a_local_network_find_each_other_and_are_isolated_from_others() -> 
     cluster.on(cluster.node("m1").kill())?;
     cluster.on(cluster.node("m1").start())?;
     reaches(&cluster, &web, "primary", "db")?;
+    let wait = cluster.spawn("m1", &["wait", "stranger"])?;
     cluster.init("m1")?;
     serve(&cluster, "late", "--network back")?;
     reaches(&cluster, &web, "late", "late")?;
+    shoal(&cluster, "network create --attachable wide")?;
+    rejects(&cluster, "network create --scope local wide", "already exists in the cluster")?;
+    serve(&cluster, "brief", "--network wide")?;
+    shoal(&cluster, "rm -f brief")?;
+    shoal(&cluster, "network rm wide")?;
     shoal(&cluster, "swarm leave --force")?;
     reaches(&cluster, &web, "late", "late")?;
     node_reaches(&cluster, "127.0.0.1:8080", "web")?;
 
     shoal(&cluster, "stop stranger")?;
+    let waited = wait.wait_with_output()?;
+    ensure!(waited.status.success(), "the wait did not outlast init and leave: {waited:?}");
     shoal(&cluster, "network rm front")?;
     rejects(&cluster, "start stranger", "network front not found")?;
     shoal(&cluster, "rm -f primary web late stranger")?;
@@ -155,6 +163,16 @@ fn containers_are_connected_and_disconnected_whether_they_run_or_not() -> Result
     shoal(&cluster, "start plain")?;
     reaches(&cluster, &inside, "again", "plain")?;
     ensure!(inside.resolve("www").is_err(), "the alias of the earlier connection still resolves");
-    shoal(&cluster, "rm -f plain inside")?;
+
+    // Without a network it starts without its port, and a conflict on the port does not block a connect.
+    shoal(&cluster, "network disconnect inner plain")?;
+    shoal(&cluster, "network disconnect bridge plain")?;
+    serve(&cluster, "rival", "-p 8080:80")?;
+    shoal(&cluster, "restart plain")?;
+    shoal(&cluster, "network connect bridge plain")?;
+    let ports = shoal(&cluster, "port plain")?;
+    ensure!(!ports.contains("8080"), "a withdrawn port is listed: {ports}");
+    node_reaches(&cluster, "127.0.0.1:8080", "rival")?;
+    shoal(&cluster, "rm -f plain inside rival")?;
     cluster.finish()
 }

@@ -53,7 +53,9 @@ pub fn unsettled<'a>(
     for task in own.filter(|task| is_active(task)) {
         for address in task.addresses.iter().filter(|address| !is_local(address.network)) {
             let place = NetworkMembership { container: task.id, network: address.network };
-            if !unsettled.over.remove(&place) {
+            // A lease that the container is giving up is kept until it has left, but never renewed.
+            let is_leaving = task.connection(address.network).is_some_and(|connection| connection.leaving);
+            if !unsettled.over.remove(&place) && !is_leaving {
                 unsettled.unknown.insert(task.id);
             }
         }
@@ -162,5 +164,15 @@ mod tests {
         let unsettled = unsettled(&told, own.iter(), |network| network.bits() == 9);
         assert_eq!(unsettled.over, [place(2, 1), place(5, 2)].into());
         assert_eq!(unsettled.unknown, [TaskId::from_bits(3)].into());
+    }
+
+    #[test]
+    fn the_lease_of_a_leaving_connection_is_neither_renewed_nor_returned() {
+        let mut task = container(1, &[1, 2], TaskState::Running);
+        for connection in task.unusual.connections.iter_mut() {
+            connection.leaving = true;
+        }
+        let told = [place(1, 1)].into();
+        assert_eq!(unsettled(&told, [&task].into_iter(), |_| false), Unsettled::default());
     }
 }

@@ -220,6 +220,11 @@ impl Network {
         Ok(())
     }
 
+    /// Whether a task has published ports.
+    pub fn has_published_ports(&self, task: &str) -> bool {
+        self.ledger().has_published_ports(task)
+    }
+
     /// Returns what a task has.
     pub fn attachment(&self, task: &str) -> Option<Attachment> {
         self.ledger().attachment(task).cloned()

@@ -58,9 +58,14 @@ impl Containers {
             terminal: wanted.terminal.map(size),
         };
         tokio::select! {
+            biased;
             told = joined.tell(observed, inputs, outputs) => told,
-            // Nothing may ever come that would show it.
+            // A container without output would never reveal that the client is gone.
             () = outputs.closed() => Ok(()),
+            () = self.0.board.closed() => Err(refusal(format!(
+                "detached from container {id}, because this node's daemon is stopping, or is joining or leaving \
+                 a cluster: attach again shortly"
+            ))),
         }
     }
 

@@ -83,6 +83,9 @@ impl Described<'_> {
             path.filter(|_| has_run).map(|path| path.display().to_string()).unwrap_or_default()
         };
         let attachment = if is_running { node.network.attachment(&task.id.to_string()) } else { None };
+        // The ports of a standalone container are withdrawn while it has no network for them.
+        let has_ports =
+            is_running && (own.is_none() || node.network.has_published_ports(&task.id.to_string()));
         ContainerDetails {
             options: own.map(|own| options_to_wire(&own.options, name_of)),
             state: state.into(),
@@ -95,7 +98,7 @@ impl Described<'_> {
             image_id: image.map(|image| image.pinned.id.clone()).unwrap_or_default(),
             image_config_json: image.map(|image| image.config_json.clone()).unwrap_or_default(),
             endpoints: endpoints::describe(&node.network, &node.networks, task, own),
-            ports: task.spec.host_ports().filter(|_| is_running).map(Into::into).collect(),
+            ports: task.spec.host_ports().filter(|_| has_ports).map(Into::into).collect(),
             mounts: self.mounts(),
             log_path: text(Some(logs::current_file(&node.runtime.dir(task.id)))),
             hosts_path: text(files.hosts),

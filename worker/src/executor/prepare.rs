@@ -2,6 +2,7 @@
 
 use super::{
     connection::{ConnectError, Connection, await_networks, connect},
+    endpoint_settings::stored_endpoints,
     limits::LimitsError,
     links::{self, LinkError},
     log::{self, LogPlanError},
@@ -32,7 +33,7 @@ use tokio_util::sync::CancellationToken;
 use worker_core::{
     etc_files,
     health::{ImageHealthError, Plan, image_health},
-    network::HostPort,
+    network::{HostPort, endpoint::is_disconnected},
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
     own_task::is_own,
     templates::{self, FillError},
@@ -177,7 +178,9 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let users = self.users()?;
         let standalone = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();
-        let ports = host_ports::host_ports(&self.task.spec);
+        let endpoints = stored_endpoints(self.node, self.task).await?;
+        let ports =
+            if is_disconnected(&endpoints) { Vec::new() } else { host_ports::host_ports(&self.task.spec) };
         host_ports::check_free(self.node.network.host(), &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;

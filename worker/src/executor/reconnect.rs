@@ -9,7 +9,10 @@ use super::{
 use crate::{
     blocking::blocking,
     ledger::LedgerError,
-    network::{host_ports::host_ports, networks::NetworkFault},
+    network::{
+        host_ports::{PortError, check_free, host_ports},
+        networks::NetworkFault,
+    },
 };
 use futures::future::try_join_all;
 use proto::model::{NetworkId, NetworkInfo, NetworkKind, Task, TaskConnection};
@@ -17,8 +20,12 @@ use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
 };
-use worker_core::{known::Known, network::EndpointConfig};
-use worker_network::{Attachment, Interface};
+use tracing::warn;
+use worker_core::{
+    known::Known,
+    network::{EndpointConfig, LedgerError as NetworkLedgerError},
+};
+use worker_network::{Attachment, HostPort, Interface, NetworkError};
 
 /// Waits until the networks that a task was connected to can be used. It may be dropped.
 pub(super) async fn await_connections(node: &Node, task: &Task) -> Result<(), NetworkFault> {
@@ -97,7 +104,7 @@ async fn relink(
     }
     let attachment = route_from_host(node, task, &attachment, endpoints).await?;
     let ports = if is_linked { host_ports(&task.spec) } else { Vec::new() };
-    node.network.publish(&before.task, &ports).await?;
+    let ports = publish(node, &before.task, ports).await?;
     let (ledger, id, held) = (node.ledger.clone(), task.id, attachment.clone());
     let record = move || -> Result<(), LedgerError> {
         let mut holding = ledger.holdings()?.remove(&id).unwrap_or_default();
@@ -108,6 +115,29 @@ async fn relink(
     };
     blocking(record).await?;
     Ok(attachment)
+}
+
+/// Sets a running container's published ports, and returns them. If one was taken while they were withdrawn, it gets none:
+/// the conflict must not block its network changes.
+async fn publish(node: &Node, task: &str, ports: Vec<HostPort>) -> Result<Vec<HostPort>, ConnectError> {
+    let conflict = if !node.network.has_published_ports(task)
+        && let Err(error @ PortError::InUse { .. }) = check_free(node.network.host(), &ports).await
+    {
+        error.to_string()
+    } else {
+        let published = node.network.publish(task, &ports).await;
+        match published {
+            Ok(()) => return Ok(ports),
+            Err(NetworkError::Ledger(error @ NetworkLedgerError::PortTaken { .. })) => error.to_string(),
+            Err(error) => return Err(error.into()),
+        }
+    };
+    warn!(
+        task,
+        error = conflict,
+        "container connected without its published ports; free the port and restart the container"
+    );
+    Ok(Vec::new())
 }
 
 /// The connections that a task is to have.

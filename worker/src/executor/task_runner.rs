@@ -128,6 +128,8 @@ impl TaskRunner {
                     let wait = async move { until_listening(&node, &task).await };
                     waiting = Some(wait.map(|()| Outcome::Listening).boxed());
                 }
+                // The container may have exited before the order arrived.
+                Some(Order::Probe(_)) if self.is_over => {}
                 Some(Order::Probe(task)) => self.probe(task).await,
                 Some(Order::Drain(task)) => {
                     let node = self.node.clone();

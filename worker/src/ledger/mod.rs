@@ -43,8 +43,8 @@ use worker_core::{
 /// The newest format of the ledger that this version reads.
 ///
 /// Format 2 adds the options of standalone containers. An older version would ignore them and start such a container with
-/// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row, so a node that runs only service
-/// tasks can still be downgraded.
+/// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row or of a local network, so a node
+/// that runs only service tasks can still be downgraded.
 pub const LEDGER_FORMAT: u32 = 2;
 /// The format of a new ledger.
 const INITIAL_FORMAT: u32 = 1;
@@ -255,6 +255,11 @@ impl Ledger {
     fn raw(&self, table: Table) -> Result<Vec<KeyValue>, LedgerError> {
         Ok(self.disk.rows(table).map_err(LedgerError::Read)?.into_iter().collect())
     }
+}
+
+/// Marks the ledger as [`LEDGER_FORMAT`].
+fn mark_format() -> Op {
+    Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())
 }
 
 fn key(task: TaskId) -> Vec<u8> {

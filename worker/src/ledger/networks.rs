@@ -1,6 +1,6 @@
 //! The local networks, and the last tables of the cluster networks for a daemon that starts without a manager.
 
-use super::{Ledger, LedgerError, damaged, encode};
+use super::{Ledger, LedgerError, damaged, encode, mark_format};
 use proto::model::{NetworkId, NetworkInfo, NetworkPeer, NetworkService, NetworkTable};
 use serde::de::DeserializeOwned;
 use std::collections::BTreeMap;
@@ -69,7 +69,7 @@ impl Ledger {
 
     /// Stores a local network durably.
     pub fn put_local_network(&self, network: &LocalNetwork) -> Result<(), LedgerError> {
-        self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network))])
+        self.write(vec![Op::put(LOCAL, network.id.to_string(), encode(network)), mark_format()])
     }
 
     /// Deletes a local network durably.
@@ -119,6 +119,7 @@ struct Unknown(NetworkId);
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ledger::{FORMAT, FORMAT_KEY, LEDGER_FORMAT};
     use proto::model::{Id, Ipv4Pool, NetworkUpdate, NodeLease};
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
@@ -215,6 +216,7 @@ mod tests {
         );
         let network: LocalNetwork = serde_json::from_str(&row).unwrap();
         open(&disk).put_local_network(&network).unwrap();
+        assert_eq!(disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap(), LEDGER_FORMAT.to_be_bytes());
         open(&disk).forget_networks().unwrap();
         assert_eq!(open(&disk).local_networks().unwrap(), [network]);
         open(&disk).remove_local_network(id).unwrap();

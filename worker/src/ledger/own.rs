@@ -1,6 +1,6 @@
 //! The rows of standalone containers.
 
-use super::{FORMAT, FORMAT_KEY, LEDGER_FORMAT, Ledger, LedgerError, decode, encode, key};
+use super::{Ledger, LedgerError, decode, encode, key, mark_format};
 use proto::model::{PublishedPort, Task, TaskId, TaskState, standalone::ContainerOptions};
 use serde::{Deserialize, Serialize};
 use std::{
@@ -99,12 +99,13 @@ impl Ledger {
 }
 
 fn put(id: TaskId, own: &OwnTask) -> Vec<Op> {
-    vec![Op::put(OWN, key(id), encode(own)), Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())]
+    vec![Op::put(OWN, key(id), encode(own)), mark_format()]
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ledger::{FORMAT, FORMAT_KEY, LEDGER_FORMAT};
     use proto::testing;
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};

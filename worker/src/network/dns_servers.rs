@@ -168,6 +168,14 @@ impl DnsServers {
         }
     }
 
+    /// Stops all servers, which would otherwise compete with the next agent's for queries. The shims keep the sockets.
+    pub(crate) async fn close_all(&self) {
+        let held = std::mem::take(&mut *self.lock());
+        for server in held.open.into_values() {
+            server.resolver.close().await;
+        }
+    }
+
     /// Hands new names on to the containers they concern, for ever.
     pub(crate) async fn follow(&self, networks: &Networks) {
         let mut known = networks.known();

@@ -184,7 +184,8 @@ impl StandaloneContainers {
         }
         let known = self.0.node.networks.snapshot();
         let has_no_ports = |endpoint: &EndpointConfig| endpoint.internal || is_macvlan(endpoint, &known);
-        if !task.spec.ports.is_empty() && !endpoints.is_empty() && endpoints.iter().all(has_no_ports) {
+        let has_networks = !endpoints.is_empty() && !endpoint::is_disconnected(&endpoints);
+        if !task.spec.ports.is_empty() && has_networks && endpoints.iter().all(has_no_ports) {
             return Err(PlaceError::NoWayForPorts.into());
         }
         if endpoints != own.endpoints {

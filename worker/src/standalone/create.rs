@@ -17,6 +17,7 @@ use proto::{
     },
 };
 use std::{collections::BTreeSet, mem::take, path::Path, sync::Arc};
+use tokio::sync::MutexGuard;
 use worker_core::{agent::LocalCommand, cdi::UnknownDevice, own_task};
 use worker_runtime::Stdin;
 
@@ -60,23 +61,32 @@ impl StandaloneContainers {
         self.copy_mounts(&references.volumes_from, &mut spec.task.container.mounts).await?;
         let endpoints = self.resolve_endpoints(&spec, &options, joins)?;
         let devices = self.devices(&spec).await?;
-        let task = own_task::task((id, self.0.id), spec, Vec::new(), devices, now);
-        let own = OwnTask { remove_when_ended, stdin, options, endpoints, ..OwnTask::default() };
-        let added = self.add(task.clone(), own).await;
-        // If the agent has ended, the task may be stored all the same. Otherwise the next agent removes the leftovers.
-        if added.as_ref().is_err_and(|error| !matches!(error, StandaloneError::Ended)) {
-            let node = self.0.node.clone();
-            blocking(move || node.volumes.remove_anonymous(&task, &node.ledger)).await;
-            executor::remove(&self.0.node, id).await;
-        }
-        warnings.extend(added?);
+        let mut task = own_task::task((id, self.0.id), spec, Vec::new(), devices, now);
+        let mut own = OwnTask { remove_when_ended, stdin, options, endpoints, ..OwnTask::default() };
+        let (provision_warnings, _naming) = match self.provision_and_name(&mut task, &mut own).await {
+            Ok(provisioned) => provisioned,
+            Err(error) => {
+                let node = self.0.node.clone();
+                blocking(move || node.volumes.remove_anonymous(&task, &node.ledger)).await;
+                executor::remove(&self.0.node, id).await;
+                return Err(error);
+            }
+        };
+        self.0.node.ledger.make_own(id, own);
+        // If the agent ends now, the task may be stored all the same. Otherwise the next agent removes the leftovers.
+        self.wish(LocalCommand::Hold(Box::new(task))).await?;
+        warnings.extend(provision_warnings);
         Ok(warnings)
     }
 
-    /// Provisions a container and hands it to the agent.
-    async fn add(&self, mut task: Task, mut own: OwnTask) -> Result<Vec<String>, StandaloneError> {
+    /// Provisions a container. Returns the warnings, and the guard that reserves its name until the agent has it.
+    async fn provision_and_name(
+        &self,
+        task: &mut Task,
+        own: &mut OwnTask,
+    ) -> Result<(Vec<String>, MutexGuard<'_, ()>), StandaloneError> {
         let node = &self.0.node;
-        let warnings = provision(node, &task, &own.options).await?;
+        let warnings = provision(node, task, &own.options).await?;
         if own.options.publish_all && task.spec.task.network == TaskNetwork::Node {
             let image = node.image_cache.get(&node.images, task.id).await;
             let exposed =
@@ -85,11 +95,13 @@ impl StandaloneContainers {
         }
         own.ports = Some(task.spec.ports.clone());
         // Not held during provisioning, which may pull an image.
-        let _naming = self.0.naming.lock().await;
+        let naming = self.0.naming.lock().await;
+        // The next agent may have looked for leftovers before they existed.
+        if self.0.board.is_closed() {
+            return Err(StandaloneError::Ended);
+        }
         self.check_name(&task.spec.name)?;
-        node.ledger.make_own(task.id, own);
-        self.wish(LocalCommand::Hold(Box::new(task))).await?;
-        Ok(warnings)
+        Ok((warnings, naming))
     }
 
     /// Fails if a container has this name.

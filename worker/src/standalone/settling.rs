@@ -22,6 +22,8 @@ const GATHER: Duration = Duration::from_millis(100);
 const RETRY: Duration = Duration::from_secs(5);
 /// How long a leaving node tries to return its leases. The managers release the rest when the node is removed.
 const LEAVE_TIME_MAX: Duration = Duration::from_secs(3);
+/// How long the removal of a container waits for its leases to be returned.
+const REMOVE_TIME_MAX: Duration = Duration::from_secs(3);
 /// How long a reconnecting node delays its session to reclaim its leases.
 const CLAIM_TIME_MAX: Duration = Duration::from_secs(2);
 
@@ -98,6 +100,26 @@ impl StandaloneContainers {
         }
     }
 
+    /// Returns the leases of a container that is being removed, so that its networks can be removed right afterwards. The
+    /// caller holds the container's lock.
+    pub(super) async fn return_leases_of(&self, container: TaskId) {
+        let leases = || {
+            let mut leases = attached::told(self.0.node.networks.snapshot().tables(), self.0.id);
+            leases.retain(|lease| lease.container == container);
+            leases
+        };
+        if leases().is_empty() {
+            return;
+        }
+        let returned = async {
+            let _joining = self.0.joining.lock().await;
+            self.return_leases(leases()).await
+        };
+        if !timeout(REMOVE_TIME_MAX, returned).await.is_ok_and(|returned| returned.is_ok()) {
+            debug!(task = %container, "container addresses will be released by the next reconciliation");
+        }
+    }
+
     /// Updates DNS after a container was renamed. The caller holds the container's lock.
     pub(super) async fn follow_rename(&self, id: TaskId) {
         let Some(task) = self.0.board.own_task(id).filter(is_active) else { return };
@@ -164,14 +186,15 @@ impl StandaloneContainers {
         self.wish(LocalCommand::Stop { task: task.id, grace: None }).await
     }
 
-    /// Returns the requests that confirm a container's addresses in cluster networks.
+    /// Returns the requests that confirm a container's addresses in the cluster networks that it is not leaving.
     fn cluster_leases(&self, task: &Task) -> Vec<WantedAddress> {
         let aliases = |network| -> Vec<String> {
             let aliases = task.connection(network).map(|connection| connection.aliases.iter());
             aliases.into_iter().flatten().map(Alias::to_string).collect()
         };
         let in_cluster = task.addresses.iter().filter(|held| !self.0.node.networks.is_local(held.network));
-        let wanted = in_cluster.map(|held| WantedAddress {
+        let is_leaving = |network| task.connection(network).is_some_and(|connection| connection.leaving);
+        let wanted = in_cluster.filter(|held| !is_leaving(held.network)).map(|held| WantedAddress {
             network: held.network.to_string(),
             aliases: aliases(held.network),
             number: Some(held.number),

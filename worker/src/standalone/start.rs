@@ -31,6 +31,7 @@ impl StandaloneContainers {
         let id = task.id;
         let run = self.begin_start(id).await?;
         let (outputs, receiver) = mpsc::channel(1);
+        let board = self.0.board.clone();
         tokio::spawn(async move {
             let outcome = async move {
                 let Some(mut run) = run else { return started(id, None) };
@@ -42,11 +43,16 @@ impl StandaloneContainers {
                     }
                 }
             };
-            tokio::select! {
-                // Sending fails only if the client is gone.
-                kind = outcome => drop(outputs.send(ContainerOutput { kind: Some(kind) }).await),
-                () = outputs.closed() => {}
-            }
+            let kind = tokio::select! {
+                biased;
+                kind = outcome => kind,
+                () = outputs.closed() => return,
+                () = board.closed() => {
+                    Kind::Refused(ContainerRefusal { reason: StandaloneError::Ended.to_string(), code: NOT_RUN })
+                }
+            };
+            // Sending fails only if the client is gone.
+            drop(outputs.send(ContainerOutput { kind: Some(kind) }).await);
         });
         Ok(receiver)
     }

@@ -1,11 +1,12 @@
 //! Waits for the exit or the removal of a standalone container.
 
-use super::{StandaloneContainers, start::NOT_RUN};
+use super::{StandaloneContainers, StandaloneError, start::NOT_RUN};
 use crate::board::Observed;
 use proto::{
     model::{Task, TaskStatus, Timestamp},
     wire::WaitContainerResponse,
 };
+use std::future::pending;
 use worker_core::{
     lifecycle::{FinishedRun, start_error},
     own_task::{is_active, is_made_only},
@@ -26,7 +27,20 @@ pub enum WaitCondition {
 
 impl StandaloneContainers {
     /// Waits for a condition, and returns the container's exit code. It is zero if the container was never started.
-    pub async fn wait(&self, task: &Task, condition: WaitCondition) -> WaitContainerResponse {
+    /// Fails if the agent ends first.
+    pub async fn wait(
+        &self,
+        task: &Task,
+        condition: WaitCondition,
+    ) -> Result<WaitContainerResponse, StandaloneError> {
+        tokio::select! {
+            biased;
+            exit = self.until_exit(task, condition) => Ok(exit),
+            () = self.0.board.closed() => Err(StandaloneError::Ended),
+        }
+    }
+
+    async fn until_exit(&self, task: &Task, condition: WaitCondition) -> WaitContainerResponse {
         // A `--rm` container may be gone already.
         let Some(Observed { task, mut run, mut status }) = self.0.board.observe(task.id) else {
             return response(&task.status);
@@ -62,7 +76,12 @@ impl StandaloneContainers {
         let mut changes = self.0.board.changes();
         loop {
             changes.mark_unchanged();
-            let Ok(own) = self.record(task.id).await else { return };
+            let own = match self.record(task.id).await {
+                Ok(own) => own,
+                // The task store is closed, so only the next agent knows whether a restart follows.
+                Err(_) if self.0.board.is_closed() => return pending().await,
+                Err(_) => return,
+            };
             let is_restarted = self.0.board.own_task(task.id).is_some_and(|now| is_active(&now));
             if !is_restarted && own.lifecycle.restart_delay(own.options.restart, task).is_none() {
                 return;

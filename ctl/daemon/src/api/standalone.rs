@@ -36,6 +36,9 @@ pub type Events = Pin<Box<dyn Stream<Item = Result<ClusterEvents, Status>> + Sen
 /// How many generated names are tried for a container without one.
 const NAME_ATTEMPTS: u32 = 10;
 
+/// The delay before a wait looks for the successor of an agent that has ended.
+const NEXT_AGENT_DELAY: Duration = Duration::from_millis(100);
+
 /// The containers that an RPC applies to.
 #[derive(Debug, Clone, Copy)]
 enum Scope {
@@ -226,7 +229,7 @@ pub async fn update(node: &Node, request: UpdateContainerRequest) -> Result<Upda
     Ok(UpdateContainerResponse { warnings: apply(node, &container, Scope::WithServiceTasks, update).await? })
 }
 
-/// Waits for a container's exit or removal.
+/// Waits for a container's exit or removal. The wait continues on the next agent when the node joins or leaves a cluster.
 pub async fn wait(node: &Node, request: WaitContainerRequest) -> Result<WaitContainerResponse, Status> {
     let condition = match request.exited_after {
         _ if request.removed => WaitCondition::Removed,
@@ -234,8 +237,16 @@ pub async fn wait(node: &Node, request: WaitContainerRequest) -> Result<WaitCont
         None if request.next_end => WaitCondition::HasExited,
         None => WaitCondition::NotRunning,
     };
-    let (own, task) = find(node, &request.container, Scope::Standalone).await?;
-    Ok(own.wait(&task, condition).await)
+    let mut container = request.container;
+    loop {
+        let (own, task) = find(node, &container, Scope::Standalone).await?;
+        match own.wait(&task, condition).await {
+            Err(StandaloneError::Ended) if !node.stopping().is_cancelled() => {}
+            exit => return exit.map_err(status),
+        }
+        container = task.id.to_string();
+        tokio::time::sleep(NEXT_AGENT_DELAY).await;
+    }
 }
 
 /// Removes a container.

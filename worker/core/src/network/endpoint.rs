@@ -158,6 +158,11 @@ pub fn position(endpoints: &[EndpointConfig], network: &str) -> Option<usize> {
     by_name.or_else(|| endpoints.iter().position(has_prefix).filter(|_| is_unique))
 }
 
+/// Whether a container has left all of its networks and has no external access. It then runs without its published ports.
+pub fn is_disconnected(endpoints: &[EndpointConfig]) -> bool {
+    !endpoints.is_empty() && endpoints.iter().all(|endpoint| endpoint.is_detached() && endpoint.internal)
+}
+
 /// Removes the endpoints in cluster networks. A container that had external access through them keeps it.
 pub fn without_cluster(endpoints: Vec<EndpointConfig>) -> Vec<EndpointConfig> {
     let (dropped, mut kept): (Vec<_>, Vec<_>) = endpoints.into_iter().partition(EndpointConfig::is_cluster);

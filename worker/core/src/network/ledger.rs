@@ -168,6 +168,12 @@ impl Ledger {
         (held.task == task).then_some(held)
     }
 
+    /// Whether a task has published ports.
+    pub fn has_published_ports(&self, task: &str) -> bool {
+        let held = TaskShort::of(task).ok().and_then(|short| self.holdings.get(&short));
+        held.is_some_and(|held| held.attachment.task == task && !held.forwards.is_empty())
+    }
+
     /// Returns every published port of the node.
     pub fn forwards(&self) -> Vec<&Forward> {
         self.holdings.values().flat_map(|held| held.forwards.values()).collect()

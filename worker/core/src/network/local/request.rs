@@ -32,6 +32,9 @@ const FIXED_OPTIONS: [(&str, &str); 9] = [
 /// The prefix lengths of IPv6 subnets. Cluster networks allow fewer, because each of their host indexes needs an address.
 const IPV6_PREFIXES: RangeInclusive<u8> = 16..=125;
 
+/// Host routes with a shorter prefix count as default routes. Full-tunnel VPNs add 0.0.0.0/1 and 128.0.0.0/1.
+const ROUTE_PREFIX_MIN: u8 = 8;
+
 /// The subnets that a new network must avoid, in addition to those of other local networks.
 #[derive(Debug, Clone, Default)]
 pub struct Surroundings {
@@ -64,11 +67,13 @@ pub fn create(
     for other in existing.iter() {
         in_use.extend(other.subnets().into_iter().map(|net| (net, other.spec.name.to_string())));
     }
-    let avoided = in_use.iter().map(|(net, _)| net).chain(&around.routes).chain(&around.cluster);
+    let routes: Vec<IpNet> =
+        around.routes.iter().copied().filter(|route| route.prefix_len() >= ROUTE_PREFIX_MIN).collect();
+    let avoided = in_use.iter().map(|(net, _)| net).chain(&routes).chain(&around.cluster);
     let avoided: Vec<IpNet> = avoided.copied().collect();
     let ipv4 = spec.ipv4_pool.or_else(|| default_ipv4(&avoided)).ok_or(LocalNetworkError::NoFreeSubnet)?;
     let ipv6 = spec.ipv6_pool.or_else(|| spec.ipv6.then(|| default_ipv6(id)));
-    let shadows_route = around.routes.iter().any(|route| overlap(route, &IpNet::V4(ipv4.subnet)));
+    let shadows_route = routes.iter().any(|route| overlap(route, &IpNet::V4(ipv4.subnet)));
     let is_routed = spec.leads_out_by_node() && !shadows_route;
     let reserved = BTreeMap::new();
     let mut network = LocalNetwork { id, created_at, spec, options, reserved, ipv4, ipv6, is_routed };
