@@ -18,13 +18,12 @@ from builds_measures import (
     STEP,
     UNCHANGED,
     Setup,
-    recorded,
     sizes,
 )
 from cluster import NameTaken
-from harness import arguments, pack_image, publish
+from harness import arguments, cell, pack_image, publish, recorded, row
 from images_cluster import ImageCluster, run
-from report import facts, figure, with_spread
+from report import facts, figure
 from samples import Samples
 
 # Each numeric option with its default and its minimum.
@@ -42,14 +41,6 @@ COMPARISONS = {
     STEP: ("ms", "Under 50 ms"),
     DEPLOY: ("s", "Under 1 s"),
 }
-
-
-def row(*cells: str) -> str:
-    return f"| {' | '.join(cells)} |"
-
-
-def cell(samples: Samples, name: str) -> str:
-    return str(with_spread(samples, name, samples.median(name)))
 
 
 def builder_table(samples: dict[str, Samples]) -> list[str]:

@@ -12,9 +12,8 @@ from pathlib import Path
 from builds_builders import BUILDERS, SHOAL, Builder, Host
 from builds_contexts import COPY_ALL, application, change_one_file, context, trivial_steps, write_files
 from cluster import CallFailed
-from harness import write_random
+from harness import recorded, timed, write_random
 from images_cluster import TIMEOUT, run
-from main import FAILURES
 from measures import memory_mib
 from samples import Samples
 
@@ -102,15 +101,6 @@ def sizes(largest: int, unit: str) -> dict[str, int]:
 
 
 @contextlib.contextmanager
-def recorded(samples: Samples, measure: str) -> Iterator[None]:
-    """Records a failure, so that the other builders and benchmarks still run."""
-    try:
-        yield
-    except FAILURES as error:
-        samples.fail(measure, str(error) or type(error).__name__)
-
-
-@contextlib.contextmanager
 def started(setup: Setup, name: str) -> Iterator[Builder]:
     """Provides a new builder that has run one unrelated step, so that lazy initialization is not timed."""
     with BUILDERS[name](setup.host) as builder:
@@ -124,13 +114,6 @@ def build_steps(setup: Setup, builder: Builder, count: int) -> float:
     """Returns the seconds for a build of trivial steps."""
     with context(setup.host.directory, trivial_steps(count)) as directory:
         return timed(builder.command(directory))[0]
-
-
-def timed(command: tuple[str, ...]) -> tuple[float, str]:
-    """Returns the seconds that a command takes, and its output."""
-    start = time.monotonic()
-    output = run(*command)
-    return time.monotonic() - start, output.strip()
 
 
 def copy_context(setup: Setup, title: str, directory: Path) -> None:

@@ -1,12 +1,17 @@
-"""Options, test data and output that `bench --images` and `bench --builds` share."""
+"""Options, test data and output that `bench --images`, `--builds` and `--engine` share."""
 
 import argparse
+import contextlib
 import os
 import sys
-from collections.abc import Collection
+import time
+from collections.abc import Collection, Iterator
 from pathlib import Path
 
 from images_cluster import run
+from main import FAILURES
+from report import with_spread
+from samples import Samples
 
 MB = 1_000_000
 
@@ -45,6 +50,30 @@ def pack_image(given: argparse.Namespace, archive: Path, name: str, *layers: Pat
     config.write_text('{"Env":["PATH=/bin"]}')
     pack = f"{given.repository}/deploy/example/pack-oci"
     run(pack, str(archive), name, str(config), given.base_layer, *map(str, layers))
+
+
+@contextlib.contextmanager
+def recorded(samples: Samples, measure: str) -> Iterator[None]:
+    """Records a failure, so that the other benchmarks still run."""
+    try:
+        yield
+    except FAILURES as error:
+        samples.fail(measure, str(error) or type(error).__name__)
+
+
+def timed(command: tuple[str, ...]) -> tuple[float, str]:
+    """Returns the seconds that a command takes, and its output."""
+    start = time.monotonic()
+    output = run(*command)
+    return time.monotonic() - start, output.strip()
+
+
+def row(*cells: str) -> str:
+    return f"| {' | '.join(cells)} |"
+
+
+def cell(samples: Samples, name: str) -> str:
+    return str(with_spread(samples, name, samples.median(name)))
 
 
 def publish(lines: list[str], failures: list[str], output: str | None) -> None:

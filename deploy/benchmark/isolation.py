@@ -1,0 +1,147 @@
+"""Runs daemons in new namespaces, without an external network, and removes what they leave behind."""
+
+import contextlib
+import os
+import shutil
+import signal
+import subprocess
+import tempfile
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from cluster import CallFailed, wait
+from images_cluster import run
+
+CGROUPS = Path("/sys/fs/cgroup")
+# Replaces the host's configuration file. Like dockerd, the daemon then ignores how full the disk is.
+SHOAL_CONFIG = "image-gc-high-threshold = 100\ndisk-pressure-threshold = 100\n"
+# Process 1 of a daemon's namespaces. dockerd, containerd and buildah use the hidden directories whatever
+# their options are. `cat` ends the namespaces if the benchmark is killed.
+INIT = """
+for directory in /run /opt /etc/docker /var/lib /var/cache; do
+  [ ! -d $directory ] || mount -t tmpfs tmpfs $directory
+done
+ip link set lo up
+"$@" >&2 &
+echo ready
+cat
+"""
+
+
+@dataclass(frozen=True)
+class Engine:
+    """A daemon that serves the Docker API at `docker.sock` in its temporary directory."""
+
+    directory: Path
+
+    @property
+    def host(self) -> str:
+        return f"unix://{self.directory}/docker.sock"
+
+    @property
+    def environment(self) -> tuple[str, ...]:
+        """The prefix that points a client at the daemon, without the user's settings."""
+        unset = ("--unset=DOCKER_CONTEXT", "--unset=DOCKER_TLS_VERIFY")
+        return ("env", *unset, f"DOCKER_CONFIG={self.directory}/client", f"DOCKER_HOST={self.host}")
+
+    @property
+    def client(self) -> tuple[str, ...]:
+        """The client of dockerd's package: a newer one on the PATH would need buildx."""
+        return (*self.environment, str(dockerd_program().parent.parent / "bin/docker"))
+
+    def import_image(self, rootfs_archive: Path, name: str) -> None:
+        run(*self.client, "import", "--change", "ENV PATH=/bin", str(rootfs_archive), name)
+
+    @contextlib.contextmanager
+    def started(self, *daemon: str) -> Iterator[None]:
+        """Runs the daemon in new namespaces, and waits until it responds."""
+        log = self.directory / "log"
+        with namespaces(log, *daemon):
+            try:
+                wait(lambda: run(*self.client, "version"), 60)
+            except TimeoutError:
+                raise CallFailed(f"{daemon[0]} did not start: {last_line(log)}") from None
+            yield
+
+
+def dockerd_program() -> Path:
+    if not (program := shutil.which("dockerd")):
+        raise CallFailed("dockerd is not installed: apt-get install docker.io")
+    return Path(program)
+
+
+@contextlib.contextmanager
+def isolated_dockerd(scratch: Path) -> Iterator[Engine]:
+    """Runs dockerd with overlay2 and its default bridge network."""
+    with tempfile.TemporaryDirectory(dir=scratch) as directory, cgroup(scratch.name) as parent:
+        engine = Engine(Path(directory))
+        storage = ("--data-root", f"{directory}/data", "--storage-driver", "overlay2")
+        cgroups = ("--exec-opt", "native.cgroupdriver=cgroupfs", "--cgroup-parent", parent)
+        with engine.started(str(dockerd_program()), "-H", engine.host, *storage, *cgroups):
+            yield engine
+
+
+@contextlib.contextmanager
+def isolated_shoal(scratch: Path, program: str) -> Iterator[Engine]:
+    """Runs Shoal's daemon outside a cluster, with its run directory in memory as dockerd has it."""
+    with tempfile.TemporaryDirectory(dir=scratch) as directory:
+        engine, data = Engine(Path(directory)), Path(directory, "data")
+        config = Path(directory, "config.toml")
+        config.write_text(SHOAL_CONFIG)
+        paths = (f"--data-dir={data}", "--run-dir=/run/shoal", f"--docker-socket={directory}/docker.sock")
+        try:
+            with engine.started(program, "daemon", f"--config={config}", *paths):
+                yield engine
+        finally:
+            remove_shoal_cgroups(data / "engine-id")
+
+
+@contextlib.contextmanager
+def namespaces(log: Path, *daemon: str) -> Iterator[int]:
+    """Runs a daemon in new network, mount and PID namespaces, and provides the PID of their init process."""
+    command = ("unshare", "--net", "--pid", "--fork", "--mount-proc", "sh", "-ec", INIT, "init", *daemon)
+    pipe = subprocess.PIPE
+    with (
+        log.open("wb") as file,
+        subprocess.Popen(command, stdin=pipe, stdout=pipe, stderr=file, start_new_session=True) as unshare,
+    ):
+        if not (unshare.stdout and unshare.stdout.readline()):
+            raise CallFailed(f"cannot create namespaces: {last_line(log)}")
+        init = int(Path(f"/proc/{unshare.pid}/task/{unshare.pid}/children").read_text())
+        try:
+            yield init
+        finally:
+            # The kernel then kills the namespace's other processes, and unshare exits after the last.
+            os.kill(init, signal.SIGKILL)
+            unshare.wait()
+
+
+@contextlib.contextmanager
+def cgroup(name: str) -> Iterator[str]:
+    """Provides the path of a parent cgroup for containers, and removes it afterwards."""
+    try:
+        yield f"/{name}"
+    finally:
+        remove_cgroup(name)
+
+
+def remove_shoal_cgroups(id_file: Path) -> None:
+    """Removes a daemon's cgroup, which is named `shoal-` and a short form of its engine ID."""
+    if not id_file.exists():
+        return
+    engine_id = id_file.read_text()
+    for name in {path.name for path in (*CGROUPS.glob("shoal-?*"), *CGROUPS.glob("*/shoal-?*"))}:
+        if name.removeprefix("shoal-") in engine_id:
+            remove_cgroup(name)
+
+
+def remove_cgroup(name: str) -> None:
+    """Removes an empty top-level cgroup and its descendants from every hierarchy."""
+    for parent in (CGROUPS / name, *CGROUPS.glob(f"*/{name}")):
+        for directory, _, _ in os.walk(parent, topdown=False):
+            os.rmdir(directory)
+
+
+def last_line(log: Path) -> str:
+    return log.read_text(errors="replace").strip().rpartition("\n")[2]
