@@ -57,13 +57,25 @@ struct Project {
     directory: tempfile::TempDir,
 }
 
-fn build_clients() -> Option<PathBuf> {
+/// Returns the directory of the Docker client, buildx and Compose, if they were fetched.
+pub(crate) fn build_clients() -> Option<PathBuf> {
     let bin = env::var_os("DOCKER_BUILD_CLIENTS").map(|directory| PathBuf::from(directory).join("bin"));
     let bin = bin.filter(|bin| bin.join("docker-buildx").exists());
     if bin.is_none() {
         eprintln!("NOT TESTED: buildx is not in the directory that DOCKER_BUILD_CLIENTS names");
     }
     bin
+}
+
+/// Adds plugins from the directory `clients` to a client's configuration directory.
+pub(crate) fn install_plugins(config: &Path, clients: &Path, plugins: &[&str]) -> Result<()> {
+    fs::create_dir_all(config.join("cli-plugins"))?;
+    for plugin in plugins {
+        let wrapper = config.join("cli-plugins").join(plugin);
+        fs::write(&wrapper, PLUGIN.replace("PROGRAM", &clients.join(plugin).to_string_lossy()))?;
+        fs::set_permissions(wrapper, fs::Permissions::from_mode(0o755))?;
+    }
+    Ok(())
 }
 
 impl Project {
@@ -85,12 +97,7 @@ impl Project {
             fs::create_dir_all(path.parent().context("no parent")?)?;
             fs::write(path, content)?;
         }
-        fs::create_dir_all(project.path("config/cli-plugins"))?;
-        for plugin in plugins {
-            let wrapper = project.path("config/cli-plugins").join(plugin);
-            fs::write(&wrapper, PLUGIN.replace("PROGRAM", &clients.join(plugin).to_string_lossy()))?;
-            fs::set_permissions(wrapper, fs::Permissions::from_mode(0o755))?;
-        }
+        install_plugins(&project.path("config"), clients, plugins)?;
         Ok(project)
     }
 
