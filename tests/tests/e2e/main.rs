@@ -26,6 +26,7 @@ mod devices;
 mod docker;
 mod docker_builds;
 mod docker_containers;
+mod docker_differential;
 mod docker_libraries;
 mod docker_nouns;
 mod docker_recorded;
@@ -97,6 +98,16 @@ mod views;
 mod volumes;
 mod writers;
 
+mod engine_cli;
+mod engine_docker;
+mod engine_files;
+mod engine_lifecycle;
+mod engine_networks;
+mod engine_node;
+mod engine_options;
+mod engine_programs;
+mod engine_stacks;
+mod engine_system;
 #[allow(clippy::unwrap_used, dead_code, reason = "a panic fails the test; the worker's tests use the rest")]
 #[path = "../../../worker/src/storage/volume_plugins/testing.rs"]
 mod volume_plugin;

@@ -81,7 +81,7 @@ impl Solver<'_> {
         if stored.is_none_or(|image| image.manifest != built.manifest) {
             // An OCI layout may omit the layers that the store has.
             let layout = self.build.scratch.data.clone();
-            let write = move || -> io::Result<()> {
+            let mut write = move || -> io::Result<()> {
                 let blobs = layout.join("blobs/sha256");
                 fs::create_dir_all(&blobs)?;
                 links.sort();

@@ -55,6 +55,7 @@ async fn attach(
             task: id,
             netns: attachment.netns.clone(),
             networks: Vec::new(),
+            links: Vec::new(),
             has_way_out: attachment.has_way_out(),
             dns: DnsConfig::default(),
             running: None,

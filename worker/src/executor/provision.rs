@@ -8,6 +8,7 @@ use super::{
     prepare::{Preparation, PrepareError},
 };
 use crate::blocking::blocking;
+use futures::future::BoxFuture;
 use proto::model::{Mount, Task, TaskId, standalone::ContainerOptions};
 use std::{collections::BTreeSet, sync::Arc};
 use tokio_util::sync::CancellationToken;
@@ -50,12 +51,15 @@ impl ProvisionError {
 
 /// Provisions a container, and pulls its image if it is missing. Returns a warning for each option that has no effect.
 /// After an error the caller removes what was created. Not cancel-safe.
-pub(crate) async fn provision(
-    node: &Arc<Node>,
-    task: &Task,
-    options: &ContainerOptions,
-) -> Result<Vec<String>, ProvisionError> {
-    provision_filled(node, task, options).await.map_err(|error| ProvisionError(Box::new(error)))
+pub(crate) fn provision<'a>(
+    node: &'a Arc<Node>,
+    task: &'a Task,
+    options: &'a ContainerOptions,
+) -> BoxFuture<'a, Result<Vec<String>, ProvisionError>> {
+    // Boxed, because the types of a pull would otherwise nest beyond the compiler's recursion limit.
+    Box::pin(async {
+        provision_filled(node, task, options).await.map_err(|error| ProvisionError(Box::new(error)))
+    })
 }
 
 async fn provision_filled(
