@@ -7,7 +7,7 @@ use docker_core::{
     filters::{FilterError, Filters},
     matching,
     network::{
-        InspectedNetwork, Surroundings, local,
+        InspectedNetwork, Surroundings, local, scope as scope_of,
         spec::{NetworkBody, NewNetwork},
     },
     predefined::{self, is_predefined},
@@ -37,7 +37,7 @@ pub async fn list(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError
     let filters = call.query.filters(FILTERS)?;
     check_values(&filters)?;
     let (mut locals, mut of_cluster) = (locals(backend).await?, Vec::new());
-    if filters.any("scope", |scope| scope == "swarm") && filters.any("type", |kind| kind == "custom") {
+    if filters.any("type", |kind| kind == "custom") {
         let is_for_cluster = !filters.any("scope", |scope| scope == "local")
             || !filters.any("driver", |driver| driver != "overlay")
             || filters.values("label").iter().any(|label| label.starts_with(STACK_LABEL));
@@ -86,15 +86,14 @@ async fn find(backend: &Backend, name: &str, scope: Option<&str>) -> Result<Foun
     if let Some(network) = local::find_exact(&locals, name).filter(|it| it.predefined || !wants_cluster) {
         return Ok(Found::Local(network.clone()));
     }
-    if scope != Some("local") {
-        let wait = if wants_cluster { Wait::ForLeader } else { Wait::Briefly };
-        let request = GetNetworkRequest { network: name.to_owned() };
-        match backend.ask_cluster(wait, |mut control| async move { control.get_network(request).await }).await
-        {
-            Some(Ok(network)) => return Ok(Found::Cluster(network)),
-            Some(Err(status)) if status.code() != Code::NotFound => return Err(status.into()),
-            Some(Err(_)) | None => {}
+    let wait = if wants_cluster { Wait::ForLeader } else { Wait::Briefly };
+    let request = GetNetworkRequest { network: name.to_owned() };
+    match backend.ask_cluster(wait, |mut control| async move { control.get_network(request).await }).await {
+        Some(Ok(network)) if scope != Some("local") || network.spec.as_ref().map(scope_of) == scope => {
+            return Ok(Found::Cluster(network));
         }
+        Some(Err(status)) if status.code() != Code::NotFound => return Err(status.into()),
+        _ => {}
     }
     // Docker's client resolves a service's networks in the scope `swarm`. A manager promotes a local network for it.
     let may_be_local = !wants_cluster || (backend.place)() == ClusterMembership::Manager;

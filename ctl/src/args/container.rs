@@ -145,7 +145,7 @@ pub struct ContainerInspectArgs {
 /// Options of `inspect`.
 #[derive(Debug, Args)]
 pub struct InspectArgs {
-    /// Look only for objects of this type [default: the first type that has the name]
+    /// Look only for objects of this type [default: container; when run as docker, any type]
     #[arg(long = "type", value_name = "TYPE")]
     pub kind: Option<ObjectKind>,
     /// Options shared with `container inspect`.

@@ -8,7 +8,7 @@ use crate::{
     output::{events::Style, quote, times},
     parse::{filters, since},
 };
-use docker_core::event::{FILTERS, is_about, matches};
+use docker_core::event::{FILTERS, is_about, matches, matches_whole_names};
 use proto::{
     events::Events,
     model::Problems,
@@ -37,7 +37,9 @@ pub async fn run(session: &Session, args: EventsArgs) -> Result<(), CliError> {
     };
     let request = problems.finish(request)?;
     let is_wanted = |event: &ClusterEvent| {
-        matches(event, &filters) && args.target.as_deref().is_none_or(|target| is_about(event, target))
+        matches(event, &filters)
+            && (session.is_docker() || matches_whole_names(event, &filters))
+            && args.target.as_deref().is_none_or(|target| is_about(event, target))
     };
     let client = session.client().await?;
     let mut watch = Watch { session, client, request, of_node: request, events: None, has_begun: false };

@@ -44,7 +44,9 @@ struct Lookup {
 /// Prints containers, images, networks or volumes.
 pub async fn run(session: &Session, args: InspectArgs) -> Result<(), CliError> {
     let client = session.client().await?;
-    let containers = match args.kind {
+    // Scripts test for a container with `shoal inspect NAME`, and an image or a volume often has the same name.
+    let kind = args.kind.or((!session.is_docker()).then_some(ObjectKind::Container));
+    let containers = match kind {
         None | Some(ObjectKind::Container) => container::all(&client).await?,
         Some(_) => Vec::new(),
     };
@@ -52,7 +54,7 @@ pub async fn run(session: &Session, args: InspectArgs) -> Result<(), CliError> {
     let mut refusals = Refusals::default();
     let mut found = Vec::new();
     for name in &args.common.names {
-        let object = match args.kind {
+        let object = match kind {
             Some(kind) => lookup.of_kind(kind, name).await,
             None => lookup.of_any_kind(name).await,
         };

@@ -104,12 +104,13 @@ async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
 async fn prune(session: &Session, args: PruneArgs) -> Result<(), CliError> {
     let filters = filters::checked(&args.filters, PRUNE_FILTERS, |_, _| {})?;
     let client = session.client().await?;
-    let selection =
-        PruneVolumesRequest { all: true, labels: filters.values("label").to_vec(), ..Default::default() };
+    let selection = PruneVolumesRequest {
+        all: true,
+        labels: filters.values("label").to_vec(),
+        without_labels: filters.values("label!").to_vec(),
+    };
     let mut unused = all(&client).await?;
-    unused.retain(|volume| {
-        is_pruned_by(volume, &selection) && !filters::is_protected(&filters, &volume.labels)
-    });
+    unused.retain(|volume| is_pruned_by(volume, &selection));
     let (found, spared): (Vec<_>, Vec<_>) =
         unused.into_iter().partition(|volume| args.all || is_anonymous(volume));
     if !spared.is_empty() {

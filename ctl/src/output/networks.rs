@@ -4,7 +4,7 @@ use super::{
     listing::{Listing, Row},
     quote, times,
 };
-use crate::parse::{filters::is_protected, since};
+use crate::parse::since;
 use docker_core::filters::Filters;
 use docker_core::matching;
 use docker_core::network::{driver, local::as_network, scope};
@@ -81,7 +81,6 @@ pub fn unused(networks: Vec<Network>, filters: &Filters, now_ms: i64) -> Vec<Net
     };
     let mut networks = matching::unused(networks, filters);
     networks.retain(is_old);
-    networks.retain(|network| !network.spec.as_ref().is_some_and(|spec| is_protected(filters, &spec.labels)));
     networks.sort_by(|a, b| name(a).cmp(name(b)));
     networks
 }

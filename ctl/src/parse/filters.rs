@@ -2,7 +2,7 @@
 
 use docker_core::filters::Filters;
 use proto::model::Problems;
-use std::{collections::HashMap, fmt::Display};
+use std::fmt::Display;
 
 /// Says why a filter can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -49,15 +49,6 @@ pub fn checked(
 /// Checks the value of an `until` filter.
 pub fn check_until(filters: &Filters, problems: &mut Problems) {
     problems.take("--filter", filters.until_ms(0));
-}
-
-/// Whether an object has any label of the `label!` filters. In `volume prune` and `network prune` each of these
-/// protects an object by itself, while Docker requires all of them.
-pub fn is_protected(filters: &Filters, labels: &HashMap<String, String>) -> bool {
-    filters.values("label!").iter().any(|label| match label.split_once('=') {
-        Some((key, value)) => labels.get(key).is_some_and(|known| known == value),
-        None => labels.contains_key(label),
-    })
 }
 
 /// Converts an error about a filter's value to a usage error.

@@ -2,10 +2,11 @@
 
 use super::{
     fixed_addresses::drop_unsupported,
+    rejected,
     tests::{loaded, shop_of},
 };
 use compose::Report;
-use proto::wire::{StackSpec, TaskSpec};
+use proto::wire::{ServiceSpec, StackSpec, TaskSpec};
 
 fn file(services: &str) -> String {
     format!("services: {{{services}}}\nnetworks: {{back: {{}}, front: {{}}}}\nvolumes: {{logs: {{}}}}")
@@ -16,10 +17,6 @@ fn stack(services: &str) -> (StackSpec, Vec<String>) {
     let (spec, errors, warnings) = shop_of("f.yml", &[("f.yml", &file(services))]);
     assert_eq!(errors, [""; 0], "{services}");
     (spec, warnings)
-}
-
-fn error(services: &str) -> String {
-    shop_of("f.yml", &[("f.yml", &file(services))]).1.join("\n")
 }
 
 fn task(stack: &StackSpec, key: &str) -> TaskSpec {
@@ -76,8 +73,9 @@ fn volumes_from_copies_binds_and_volumes() {
     assert_eq!(mounts(&spec, "web")[1..], ["/etc/app:/conf:ro", shared]);
     assert_eq!(mounts(&spec, "a").iter().filter(|mount| mount.ends_with(":ro")).count(), 3);
     assert_eq!(task(&spec, "web").affinities, ["service==shop_data,weight=100"]);
-    let cycle = error("a: {image: x, volumes_from: [b]}, b: {image: x, volumes_from: [a]}");
-    assert!(cycle.contains("cycle of volumes_from"), "{cycle}");
+    let (spec, warnings) = stack("a: {image: x, volumes_from: [b]}, b: {image: x, volumes_from: [a]}");
+    assert!(warnings.len() == 2 && warnings[0].contains("cycle of volumes_from"), "{warnings:?}");
+    assert!(task(&spec, "a").affinities.is_empty());
 }
 
 #[test]
@@ -105,13 +103,38 @@ fn a_single_replica_can_have_a_fixed_address() {
     };
     let (mut spec, warnings) = stack(&db("10.9.0.5", ""));
     assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), warnings.len()), ("10.9.0.5", 0));
-    assert!(error(&db("10.9.0", "")).contains("invalid IPv4 address"));
-    for keys in ["scale: 2", "deploy: {mode: global}"] {
-        assert!(error(&db("10.9.0.5", keys)).contains("ipv4_address: multiple tasks"), "{keys}");
+    for (address, keys, expected) in [
+        ("10.9.0", "", "ignored: invalid IPv4 address"),
+        ("10.9.0.5", "scale: 2", "ignored: multiple tasks"),
+        ("10.9.0.5", "deploy: {mode: global}", "ignored: multiple tasks"),
+    ] {
+        let (spec, warnings) = stack(&db(address, keys));
+        assert!(warnings.iter().any(|warning| warning.contains(expected)), "{keys}: {warnings:?}");
+        assert_eq!(task(&spec, "db").attachments[0].ipv4_address, "");
     }
 
     let (read, _) = loaded("f.yml", &[("f.yml", &file(&db("10.9.0.5", "")))]);
     let report = Report::default();
     drop_unsupported(&mut spec, &read.project, 10, &report);
     assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), report.warnings().len()), ("", 1));
+}
+
+#[test]
+fn an_address_or_an_alias_that_the_managers_reject_is_removed() {
+    let services = "db: {image: x, container_name: sql, networks: {back: {ipv4_address: 10.9.0.5}}}";
+    let (mut spec, _) = stack(services);
+    let (read, _) = loaded("f.yml", &[("f.yml", &file(services))]);
+    let deployed: Vec<ServiceSpec> = spec.services.iter().filter_map(|it| it.spec.clone()).collect();
+    let report = Report::default();
+    let mut remove = |deployed: &[ServiceSpec], errors: &str| {
+        rejected::remove(&mut spec, &read.project, deployed, errors, &report)
+    };
+    let in_use = "network shop_front: other\nservice shop_db: ipv4_address: 10.9.0.5 is in use";
+    assert!(!remove(&deployed, in_use), "a deployed address is not given up");
+    assert!(remove(&[], in_use));
+    assert!(!remove(&[], in_use), "nothing is left to remove");
+    assert!(!remove(&[], "service shop_db: --network: alias `db` conflicts"));
+    assert!(remove(&[], "service shop_db: --network: alias `sql` conflicts"));
+    assert_eq!(aliases(&spec, "db"), ["shop_back=db"]);
+    assert_eq!((task(&spec, "db").attachments[0].ipv4_address.as_str(), report.warnings().len()), ("", 2));
 }

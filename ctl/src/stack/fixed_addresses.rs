@@ -23,9 +23,9 @@ pub(super) fn set(service: &Service, networks: &Networks, spec: &mut ServiceSpec
                 format!("ignored: {name} is not a cluster network"),
             ),
             Some(_) if service.has_several_tasks() => {
-                let message = "multiple tasks would have the same address: use one replica without \
+                let message = "ignored: multiple tasks would have the same address: use one replica without \
                      autoscaling, or remove this key";
-                report.error(&address.place, &address.path, message);
+                report.warn(&address.place, &address.path, message);
             }
             Some(found) => found.ipv4_address = address.value.to_string(),
         }

@@ -10,6 +10,7 @@ mod networks;
 mod options;
 mod payloads;
 pub mod ports;
+pub mod rejected;
 mod rules;
 mod service;
 mod spec;

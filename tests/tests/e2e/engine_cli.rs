@@ -67,7 +67,8 @@ fn a_container_goes_through_its_lifecycle_outside_a_cluster() -> Result<()> {
     for image in ["saved:1", "flat:1"] {
         cli.prints(&format!("run --rm {image} cat /input"), "hello")?;
     }
-    cli.prints("inspect -f {{.Config.Labels.stage}} saved:1", "done")?;
+    cli.prints("inspect --type image -f {{.Config.Labels.stage}} saved:1", "done")?;
+    ensure!(cli.run("inspect saved:1").is_err(), "without --type, only containers are found");
 
     cli.run("run -d --name box -h inner -p 127.0.0.1:8080:80 --stop-signal KILL test:1 sleep 1000000")?;
     cli.prints("port box", "80/tcp -> 127.0.0.1:8080")?;

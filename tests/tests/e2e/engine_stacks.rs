@@ -31,10 +31,10 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
     let cluster = TestCluster::start(1, 0)?;
     cluster.load_busybox()?;
     let file = cluster.dir().join("compose.yaml");
-    let deploy = |text: &str| -> Result<(bool, String)> {
+    let deploy = |text: &str, option: &str| -> Result<(bool, String)> {
         fs::write(&file, text)?;
         let output =
-            cluster.run("m1", &["stack", "deploy", "-q", "-c", &file.display().to_string(), "shop"])?;
+            cluster.run("m1", &["stack", "deploy", option, "-c", &file.display().to_string(), "shop"])?;
         Ok((output.status.success(), String::from_utf8(output.stderr)?))
     };
     for (from, to, expected) in [
@@ -42,10 +42,10 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
         ("pull_policy: never", "scale: 2", "multiple tasks would have the same address"),
         ("test:1", "shoal.internal/absent:1", "is not in the cluster: load or build it"),
     ] {
-        let (is_deployed, stderr) = deploy(&SHOP.replace(from, to))?;
-        ensure!(!is_deployed && stderr.contains(expected), "{to}: {stderr}");
+        let (is_accepted, stderr) = deploy(&SHOP.replace(from, to), "--dry-run")?;
+        ensure!(is_accepted && stderr.contains(expected), "{to}: {stderr}");
     }
-    let (is_deployed, stderr) = deploy(SHOP)?;
+    let (is_deployed, stderr) = deploy(SHOP, "-q")?;
     ensure!(is_deployed && !stderr.contains("ignored"), "{stderr}");
 
     let web = cluster.container("shop_web")?;
@@ -58,7 +58,7 @@ fn a_stack_has_container_names_links_fixed_addresses_and_shared_volumes() -> Res
     assert_eq!(cluster.shoal(&["exec", "shop_web.1", "sh", "-c", script])?.trim(), "hello\nread-only");
 
     let pid = cluster.container("shop_db")?.pid;
-    let (is_deployed, stderr) = deploy(SHOP)?;
+    let (is_deployed, stderr) = deploy(SHOP, "-q")?;
     ensure!(is_deployed, "{stderr}");
     assert_eq!(cluster.container("shop_db")?.pid, pid, "a redeploy replaces no task");
 

@@ -103,7 +103,7 @@ fn a_node_outside_a_cluster_serves_networks_volumes_and_events() -> Result<()> {
     let id = api.get("/networks/shared?scope=swarm")?["Id"].clone();
     let task = json!({"ContainerSpec": {"Image": "test:1"}, "Networks": [{"Target": id}]});
     api.expect(201, "POST /services/create", json!({"Name": "web", "TaskTemplate": task}))?;
-    same(&api.get("/networks/shared")?["Scope"], json!("swarm"))?;
+    same(&api.get("/networks/shared")?["Attachable"], json!(true))?;
     events.skip_to("swarm service create")?;
     cluster.wait_until("the service runs", SOON, || Ok(cluster.running("web")?.len() == 1))?;
 

@@ -109,7 +109,7 @@ fn a_network_of_each_node_for_itself_has_names_that_end_at_the_node() -> Result<
     }
     let listed =
         cluster.shoal(&["network", "ls", "--filter", "name=local", "--format", "{{.Driver}} {{.Scope}}"])?;
-    ensure!(listed.trim() == "bridge swarm", "{listed}");
+    ensure!(listed.trim() == "bridge local", "{listed}");
     cluster.finish()
 }
 

@@ -117,13 +117,14 @@ pub(super) fn attachments(service: &Fields) -> Vec<Attachment> {
             let fields = Fields::of(node, network.path.clone(), service.report)?;
             let aliases = fields.texts("aliases");
             let ipv4_address = fields.nonempty_text("ipv4_address").and_then(|text| {
-                let invalid =
-                    |_| format!("invalid IPv4 address `{}`: expected one such as 10.0.9.5", text.value);
-                let address = service.report.take(
-                    &text.place,
-                    &text.path,
-                    text.parse::<Ipv4Addr>().map_err(invalid),
-                )?;
+                let Ok(address) = text.parse::<Ipv4Addr>() else {
+                    let message = format!(
+                        "ignored: invalid IPv4 address `{}`; expected one such as 10.0.9.5",
+                        text.value
+                    );
+                    service.report.warn(&text.place, &text.path, message);
+                    return None;
+                };
                 Some(text.with(address))
             });
             let fixed = "each task has its own addresses, which the cluster assigns";

@@ -62,11 +62,11 @@ impl Project {
         }
         let sources = pending.iter().flat_map(|key| &self.services[key].volumes_from);
         for source in sources.map(|source| &source.service).filter(|it| pending.contains(&it.value)) {
-            report.error(
-                &source.place,
-                &source.path,
-                "this entry leads to a cycle of volumes_from: remove one entry",
-            );
+            let message = "ignored with the service's other entries: it leads to a cycle of volumes_from; remove one entry";
+            report.warn(&source.place, &source.path, message);
+        }
+        for (_, service) in self.services.iter_mut().filter(|(key, _)| pending.contains(*key)) {
+            service.volumes_from.clear();
         }
     }
 

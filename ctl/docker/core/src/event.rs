@@ -142,6 +142,13 @@ pub fn matches(event: &ClusterEvent, filters: &Filters) -> bool {
         && filters.labels("label", attribute)
 }
 
+/// Whether each object filter has the whole name of the event's object, or a prefix of its ID.
+pub fn matches_whole_names(event: &ClusterEvent, filters: &Filters) -> bool {
+    let name = event.attributes.get("name").map(String::as_str);
+    let is_named = |wanted: &str| event.id.starts_with(wanted) || name == Some(wanted);
+    OBJECT_FILTERS.into_iter().all(|kind| filters.any(kind, is_named))
+}
+
 /// Returns an image reference without its tag and digest.
 fn repository(reference: &str) -> &str {
     let name = reference.split_once('@').map_or(reference, |(name, _)| name);
@@ -193,6 +200,14 @@ mod tests {
             |told: serde_json::Value| [told["status"].clone(), told["id"].clone(), told["from"].clone()];
         assert_eq!(of_old(told(51)), [json!("die"), json!("abc123"), json!("nginx:1")]);
         assert_eq!(of_old(told(52)), [json!(null), json!(null), json!(null)]);
+    }
+
+    #[test]
+    fn a_prefix_of_a_name_is_not_a_whole_name() {
+        let filters = Filters::new([("service".to_owned(), "web".to_owned())]);
+        let [web, worker] = ["web", "web-worker"].map(|name| event("service", "update", &[("name", name)]));
+        assert!(matches(&worker, &filters) && !matches_whole_names(&worker, &filters));
+        assert!(matches_whole_names(&web, &filters));
     }
 
     #[test]

@@ -95,9 +95,12 @@ impl Filters {
         })
     }
 
-    /// Whether an object with these labels passes the filters `label` and `label!` of a prune.
+    /// Whether a container passes the filters `label` and `label!` of a prune. As in Docker, it takes all of the `label!`
+    /// labels to protect it.
     pub fn prunes<'a>(&self, labels: impl Fn(&str) -> Option<&'a str>) -> bool {
-        is_pruned(self.values("label"), self.values("label!"), labels)
+        let protected = self.values("label!");
+        let is_protected = !protected.is_empty() && protected.iter().all(|label| has(label, &labels));
+        self.values("label").iter().all(|label| has(label, &labels)) && !is_protected
     }
 
     /// Reads a boolean filter; `None` if it is absent.
@@ -134,14 +137,13 @@ impl Filters {
     }
 }
 
-/// Whether an object has all `required` labels and lacks one of the `protected`, if there are any. Each is `NAME` or `NAME=VALUE`.
+/// Whether a volume or a network has all `required` labels and none of the `protected`. Each is `NAME` or `NAME=VALUE`.
 pub(crate) fn is_pruned<'a>(
     required: &[String],
     protected: &[String],
     labels: impl Fn(&str) -> Option<&'a str>,
 ) -> bool {
-    let has_all = |wanted: &[String]| wanted.iter().all(|label| has(label, &labels));
-    has_all(required) && (protected.is_empty() || !has_all(protected))
+    required.iter().all(|label| has(label, &labels)) && !protected.iter().any(|label| has(label, &labels))
 }
 
 fn invalid(key: &str, value: &str, expected: &'static str) -> FilterError {

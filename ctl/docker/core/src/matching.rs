@@ -1,7 +1,7 @@
 //! Which objects of a list its filters let through, by docker's rules for each kind.
 
 use crate::{
-    filters::Filters,
+    filters::{Filters, is_pruned},
     network::{driver, local::as_network, scope},
     node::hostname,
     predefined::is_predefined,
@@ -87,7 +87,9 @@ pub fn is_pruned_network(
     !spec.ingress
         && !is_predefined(&spec.name)
         && until_ms.is_none_or(|until| created_at <= until)
-        && filters.prunes(|key| spec.labels.get(key).map(String::as_str))
+        && is_pruned(filters.values("label"), filters.values("label!"), |key| {
+            spec.labels.get(key).map(String::as_str)
+        })
 }
 
 /// The unused networks that a prune selects, regardless of their age.

@@ -138,6 +138,7 @@ mod tests {
         assert_eq!(pruned(&[], 50), "0f3a");
         assert_eq!(pruned(&[], 41), "0f3a old kept");
         assert_eq!(pruned(&[("all", "1"), ("label!", "keep")], 50), "0f3a old");
+        assert_eq!(pruned(&[("label!", "keep"), ("label!", "a")], 41), "0f3a");
         assert_eq!(pruned(&[("label", "a")], 41), "old");
     }
 

@@ -41,7 +41,9 @@ pub async fn stop(session: &Session, args: StopArgs) -> Result<(), CliError> {
         let request = StopContainerRequest { container, grace_ms, signal: signal.clone() };
         async move { client.node().stop_container(request).await }
     };
-    PARALLEL.run(session, &args.containers, rpc, |name, _| name.to_owned()).await
+    // `shoal stop app db` stops the database only after its client.
+    let batch = if session.is_docker() { PARALLEL } else { SEQUENTIAL };
+    batch.run(session, &args.containers, rpc, |name, _| name.to_owned()).await
 }
 
 /// Restarts containers.

@@ -19,19 +19,19 @@ pub async fn run(session: &Session, mut args: CreateArgs) -> Result<(), CliError
     Ok(session.printer.line(&id)?)
 }
 
-/// Selects the scope. A manager defaults to the cluster, except that `docker` creates local bridge and macvlan networks
-/// there too.
+/// Selects the scope. A manager defaults to the cluster, except that `docker` follows the rules of the Docker API for bridge
+/// and macvlan networks.
 fn is_local(args: &CreateArgs, endpoint: Endpoint, is_docker: bool) -> bool {
     let driver = args.driver.as_deref();
-    match (args.scope.as_deref(), endpoint) {
-        // A context has no local networks, and a cluster's bridge network is local to each node.
-        (Some("local"), Endpoint::Cluster) if driver == Some("bridge") => false,
+    // A cluster's bridge network has the scope `local` too, so for this driver that scope is the default.
+    let scope = args.scope.as_deref().filter(|scope| (*scope, driver) != ("local", Some("bridge")));
+    match (scope, endpoint) {
         (Some(scope), _) => scope == "local",
         _ if args.ingress || driver == Some("overlay") => false,
         (None, Endpoint::Engine) => true,
         (None, Endpoint::Manager) => match driver {
             Some("bridge") => is_docker && !args.attachable,
-            Some("macvlan") => is_docker,
+            Some("macvlan") => is_docker && args.attachable,
             _ => false,
         },
         (None, Endpoint::Cluster) => false,
@@ -60,8 +60,9 @@ mod tests {
             ("", [false, false, true, false]),
             ("-d bridge", [false, true, true, false]),
             ("-d bridge --attachable", [false, false, true, false]),
-            ("-d bridge --scope local", [true, true, true, false]),
-            ("-d macvlan", [false, true, true, false]),
+            ("-d bridge --scope local", [false, true, true, false]),
+            ("-d macvlan", [false, false, true, false]),
+            ("-d macvlan --scope local", [true; 4]),
             ("-d overlay", [false; 4]),
             ("-d bridge --scope swarm", [false; 4]),
             ("--scope local", [true; 4]),

@@ -39,6 +39,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         let spec = trial.spec.get_or_insert_default();
         plan.apply(&client, spec).await?;
         read.reconcile(&client, spec, &plan.deployed()).await?;
+        read.drop_rejected(&client, &mut trial, &plan.deployed()).await;
         client.control().apply_stack(trial).await.map_err(CliError::cluster)?;
         plan.build(session, &overrides(&args)).await?;
     }
@@ -47,6 +48,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let images::Pinned { services, republished } =
         images::pin(session, &client, &read, spec, when, &request.registry_logins, plan.services()).await?;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
+    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &services).await);
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);
     }

@@ -35,6 +35,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
         .await?
         .services;
     project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
+    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &services).await);
     show(session, &client, request).await
 }
 

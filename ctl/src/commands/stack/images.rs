@@ -1,15 +1,18 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::{Session, project::Read};
+use super::{
+    Session,
+    project::{Read, print_warnings},
+};
 use crate::{
     client::Client,
     commands::image::resolve::{apply, image_of, resolve, warn},
     docker_config,
-    error::{CliError, ComposeErrors},
+    error::CliError,
     parse::choice::{self, ResolveImage},
     stack::scoped,
 };
-use compose::{At, model::PullPolicy};
+use compose::{At, Report, model::PullPolicy};
 use docker_core::image::familiar;
 use futures::future::join_all;
 use proto::{
@@ -67,20 +70,21 @@ pub async fn pin(
         (image.to_owned(), resolved)
     });
     let answers: BTreeMap<String, ResolveImageResponse> = join_all(answers).await.into_iter().collect();
+    let report = Report::default();
     for service in spec.services.iter().filter_map(|service| service.spec.as_ref()) {
         let image = image_of(service);
         if choice.needs_local_image(service, &answers)
             && !is_on_node(client, image).await
             && let Some(policy) = choice.policies.get(&service.name)
         {
-            let message =
-                format!("image {image} is not in the cluster: load or build it, or change pull_policy");
-            read.report.error(&policy.place, &policy.path, message);
+            // Other nodes may have the image.
+            let message = format!(
+                "image {image} is not in the cluster: load or build it, or nodes that lack it will pull it"
+            );
+            report.warn(&policy.place, &policy.path, message);
         }
     }
-    if read.report.has_errors() {
-        return Err(ComposeErrors(read.report.errors()).into());
-    }
+    print_warnings(session, &report);
     choice.apply(spec, &answers).iter().for_each(|resolved| warn(session, resolved));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     Ok(Pinned {

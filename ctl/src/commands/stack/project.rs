@@ -9,7 +9,7 @@ use crate::{
     client::Client,
     commands::payload::content,
     error::{CliError, ComposeErrors},
-    stack::{self, deployed, fixed_addresses, stack_spec},
+    stack::{self, deployed, fixed_addresses, rejected, stack_spec},
 };
 use compose::{Loaded, Report, Source};
 use proto::{
@@ -17,6 +17,7 @@ use proto::{
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
+use tonic::Code;
 
 /// A project with the name of its stack.
 pub struct Read {
@@ -120,6 +121,32 @@ impl Read {
             );
         }
         Ok(report)
+    }
+
+    /// Removes the fixed addresses and the implied aliases that the managers reject in a dry run. Returns the warnings.
+    pub async fn drop_rejected(
+        &self,
+        client: &Client,
+        request: &mut ApplyStackRequest,
+        services: &[ServiceSpec],
+    ) -> Report {
+        let (project, report) = (&self.loaded.project, Report::default());
+        // The managers report one error for each service, so a removal can reveal the next. Other errors recur in the real request.
+        let mut is_unchecked = rejected::needs_dry_run(project);
+        while is_unchecked {
+            let trial = ApplyStackRequest { dry_run: true, ..request.clone() };
+            is_unchecked = match client.control().apply_stack(trial).await {
+                Err(status) if status.code() == Code::FailedPrecondition => rejected::remove(
+                    request.spec.get_or_insert_default(),
+                    project,
+                    services,
+                    status.message(),
+                    &report,
+                ),
+                _ => false,
+            };
+        }
+        report
     }
 
     /// What the managers are asked for, if nothing is wrong with the files and those that secrets and configs are made of.

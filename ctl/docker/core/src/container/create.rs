@@ -86,7 +86,9 @@ impl OneOrMany {
 /// Converts the body, and returns a warning for each field that has no effect. With an empty name, the node generates one.
 pub fn read(name: &str, mut body: CreateBody) -> Result<(CreateContainerRequest, Vec<String>), Problems> {
     let mut problems = Problems::default();
-    let warnings = host::discard_ineffective(&mut body.host_config);
+    let mut warnings = host::discard_ineffective(&mut body.host_config);
+    let endpoints = body.networking_config.endpoints_config.values_mut();
+    warnings.extend(endpoints.flat_map(EndpointConfig::discard_unsupported));
     let mut options = host::options(&body.host_config, &mut problems);
     let networks = networks::read(&body, &mut options, &mut problems);
     let mut container = container_spec(&body, &mut options, &mut problems);

@@ -1,11 +1,12 @@
 //! Parses network connect and disconnect requests, which name the container to attach or detach.
 
+use crate::container::host::set_fields;
 use proto::{
     model::Problems,
     wire::{ConnectContainerRequest, ConnectTaskRequest, EndpointOptions, NetworkAttachment},
 };
 use serde::Deserialize;
-use std::collections::BTreeMap;
+use std::{collections::BTreeMap, mem::take};
 
 /// The body of `/networks/{id}/connect` and `disconnect`.
 #[derive(Debug, Clone, Default, Deserialize)]
@@ -43,6 +44,16 @@ struct IpamConfig {
 }
 
 impl EndpointConfig {
+    /// Removes the unsupported options, and returns a warning for each.
+    pub(crate) fn discard_unsupported(&mut self) -> Vec<String> {
+        let fields = set_fields(&[
+            ("IPAMConfig.LinkLocalIPs", !take(&mut self.ipam_config.link_local_ips).is_empty()),
+            ("DriverOpts", !take(&mut self.driver_opts).is_empty()),
+            ("GwPriority", take(&mut self.gw_priority) != 0),
+        ]);
+        fields.iter().map(|field| format!("EndpointConfig.{field} is ignored: it is not supported")).collect()
+    }
+
     /// Returns the aliases and the other options, and rejects the unsupported ones.
     pub(crate) fn into_wire(self, problems: &mut Problems) -> (Vec<String>, EndpointOptions) {
         let IpamConfig { ipv4_address, ipv6_address, link_local_ips } = self.ipam_config;

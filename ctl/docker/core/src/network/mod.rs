@@ -5,7 +5,7 @@ pub mod local;
 pub mod spec;
 pub(crate) mod users;
 
-use crate::{fields::sorted, node::hostname, predefined::is_predefined, times};
+use crate::{fields::sorted, node::hostname, times};
 use ipnet::{IpNet, Ipv4Net};
 use proto::{
     model::{BLOCK_SIZE, Ipv4Pool, Ipv6Pool},
@@ -128,7 +128,8 @@ pub fn driver(spec: &NetworkSpec) -> &str {
 
 /// Returns the scope of a predefined or a cluster network. That of every [`proto::wire::LocalNetwork`] is `local`.
 pub fn scope(spec: &NetworkSpec) -> &'static str {
-    if is_predefined(&spec.name) { "local" } else { "swarm" }
+    // Each node has its own instance of a bridge network, even if the cluster defines it.
+    if ["bridge", "host", "null"].contains(&driver(spec)) { "local" } else { "swarm" }
 }
 
 impl InspectedNetwork {

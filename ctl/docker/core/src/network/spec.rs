@@ -84,14 +84,17 @@ impl NetworkBody {
         }
     }
 
-    /// Whether the network belongs to the cluster. Without a scope, an attachable bridge network does if the cluster is
-    /// available and supports its settings: only there can services and standalone containers share it.
+    /// Whether the network belongs to the cluster. An attachable bridge network does if the cluster is available and supports
+    /// its settings: only there can services and standalone containers share it. So does a macvlan network that is not
+    /// attachable, because Docker's client rejects a local one as an external network of a stack.
     fn is_for_cluster(&self, has_cluster: bool) -> bool {
-        let is_plain = self.options.keys().all(|key| MTU_OPTIONS.contains(&key.as_str()))
-            && self.ipam.config.iter().all(|pool| pool.auxiliary_addresses.is_empty());
+        let fits_cluster =
+            has_cluster && self.ipam.config.iter().all(|pool| pool.auxiliary_addresses.is_empty());
+        let is_plain = self.options.keys().all(|key| MTU_OPTIONS.contains(&key.as_str()));
         match (self.scope.as_str(), self.driver()) {
             (_, "overlay") | ("swarm" | "global", _) => true,
-            ("", "bridge") if self.attachable && is_plain && has_cluster => true,
+            ("" | "local", "bridge") if self.attachable && is_plain && fits_cluster => true,
+            ("", "macvlan") if !self.attachable && fits_cluster => true,
             _ => self.ingress,
         }
     }
@@ -102,7 +105,7 @@ impl NetworkBody {
         let mut problems = Problems::default();
         let (driver, is_for_cluster) = (self.driver().to_owned(), self.is_for_cluster(has_cluster));
         match self.scope.as_str() {
-            "local" if is_for_cluster => {
+            "local" if driver == "overlay" || self.ingress => {
                 problems.add(
                     "Scope",
                     "overlay and ingress networks do not support scope `local`: remove the field",
@@ -193,12 +196,14 @@ mod tests {
     fn a_bridge_network_is_local_unless_it_is_meant_for_services() {
         for (json, has_cluster, is_local) in [
             (r#"{"Name":"n"}"#, true, true),
-            (r#"{"Driver":"macvlan"}"#, true, true),
+            (r#"{"Driver":"macvlan"}"#, true, false),
+            (r#"{"Driver":"macvlan"}"#, false, true),
+            (r#"{"Driver":"macvlan","Scope":"local"}"#, true, true),
             (r#"{"Scope":"swarm"}"#, true, false),
             (r#"{"Driver":"overlay"}"#, false, false),
             (r#"{"Attachable":true}"#, true, false),
             (r#"{"Attachable":true}"#, false, true),
-            (r#"{"Attachable":true,"Scope":"local"}"#, true, true),
+            (r#"{"Attachable":true,"Scope":"local"}"#, true, false),
             (
                 r#"{"Attachable":true,"IPAM":{"Config":[{"AuxiliaryAddresses":{"a":"10.9.0.5"}}]}}"#,
                 true,

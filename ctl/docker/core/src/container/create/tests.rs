@@ -156,6 +156,10 @@ fn fields_without_effect_get_a_warning_or_an_error() {
     let (_, warnings) =
         read("", body(json!({ "HostConfig": { "KernelMemory": 1, "Cgroup": "container:x" } }))).unwrap();
     assert_eq!(warnings.len(), 2, "{warnings:?}");
+    let endpoints = json!({ "front": { "GwPriority": 1, "DriverOpts": { "a": "b" } } });
+    let (_, warnings) =
+        read("", body(json!({ "NetworkingConfig": { "EndpointsConfig": endpoints } }))).unwrap();
+    assert_eq!(warnings.len(), 2, "{warnings:?}");
     let windows = body(json!({ "HostConfig": { "CpuCount": 2, "Isolation": "hyperv" } })).host_config;
     assert!(windows.windows_error().unwrap().starts_with("Isolation, CpuCount: only supported on Windows"));
     let host = json!({
