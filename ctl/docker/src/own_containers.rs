@@ -14,6 +14,7 @@ use docker_core::container::{
 };
 use http::StatusCode;
 use proto::{
+    convert::check_image_reference,
     image_reference::{DEFAULT_TAG, Parts},
     wire::{
         ContainerRefusal, ContainerState, InspectImageRequest, PauseContainerRequest, RemoveContainerRequest,
@@ -82,6 +83,8 @@ async fn check_image(backend: &Backend, image: &str, platform: Option<&str>) -> 
     }
     let found = match backend.node().inspect_image(InspectImageRequest { image: image.to_owned() }).await {
         Err(status) if status.code() == Code::NotFound => {
+            check_image_reference(image)
+                .map_err(|error| ApiError::bad_request(format!("invalid reference format: {error}")))?;
             return Err(match Parts::split(image) {
                 Parts { tag: None, digest: None, .. } => absent::image(&format!("{image}:{DEFAULT_TAG}")),
                 _ => absent::image(image),

@@ -13,13 +13,15 @@ use std::{
     ffi::OsStr,
     io::{self, Read, Write},
     os::{fd::OwnedFd, unix::ffi::OsStrExt},
-    path::Path,
+    path::{Component, Path},
 };
 use tar::{Builder, EntryType, Header};
 use worker_core::user_map::UserMap;
 
 /// The longest path in bytes that the kernel takes: nobody could unpack more.
 const PATH_MAX: usize = 4096;
+/// The name of a GNU extension entry that holds a long name or link target.
+const EXTENSION_NAME: &[u8] = b"././@LongLink";
 
 impl Root {
     /// Writes what is at a path to an archive, as `name`; `.` stands for the content of a folder. A link is written as a
@@ -64,23 +66,56 @@ impl<W: Write> Packer<'_, W> {
         let kind = SFlag::from_bits_truncate(stat.st_mode) & SFlag::S_IFMT;
         match kind {
             SFlag::S_IFREG => {
+                header.set_entry_type(EntryType::Regular);
                 header.set_size(stat.st_size.unsigned_abs());
                 let content = readable(file).map_err(failed)?;
                 let whole = Whole { content, left: stat.st_size.unsigned_abs() };
-                self.archive.append_data(&mut header, name, whole).map_err(failed)?;
+                self.append(header, name, whole).map_err(failed)?;
             }
             SFlag::S_IFLNK => {
                 header.set_entry_type(EntryType::Symlink);
                 let target = readlinkat(file, "").map_err(|source| failed(source.into()))?;
-                self.archive.append_link(&mut header, name, target).map_err(failed)?;
+                let field = &mut header.as_old_mut().linkname;
+                self.set_literal(field, EntryType::GNULongLink, target.as_bytes()).map_err(failed)?;
+                self.append(header, name, io::empty()).map_err(failed)?;
             }
             SFlag::S_IFDIR => {
                 header.set_entry_type(EntryType::Directory);
-                self.archive.append_data(&mut header, name, io::empty()).map_err(failed)?;
+                self.append(header, name, io::empty()).map_err(failed)?;
             }
             _ => {}
         }
         Ok(kind)
+    }
+
+    /// Appends an entry and keeps a leading `./`, which the tar crate removes. `docker cp` renames entries by that prefix.
+    fn append(&mut self, mut header: Header, name: &Path, content: impl Read) -> io::Result<()> {
+        let bytes = name.as_os_str().as_bytes();
+        if !bytes.starts_with(b"./") || name.components().any(|part| part == Component::ParentDir) {
+            return self.archive.append_data(&mut header, name, content);
+        }
+        self.set_literal(&mut header.as_old_mut().name, EntryType::GNULongName, bytes)?;
+        header.set_cksum();
+        self.archive.append(&header, content)
+    }
+
+    /// Sets a header's name or link target. A value that does not fit is appended as a GNU extension entry of type `kind`.
+    fn set_literal(&mut self, field: &mut [u8; 100], kind: EntryType, value: &[u8]) -> io::Result<()> {
+        let length = value.len().min(field.len());
+        field[..length].copy_from_slice(&value[..length]);
+        if length == value.len() {
+            return Ok(());
+        }
+        let terminated = [value, b"\0".as_slice()].concat();
+        let mut extension = Header::new_gnu();
+        extension.as_old_mut().name[..EXTENSION_NAME.len()].copy_from_slice(EXTENSION_NAME);
+        extension.set_entry_type(kind);
+        extension.set_mode(0o644);
+        extension.set_uid(0);
+        extension.set_gid(0);
+        extension.set_size(terminated.len() as u64);
+        extension.set_cksum();
+        self.archive.append(&extension, terminated.as_slice())
     }
 
     fn add_content(&mut self, folder: &OwnedFd, path: &Path, name: &Path) -> Result<(), FilesError> {

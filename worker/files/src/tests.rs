@@ -195,3 +195,28 @@ fn links_are_resolved_and_read_inside_the_root() {
     );
     assert_eq!(content_size(&inside.join("usr")).unwrap(), ("inside".len() + "../file".len()) as u64);
 }
+
+#[test]
+fn the_content_of_a_directory_keeps_the_prefix_that_docker_renames() {
+    let (outside, root) = world();
+    let (inside, long) = (outside.path().join("in"), "n".repeat(200));
+    fs::create_dir(inside.join("a")).unwrap();
+    fs::create_dir(inside.join("to")).unwrap();
+    fs::write(inside.join("a/file"), "text").unwrap();
+    symlink(&long, inside.join("a").join(&long)).unwrap();
+
+    let archive = packed(&root, "a", ".").unwrap();
+    let mut reader = tar::Archive::new(archive.as_slice());
+    let mut listed = Vec::new();
+    for entry in reader.entries().unwrap().skip(1) {
+        let entry = entry.unwrap();
+        let name = String::from_utf8(entry.path_bytes().into_owned()).unwrap();
+        listed.push((name, entry.header().as_old().linkflag[0]));
+    }
+    listed.sort();
+    assert_eq!(listed, [("./file".to_owned(), b'0'), (format!("./{long}"), b'2')]);
+
+    unpacked(&root, "to", &archive).unwrap();
+    assert_eq!(fs::read_to_string(inside.join("to/file")).unwrap(), "text");
+    assert_eq!(fs::read_link(inside.join("to").join(&long)).unwrap(), Path::new(&long));
+}

@@ -119,6 +119,10 @@ pub(super) enum PrepareError {
     Device(#[from] GiveError),
     #[error("{0} conflicts with user namespace remapping on this node (--userns-remap): add --userns host")]
     NeedsUsersOfNode(&'static str),
+    #[error(
+        "runtime `{0}` not found on this node: start its daemon with --add-runtime {0}=PATH, or choose another runtime"
+    )]
+    UnknownRuntime(String),
     #[error(transparent)]
     Users(#[from] UserNamespaceError),
     #[error("the container's image was removed from this node: recreate the container")]

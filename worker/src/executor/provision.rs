@@ -39,6 +39,7 @@ impl ProvisionError {
                 | PrepareError::Limits(_)
                 | PrepareError::Template(_)
                 | PrepareError::NeedsUsersOfNode(_)
+                | PrepareError::UnknownRuntime(_)
                 | PrepareError::Mount(
                     ResolveError::NoSource { .. }
                         | ResolveError::NoSocket { .. }
@@ -70,6 +71,11 @@ async fn provision_filled(
     let mut task = task.clone();
     if let Some(spec) = templates::fill(&task, &node.description)? {
         task.spec = Arc::new(spec);
+    }
+    if let Some(runtime) = &task.spec.task.container.confinement.runtime
+        && !node.description.runtimes.contains(runtime)
+    {
+        return Err(PrepareError::UnknownRuntime(runtime.clone()));
     }
     let cancel = CancellationToken::new();
     let preparation = Preparation { node, task: &task, cancel: &cancel, progress: |_: String| {} };

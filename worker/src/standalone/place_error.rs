@@ -83,8 +83,8 @@ pub enum PlaceError {
         /// The change.
         change: &'static str,
     },
-    /// The container is in the network already.
-    #[error("container {name} is already connected to network `{network}`")]
+    /// The container is in the network already. Docker clients match "already exists".
+    #[error("container {name} is already connected to network `{network}`: its endpoint already exists")]
     Connected {
         /// The container.
         name: String,

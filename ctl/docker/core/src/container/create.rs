@@ -161,6 +161,9 @@ fn container_spec(
         searches: items(&host.dns_search),
         options: items(&host.dns_options),
     };
+    for field in body.healthcheck.iter().flat_map(Healthcheck::too_short) {
+        problems.add(format!("Healthcheck.{field}"), "cannot be less than 1ms: the unit is nanoseconds");
+    }
     let health = body.healthcheck.clone().map(Healthcheck::into_wire);
     wire::ContainerSpec {
         image: body.image.clone(),

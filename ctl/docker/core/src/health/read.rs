@@ -15,6 +15,18 @@ use proto::wire::{
 pub struct TestError(String);
 
 impl Healthcheck {
+    /// Returns the names of the durations that are below Docker's minimum of 1 ms. Zero means unset.
+    pub(crate) fn too_short(&self) -> Vec<&'static str> {
+        let durations = [
+            ("Interval", self.interval),
+            ("Timeout", self.timeout),
+            ("StartPeriod", self.start_period),
+            ("StartInterval", self.start_interval),
+        ];
+        let short = durations.into_iter().filter(|(_, nanos)| matches!(nanos, Some(1..1_000_000)));
+        short.map(|(name, _)| name).collect()
+    }
+
     /// Reads it; nothing, if it says nothing.
     pub fn into_wire(self) -> Result<Option<wire::Probe>, TestError> {
         let probe = wire::Probe {

@@ -179,3 +179,11 @@ fn a_platform_is_compared_without_its_variant() {
         assert_eq!(fits_platform(platform, "linux", "amd64"), fits, "{platform}");
     }
 }
+
+#[test]
+fn health_check_durations_are_zero_or_at_least_a_millisecond() {
+    for (nanos, is_valid) in [(0, true), (1, false), (999_999, false), (1_000_000, true)] {
+        let sent = json!({ "Image": "nginx", "Healthcheck": { "Test": ["CMD", "true"], "Timeout": nanos } });
+        assert_eq!(read("web", body(sent)).is_ok(), is_valid, "{nanos} ns");
+    }
+}
