@@ -136,7 +136,7 @@ fn restart_policies_apply_to_exits_and_to_a_daemon_restart() -> Result<()> {
     engine.check("looping", STATUS, "exited")?;
     let count = engine.inspect("looping", "{{.RestartCount}}")?;
 
-    engine.script("run -d --name always --restart always", COUNTER)?;
+    engine.script("run -d --name always --restart always --stop-signal TERM", COUNTER)?;
     engine.wait_for_run("always", 1)?;
     engine.shoal("kill --signal USR1 always")?;
     engine.wait_for_run("always", 2)?;

@@ -125,6 +125,8 @@ fn standalone_containers_survive_joining_losing_the_managers_and_leaving() -> Re
     })?;
     w1("start idle")?;
     w1("rm -f web client idle")?;
+    // w1 may have left without a session, and then keeps its addresses until it is removed.
+    shoal(&cluster, "m1", "node rm --force w1")?;
     cluster.finish()
 }
 
