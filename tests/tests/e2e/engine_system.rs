@@ -197,5 +197,7 @@ fn local_objects_are_served_without_quorum() -> Result<()> {
     api.expect(201, "POST /volumes/create", json!({"Name": "db"}))?;
     same(&api.status(200, "POST /volumes/prune")?["VolumesDeleted"], json!(["db"]))?;
     same(&api.get("/info")?["Swarm"]["LocalNodeState"], json!("active"))?;
-    api.get("/system/df").map(drop)
+    api.get("/system/df")?;
+    cluster.on(cluster.node("m2").start())?;
+    cluster.finish()
 }
