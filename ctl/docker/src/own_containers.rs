@@ -10,7 +10,7 @@ use docker_core::container::{
     create::{self, CreateBody},
     host::HostConfig,
     parts::KnownContainer,
-    prune, update,
+    prune, start_failure, update,
 };
 use http::StatusCode;
 use proto::{
@@ -141,7 +141,7 @@ pub async fn start(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
     let request = StartContainerRequest { container: known.id().to_owned() };
     let mut outputs = backend.node().start_container(request).await.map_err(start_error)?.into_inner();
     match outputs.message().await.map_err(start_error)?.and_then(|output| output.kind) {
-        Some(Kind::Refused(refused)) => Err(not_started(refused)),
+        Some(Kind::Refused(refused)) => Err(not_started(&refused)),
         _ => Ok(no_content()),
     }
 }
@@ -154,12 +154,12 @@ fn start_error(status: Status) -> ApiError {
     }
 }
 
-/// Converts a failed start. The Docker CLI derives its exit code from the message.
-fn not_started(ContainerRefusal { reason, code }: ContainerRefusal) -> ApiError {
-    match code {
-        MISSING => ApiError::bad_request(format!("{reason}: executable file not found in $PATH")),
-        NOT_RUN => ApiError::bad_request(format!("{reason}: permission denied")),
-        _ => ApiError::internal(reason),
+/// Converts a failed start.
+fn not_started(refused: &ContainerRefusal) -> ApiError {
+    let message = start_failure::message(refused);
+    match refused.code {
+        MISSING | NOT_RUN => ApiError::bad_request(message),
+        _ => ApiError::internal(message),
     }
 }
 

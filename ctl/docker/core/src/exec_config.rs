@@ -1,10 +1,8 @@
 //! Programs that clients run in containers: what they send, and what they are told.
 
+use crate::container::start_failure::needs_not_found_phrase;
 use proto::wire::{ContainerRefusal, ExecRequest, TerminalSize};
 use serde::{Deserialize, Serialize};
-
-/// What a node says of a program that is missing.
-const MISSING: i32 = 127;
 
 /// What docker says of every program that it can't run, missing or not.
 pub const NOT_RUN: i32 = 126;
@@ -49,11 +47,11 @@ impl ExecConfig {
         self.cmd.is_empty().then_some("No exec command specified")
     }
 
-    /// Why it could not be run, in the words that clients look for.
+    /// Returns the error message for a failed start, with the phrases that clients match.
     pub fn failure(&self, refused: &ContainerRefusal) -> String {
-        let missing = match refused.code {
-            MISSING => format!("exec: {:?}: executable file not found in $PATH: ", self.cmd[0]),
-            _ => String::new(),
+        let missing = match needs_not_found_phrase(refused) {
+            true => format!("exec: {:?}: executable file not found in $PATH: ", self.cmd[0]),
+            false => String::new(),
         };
         format!("OCI runtime exec failed: exec failed: {missing}{}", refused.reason)
     }
@@ -172,6 +170,15 @@ mod tests {
         let expected = ExecRequest { args, env, workdir: "/tmp".into(), terminal, ..Default::default() };
         assert_eq!(request, expected);
         assert!(serde_json::from_value::<ExecConfig>(json!({})).unwrap().problem().is_some());
+    }
+
+    #[test]
+    fn a_missing_working_directory_is_not_a_missing_executable() {
+        let config = ExecConfig { cmd: vec!["pwd".into()], ..Default::default() };
+        let failure = |reason: &str| config.failure(&ContainerRefusal { reason: reason.into(), code: 127 });
+        assert!(failure("the image has no program `pwd`").contains("executable file not found"));
+        let reason = "working directory `/x`: no such file or directory in the container";
+        assert_eq!(failure(reason), format!("OCI runtime exec failed: exec failed: {reason}"));
     }
 
     #[test]

@@ -22,6 +22,7 @@ pub mod ports;
 pub mod prune;
 mod read;
 mod restart_policy;
+pub mod start_failure;
 #[cfg(test)]
 mod tests;
 pub mod update;
