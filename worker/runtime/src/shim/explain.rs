@@ -58,6 +58,11 @@ pub(super) fn creation(error: &InitProcessError, spec: &Spec) -> String {
             cwd.unwrap_or_default()
         );
     }
+    let sysctls = spec.linux().as_ref().and_then(|linux| linux.sysctl().as_ref());
+    let names = sysctls.into_iter().flat_map(|sysctls| sysctls.keys());
+    if let Some(reason) = unknown_sysctl(&compact_chain(error), names) {
+        return reason;
+    }
     let mut lines = said.lines().map(|line| line.trim().trim_start_matches("ERROR").trim());
     // The first line says what was done, the first one with `err=` why it failed.
     let what = lines.clone().next().map(str::to_owned);
@@ -68,6 +73,15 @@ pub(super) fn creation(error: &InitProcessError, spec: &Spec) -> String {
     } else {
         format!("{} ({})", compact_chain(error), details.join("; "))
     }
+}
+
+/// Names the sysctl whose file in /proc does not exist, if that is libcontainer's error.
+fn unknown_sysctl<'a>(error: &str, names: impl IntoIterator<Item = &'a String>) -> Option<String> {
+    let name =
+        names.into_iter().find(|name| error.contains(&format!("\"sys/{}\"", name.replace('.', "/"))))?;
+    error.contains("(os error 2)").then(|| {
+        format!("sysctl `{name}` does not exist in the container: check its name, or set it on the host")
+    })
 }
 
 /// A cause as people know it: libcontainer has the kernel's as `Mount(Syscall(Nix(EINVAL)))`.
@@ -207,6 +221,16 @@ mod tests {
         fs::write(&program, elf).unwrap();
         let said = exec(&program, Errno::ENOEXEC);
         assert!(said.contains("exec format error") && said.contains("is built for riscv64"), "{said}");
+    }
+
+    #[test]
+    fn an_unknown_sysctl_is_named() {
+        let names = ["net.no".to_owned(), "net.nope".to_owned()];
+        let error =
+            |cause: &str| format!("open subpath in procfs failed: openat2(\"sys/net/nope\"): {cause}");
+        let reason = unknown_sysctl(&error("No such file or directory (os error 2)"), &names).unwrap();
+        assert!(reason.starts_with("sysctl `net.nope` does not exist"), "{reason}");
+        assert_eq!(unknown_sysctl(&error("Permission denied (os error 13)"), &names), None);
     }
 
     #[test]
