@@ -81,6 +81,9 @@ pub async fn inspect(backend: &Backend, call: Call) -> Result<ApiResponse, ApiEr
 /// Finds a network by its ID, its name or a prefix of its ID. Without access to the cluster, its networks are not found: clients
 /// that search all object types for a name stop at any other error.
 async fn find(backend: &Backend, name: &str, scope: Option<&str>) -> Result<Found, ApiError> {
+    if !matches!(scope, None | Some("" | "local" | "swarm")) {
+        return Err(ApiError::not_found("network", name));
+    }
     let locals = locals(backend).await?;
     let wants_cluster = scope == Some("swarm");
     if let Some(network) = local::find_exact(&locals, name).filter(|it| it.predefined || !wants_cluster) {

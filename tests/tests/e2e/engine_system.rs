@@ -120,6 +120,7 @@ fn local_networks(api: &Api<'_>) -> Result<()> {
     let body = json!({"name": "front", "driver": null, "labels": {"tier": "a"}, "ipam": {"config": [pool]}});
     api.expect(201, "POST /networks/create", body.clone())?;
     api.expect(409, "POST /networks/create", body)?;
+    api.status(404, "GET /networks/front?scope=global")?;
     api.expect(403, "POST /networks/create", json!({"Name": "host"}))?;
     api.expect(404, "POST /networks/create", json!({"Name": "other", "Driver": "nonsense"}))?;
     api.expect(503, "POST /networks/create", json!({"Name": "other", "Driver": "overlay"}))?;
