@@ -17,9 +17,9 @@ use proto::{
     convert::check_image_reference,
     image_reference::{DEFAULT_TAG, Parts},
     wire::{
-        ContainerRefusal, ContainerState, InspectImageRequest, PauseContainerRequest, RemoveContainerRequest,
-        RenameContainerRequest, RestartContainerRequest, StartContainerRequest, UnpauseContainerRequest,
-        UpdateContainerRequest, container_output::Kind,
+        ContainerRefusal, ContainerState, InfoRequest, InspectImageRequest, PauseContainerRequest,
+        RemoveContainerRequest, RenameContainerRequest, RestartContainerRequest, StartContainerRequest,
+        UnpauseContainerRequest, UpdateContainerRequest, container_output::Kind,
     },
 };
 use serde::Serialize;
@@ -53,8 +53,9 @@ struct Pruned {
 
 /// Creates a container. If its image is missing, clients pull it and retry.
 pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, ApiError> {
-    let body: CreateBody = call.json().await?;
+    let mut body: CreateBody = call.json().await?;
     reject_windows(&body.host_config)?;
+    let runtime_warning = resolve_runtime(backend, &mut body.host_config).await?;
     let (name, image) = (call.query.get("name").unwrap_or_default(), body.image.clone());
     let (request, mut warnings) = create::read(name, body)?;
     check_image(backend, &image, call.query.get("platform")).await?;
@@ -66,8 +67,18 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         }
         Err(status) => return Err(name_error(backend, name, status).await),
     };
+    warnings.extend(runtime_warning);
     warnings.extend(created.warnings);
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings }))
+}
+
+/// Replaces Docker's default runtime if the node does not have it, and returns the warning.
+async fn resolve_runtime(backend: &Backend, host: &mut HostConfig) -> Result<Option<String>, ApiError> {
+    if !host.names_default_runtime() {
+        return Ok(None);
+    }
+    let node = backend.node().info(InfoRequest {}).await?.into_inner();
+    Ok(node.description.and_then(|description| host.replace_default_runtime(&description.runtimes)))
 }
 
 fn reject_windows(host: &HostConfig) -> Result<(), ApiError> {
