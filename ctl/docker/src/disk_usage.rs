@@ -16,7 +16,7 @@ use tonic::Code;
 /// The values of the parameter `type`.
 const TYPES: [&str; 4] = ["build-cache", "container", "image", "volume"];
 
-/// Measures the object types that the client asks for; by default, all.
+/// Measures the object types that the client requests; by default, all.
 pub async fn report(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let types: Vec<&str> = call.query.all("type").collect();
     if let Some(unknown) = types.iter().find(|kind| !TYPES.contains(kind)) {

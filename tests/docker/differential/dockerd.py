@@ -1,4 +1,4 @@
-"""Runs an unpacked dockerd in network, mount and PID namespaces of its own."""
+"""Runs an unpacked dockerd in separate network, mount and PID namespaces."""
 
 import contextlib
 import json

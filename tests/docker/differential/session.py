@@ -50,7 +50,7 @@ class Session:
     def __init__(self, engine: Engine, scenario: str):
         self.engine = engine
         self.image = engine.image.name
-        # An image that is nowhere. An engine that looks for it asks only the test's registry.
+        # A nonexistent image. An engine that looks for it queries only the test's registry.
         self.absent_image = f"{engine.registry}/absent:1"
         self.transcript = Transcript(scenario)
         self.names = Normalizer()

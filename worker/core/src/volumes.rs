@@ -5,7 +5,7 @@ use proto::model::{
     mount_options::ANONYMOUS_LABEL,
 };
 
-/// An odd number whose multiples differ in all digits, so that the names of a container's volumes are easy to tell apart.
+/// An odd number whose multiples differ in all digits, so that the names of a container's volumes are easy to distinguish.
 const INDEX_FACTOR: u128 = 0x9e37_79b9_7f4a_7c15_f39c_c060_5ced_c835;
 
 /// Returns the name of the anonymous volume at an index of a standalone container's mounts: 64 hex digits, as in Docker.
@@ -25,7 +25,7 @@ pub fn with_anonymous_names(task: TaskId, mounts: impl IntoIterator<Item = Mount
         {
             *name = Some(anonymous_name(task, index));
             options.labels.insert(ANONYMOUS_LABEL.to_owned(), String::new());
-            // No plugin can have this name already, so none is asked.
+            // No plugin can have this name already, so none is queried.
             options.is_local = options.plugin.is_none();
         }
     }

@@ -138,7 +138,7 @@ impl StandaloneContainers {
 
     /// Returns unused leases and renews lost ones. The result is whether all of that succeeded.
     async fn reconcile_leases(&self) -> Result<bool, StandaloneError> {
-        // A lease that is granted meanwhile would be taken for unused.
+        // A lease that is granted meanwhile would be mistaken for an unused one.
         let joining = self.0.joining.lock().await;
         let (tasks, known) = (self.tasks().await?, self.0.node.networks.snapshot());
         // The tables of an earlier daemon may be outdated.

@@ -144,7 +144,7 @@ impl StandaloneContainers {
             Cause::Restart => own.lifecycle.canceled_run = run,
             Cause::Shutdown => {}
         };
-        // Only this case needs a sync of its own: if the mark were lost, the container would start with the next daemon.
+        // Only this case needs a separate sync: if the mark were lost, the container would start with the next daemon.
         let is_durable = cause == Cause::User && policy != ContainerRestartPolicy::No;
         blocking(move || if is_durable { ledger.update_own(id, mark) } else { ledger.note_own(id, mark) })
             .await?;

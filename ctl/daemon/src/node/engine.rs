@@ -175,7 +175,7 @@ impl Node {
         }
     }
 
-    /// Starts the standalone agent in a task of its own, so that a client that disconnects cannot interrupt the recovery.
+    /// Starts the standalone agent in a separate task, so that a client that disconnects cannot interrupt the recovery.
     async fn start_on_demand(&self) -> Result<Option<Agent>, Status> {
         let node = self.clone();
         let started = tokio::spawn(async move {

@@ -60,7 +60,7 @@ pub struct VolumeBody {
 }
 
 impl VolumeBody {
-    /// Whether it asks for a volume of a CSI plugin.
+    /// Whether it requests a volume of a CSI plugin.
     pub fn is_cluster_volume(&self) -> bool {
         self.cluster_volume_spec.is_some()
     }

@@ -34,9 +34,9 @@ pub struct ContainerStart {
     pub task: TaskId,
     /// What to run; its cgroup must be [`Runtime::cgroup_path`].
     pub spec: Spec,
-    /// Its labels, which are kept for whoever looks at the node's containers.
+    /// Its labels, which are stored for listings of the node's containers.
     pub labels: BTreeMap<String, String>,
-    /// Folders of the image's layers, the lowest first.
+    /// The directories of the image's layers, lowest first.
     pub lower_dirs: Vec<PathBuf>,
     /// How much output is kept.
     pub log: LogConfig,
