@@ -177,7 +177,11 @@ fn not_started(refused: &ContainerRefusal) -> ApiError {
 /// Stops a container if it runs, and starts it. A service replaces its container instead.
 pub async fn restart(backend: &Backend, call: Call) -> Result<ApiResponse, ApiError> {
     let (signal, grace_ms) = (signal(&call)?, grace_ms(&call)?);
-    let container = find_here(backend, &call.name).await?.id().to_owned();
+    let known = find_here(backend, &call.name).await?;
+    if !known.is_standalone() && matches!(known.state(), ContainerState::Created | ContainerState::Exited) {
+        return Err(ApiError::conflict(managed_by_service(&call.name)));
+    }
+    let container = known.id().to_owned();
     let restarted =
         backend.engine().restart_container(RestartContainerRequest { container, grace_ms, signal }).await;
     restarted.map_err(|status| {

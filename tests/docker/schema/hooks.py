@@ -16,6 +16,7 @@ BOUNDED = {
     "/containers/{id}/attach": {"stream": "0"},
     "/containers/{id}/stats": {"stream": "0", "one-shot": "1"},
     "/containers/{id}/stop": {"t": "0"},
+    "/containers/{id}/restart": {"t": "0"},
 }
 
 # Answers that the description leaves out: METHOD, beginning of the path, status, beginning of the message, reason.
@@ -74,6 +75,17 @@ def before_load_schema(context, raw_schema):
     # It is empty where the node decides, as it may be in docker's own types.
     for part in raw_schema["definitions"]["HostConfig"]["allOf"]:
         part.get("properties", {}).get("CgroupnsMode", {}).pop("enum", None)
+        # dockerd 20.10 also returns an empty string on Linux.
+        part.get("properties", {}).get("Isolation", {}).pop("enum", None)
+    # dockerd returns null for these if they are not set.
+    for name in ("MemorySwappiness", "OomKillDisable"):
+        raw_schema["definitions"]["Resources"]["properties"][name]["x-nullable"] = True
+    # Older descriptions define the summary as a list, and `system df` by mistake as a list of such lists.
+    summary = raw_schema["definitions"]["ContainerSummary"]
+    if summary["type"] == "array":
+        usage = raw_schema["paths"]["/system/df"]["get"]["responses"]["200"]["schema"]
+        usage["properties"]["Containers"] = summary
+    allow_null(raw_schema["paths"]["/containers/prune"]["post"]["responses"])
     # Docker's engine answers with `ID`, and docker-py relies on it.
     for path in ("/secrets/create", "/configs/create"):
         created = raw_schema["paths"][path]["post"]["responses"]["201"]
