@@ -144,7 +144,11 @@ impl From<wire::TaskSpec> for TaskTemplate {
             wire::TaskNetwork::Host => Some("host"),
             wire::TaskNetwork::None => Some("none"),
         };
-        let own = own.map(|target| Network { target: target.to_owned(), aliases: Vec::new(), fixed_address: Default::default() });
+        let own = own.map(|target| Network {
+            target: target.to_owned(),
+            aliases: Vec::new(),
+            fixed_address: Default::default(),
+        });
         let generic = wanted(&task);
         let preference = |text: String| {
             let spread_descriptor = text.strip_prefix("spread=").map(str::to_owned).unwrap_or(text);
