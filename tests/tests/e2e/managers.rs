@@ -94,10 +94,13 @@ fn a_manager_without_the_others_says_who_is_missed_and_does_not_take_itself_for_
         ensure!(info.contains("Error:") && !info.contains("(leader)"), "{info}");
         Ok(true)
     })?;
-    for command in [&["node", "ls"][..], &["events", "--since", "1m", "--until", "0s"]] {
-        let said = cluster.refused_on(leader, command)?;
+    // The node's own events need no quorum, so that command only warns.
+    let events = cluster.run(leader, &["events", "--since", "1m", "--until", "0s"])?;
+    let warning = String::from_utf8_lossy(&events.stderr).into_owned();
+    ensure!(events.status.success() && warning.contains("only events of this node"), "{warning}");
+    for message in [cluster.refused_on(leader, &["node", "ls"])?, warning] {
         for other in &others {
-            ensure!(said.contains(&format!("{}:2377", cluster.node(other).addr())), "{command:?}: {said}");
+            ensure!(message.contains(&format!("{}:2377", cluster.node(other).addr())), "{message}");
         }
     }
     cluster.finish()
