@@ -36,6 +36,12 @@ pub struct Autoscale {
     /// some; `None` if there always are.
     #[serde(default)]
     pub idle: Option<Duration>,
+    /// The target of routed requests per second for each task, above zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub requests: Option<f64>,
+    /// The target of routed requests in flight for each task, above zero.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub concurrency: Option<f64>,
 }
 
 /// Bounds that are higher for a while from each time of a cron expression on. Of several that hold, the highest count.
@@ -115,6 +121,8 @@ impl Autoscale {
             connections: None,
             schedules: Vec::new(),
             idle: None,
+            requests: None,
+            concurrency: None,
         }
     }
 
@@ -126,9 +134,17 @@ impl Autoscale {
 
     /// Whether there are as many tasks as people say, or none while nobody connects.
     pub fn is_all_or_none(&self) -> bool {
-        let follows_load =
-            self.cpu.is_some() || self.memory.is_some() || self.query.is_some() || self.connections.is_some();
+        let follows_load = self.cpu.is_some()
+            || self.memory.is_some()
+            || self.query.is_some()
+            || self.connections.is_some()
+            || self.follows_requests();
         self.idle.is_some() && self.min == self.max && !follows_load && self.schedules.is_empty()
+    }
+
+    /// Returns whether it has a target for routed requests.
+    pub fn follows_requests(&self) -> bool {
+        self.requests.is_some() || self.concurrency.is_some()
     }
 
     /// The most tasks that there ever may be.

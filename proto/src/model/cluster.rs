@@ -1,8 +1,9 @@
 //! The cluster itself: its settings, its certificate authority and its join tokens.
 
 use super::{
-    AddressPools, Backups, ClusterId, Constraint, ExternalCa, Generation, LimitedJoinToken, Lock, NodeId,
-    Permission, PersonId, PlacementStrategy, Rebalance, RootRotation, SharedLogin, Timestamp, User,
+    AddressPools, Backups, ClusterId, Constraint, DataPathSpec, EdgeSpec, Encryption, ExternalCa, Generation,
+    LimitedJoinToken, Lock, NodeId, Permission, PersonId, PlacementStrategy, Rebalance, RootRotation,
+    SharedLogin, Timestamp, User,
     backups::{BACKUP_INTERVAL, BACKUPS_KEPT},
 };
 use serde::{Deserialize, Serialize};
@@ -28,7 +29,8 @@ use std::{
 /// | 9 | the image catalog |
 /// | 10 | build constraints |
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
-pub const FEATURE_LEVEL: u32 = 11;
+/// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
+pub const FEATURE_LEVEL: u32 = 12;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -47,6 +49,9 @@ pub const BUILDS_LEVEL: u32 = 10;
 
 /// First level at which a service can have a fixed IPv4 address, which may be outside the network's IP range.
 pub const FIXED_ADDRESS_LEVEL: u32 = 11;
+
+/// First level with routes and everything that depends on them, [`ClusterSpec::edge`] and [`ClusterSpec::data_path`].
+pub const INGRESS_LEVEL: u32 = 12;
 
 pub use unreleased_levels::*;
 
@@ -142,6 +147,9 @@ pub struct Cluster {
     /// Since when tasks are moved because a person asked for it; `None` once there is nothing left to move.
     #[serde(default)]
     pub rebalancing_since: Option<Timestamp>,
+    /// The state of data path encryption; `None` while it is off.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub encryption: Option<Encryption>,
 }
 
 /// What of a node the consensus group does not listen to any more.
@@ -205,6 +213,12 @@ pub struct ClusterSpec {
     /// Selects the nodes that run cluster builds. If empty, the manager that receives a request builds.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub build_constraints: Vec<Constraint>,
+    /// Settings for routes.
+    #[serde(default, skip_serializing_if = "EdgeSpec::is_default")]
+    pub edge: EdgeSpec,
+    /// Settings for container traffic between nodes.
+    #[serde(default, skip_serializing_if = "DataPathSpec::is_default")]
+    pub data_path: DataPathSpec,
 }
 
 fn audit_bytes() -> u64 {
@@ -239,6 +253,8 @@ impl Default for ClusterSpec {
             rebalance: Rebalance::default(),
             node_access: true,
             build_constraints: Vec::new(),
+            edge: EdgeSpec::default(),
+            data_path: DataPathSpec::default(),
         }
     }
 }

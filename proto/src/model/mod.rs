@@ -15,14 +15,17 @@ pub mod connection;
 pub mod constraint;
 pub mod container;
 pub mod cron;
+pub mod data_path;
 pub mod device_choice;
 pub mod disk;
 pub mod dns_config;
+pub mod edge;
 pub mod external_ca;
 pub mod extra_host;
 pub mod generation;
 pub mod generic_resource;
 pub mod host_ip;
+pub mod host_pattern;
 pub mod id;
 pub mod image_watch;
 pub mod io_limits;
@@ -53,6 +56,7 @@ pub mod resources;
 pub mod revision;
 pub mod rollout;
 pub mod root_rotation;
+pub mod route;
 pub mod scaling_pace;
 pub mod schedule;
 pub mod service;
@@ -87,12 +91,20 @@ pub use connection::TaskConnection;
 pub use constraint::{Constraint, Preference};
 pub use container::ContainerSpec;
 pub use cron::{Cron, CronOutcome, CronRun};
+pub use data_path::{
+    DataPath, DataPathSpec, Encryption, EncryptionStage, NodeTunnel, TunnelConfig, TunnelDevice, TunnelKey,
+    TunnelPeer, TunnelReport,
+};
 pub use device_choice::{
     ALL_DEVICES, DeviceChoice, DeviceChoiceError, DeviceChoices, device_choice_texts, device_kind,
     is_device_name, parse_device_choices,
 };
 pub use disk::{DiskCondition, Reclaimed};
 pub use dns_config::DnsConfig;
+pub use edge::{
+    AcmeSpec, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute, EdgeService,
+    EdgeSite, EdgeSpec, ExternalAccount, KeyedChain, RouteTarget,
+};
 pub use external_ca::ExternalCa;
 pub use extra_host::{ExtraHost, HostTarget};
 pub use generation::Generation;
@@ -100,6 +112,7 @@ pub use generic_resource::{
     GenericResource, GenericResourceError, GenericResources, check_generic_name, parse_generic_resources,
 };
 pub use host_ip::{HostIp, HostIpError};
+pub use host_pattern::{HostPattern, HostPatternError};
 pub use id::{ClusterId, Id, IdSource, NetworkId, NodeId, PayloadId, PersonId, ServiceId, StackId, TaskId};
 pub use image_watch::{FOLLOW_INTERVAL, ImageUpdate, ImageUpdates, ImageWatch, PULL_FAILED, PULLING_IMAGE};
 pub use io_limits::{DeviceRate, IoLimits, RateKind};
@@ -139,6 +152,7 @@ pub use rollout::{
     FailureAction, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutState, SlotProgress,
 };
 pub use root_rotation::RootRotation;
+pub use route::{BasicAuth, Route, RouteAction, RouteLimits, RouteProtocol, RouteTls};
 pub use scaling_pace::{ScalingPace, ScalingStep, StepChoice, StepSize};
 pub use schedule::{CronExpression, Overlap, Schedule, ZoneName};
 pub use service::{

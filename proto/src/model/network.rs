@@ -53,6 +53,9 @@ pub struct NetworkSpec {
     /// What it is made of.
     #[serde(default)]
     pub kind: NetworkKind,
+    /// Whether it was created with `-o encrypted`. The cluster's encryption cannot be turned off while it exists.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub encrypted: bool,
 }
 
 impl NetworkSpec {
@@ -211,6 +214,12 @@ pub struct NetworkService {
     /// Whether connections are held while no task serves; else they are refused.
     #[serde(default)]
     pub holds: bool,
+    /// In the ingress network, the container ports that the edge proxies may connect to.
+    #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
+    pub route_ports: BTreeSet<u16>,
+    /// Whether its tasks are the edge proxies.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub edge: bool,
 }
 
 /// A task of a service in a network.
@@ -227,6 +236,9 @@ pub struct NetworkEndpoint {
     /// The host name that its service sets, with templates expanded; `None` for the default.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hostname: Option<String>,
+    /// Its task version; only for routed services in the ingress network.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub task_version: Option<u64>,
 }
 
 /// Whether connections are to lead to a task.

@@ -1,6 +1,6 @@
 //! Nodes: what people decided about them, what they say of themselves, and what was observed.
 
-use super::{DiskCondition, GenericResources, NodeId, Taint, TaintAge, Timestamp};
+use super::{DiskCondition, GenericResources, NodeId, NodeTunnel, Taint, TaintAge, Timestamp};
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::{
@@ -45,6 +45,9 @@ pub struct Node {
     /// From when on a certificate of its has to be issued to get it another one though it has ended; `None` if any does.
     #[serde(default)]
     pub renewable_from: Option<Timestamp>,
+    /// Its WireGuard device, in an encrypted cluster.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub tunnel: Option<NodeTunnel>,
 }
 
 /// A worker's way to the place of a manager that is down, until that one is let go.

@@ -26,7 +26,17 @@ pub struct RolloutConfig {
     /// of updates.
     #[serde(default)]
     pub canary: u32,
+    /// The percentage of routed requests that the canaries get, 0 to 100. With `None` they are balanced like other tasks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub canary_weight: Option<u8>,
+    /// The percentage points, 0 to 100, by which the new tasks' share of 5xx responses may exceed the old tasks' before the update
+    /// fails. `None` is [`MAX_ERROR_RISE`]. Only of updates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_error_rise: Option<u8>,
 }
+
+/// The default of [`RolloutConfig::max_error_rise`].
+pub const MAX_ERROR_RISE: u8 = 5;
 
 /// How long a new task may take until it runs, unless asked otherwise; Kubernetes' and Nomad's default.
 pub const PROGRESS_DEADLINE: Duration = Duration::from_secs(600);
@@ -44,6 +54,8 @@ impl Default for RolloutConfig {
             order: RolloutOrder::StopFirst,
             progress_deadline: PROGRESS_DEADLINE,
             canary: 0,
+            canary_weight: None,
+            max_error_rise: None,
         }
     }
 }

@@ -4,8 +4,8 @@ use super::{
     Autoscale, Autoscaling, Constraint, ContainerSpec, Cron, EndpointMode, ImageUpdates, ImageWatch,
     IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment, NetworkId, PlacementRules,
     Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort, RegistryLogin, Reservations,
-    RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Schedule, ServiceId, SlotKey, Timestamp,
-    log::LogConfig,
+    RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route, Schedule, ServiceId, SlotKey,
+    Timestamp, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
@@ -51,6 +51,9 @@ pub struct ServiceSpec {
     /// Whether its tasks stay where they are, though they could be spread better.
     #[serde(default)]
     pub stays: bool,
+    /// Its HTTP routes; no two have the same host and path.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub routes: Vec<Route>,
 }
 
 /// How many tasks a service has.
@@ -122,6 +125,9 @@ pub struct TaskSpec {
     /// What else is asked of its node, and how one is chosen.
     #[serde(default, skip_serializing_if = "PlacementRules::is_empty")]
     pub rules: PlacementRules,
+    /// Whether it is an edge proxy, which runs the node's own binary instead of an image. Only managers set it.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub edge: bool,
 }
 
 impl TaskSpec {
@@ -270,12 +276,12 @@ pub struct PreviousSpec {
 }
 
 impl ServiceSpec {
-    /// Whether tasks made for `other` would be different from tasks made for this spec. Which port of every node leads
-    /// to them is no matter of theirs, only whether any does: they are in the ingress network then.
+    /// Returns whether tasks created for `other` would differ from tasks created for this spec. Ingress ports and routes matter
+    /// only in whether there are any, which attaches the tasks to the ingress network.
     pub fn needs_new_tasks(&self, other: &ServiceSpec) -> bool {
         !self.task.runs_as(&other.task)
             || !self.host_ports().eq(other.host_ports())
-            || self.publishes_ingress() != other.publishes_ingress()
+            || self.uses_ingress_network() != other.uses_ingress_network()
     }
 
     /// The ports of the tasks' own nodes.
