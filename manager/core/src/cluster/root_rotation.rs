@@ -19,6 +19,7 @@ use crate::{
         force_new_cluster::CALL_TIME_MAX,
         signers::{self, SignersError},
     },
+    encryption,
     liveness::node_as_seen,
     state::{Change, State, Transaction},
 };
@@ -54,7 +55,8 @@ pub struct Progress {
     pub down: Vec<String>,
 }
 
-/// Begins a rotation, or answers `None` if one is under way: that one goes on, unless this one is to take its place.
+/// Begins a rotation, and one of the WireGuard keys, which the old certificates vouched for. Returns `None` if one is in progress
+/// and `replaces` is not set.
 pub fn begin(
     state: &State,
     rotation: RootRotation,
@@ -65,7 +67,10 @@ pub fn begin(
         return Ok(None);
     }
     let now = rotation.began_at;
-    let changed = Cluster { root_rotation: Some(rotation), ..Cluster::clone(cluster) };
+    let mut changed = Cluster { root_rotation: Some(rotation), ..Cluster::clone(cluster) };
+    if changed.encryption.is_some() {
+        changed.spec.data_path.key_epoch = encryption::next_key_epoch(cluster.spec.data_path.key_epoch, now);
+    }
     signers::check(&changed, &cluster.spec)?;
     Ok(Some(Transaction::of_cluster(changed, now)))
 }
@@ -170,6 +175,20 @@ mod tests {
         let begun = begin(&harness.state, rotation(harness.now), false).unwrap().unwrap();
         harness.apply(&begun);
         (harness, nodes)
+    }
+
+    #[test]
+    fn a_rotation_replaces_the_wireguard_keys_only_in_an_encrypted_cluster() {
+        let (mut harness, _) = rotating();
+        assert!(harness.state.cluster().unwrap().spec.data_path.is_default());
+        let now = harness.now;
+        harness.edit_cluster(|cluster| {
+            cluster.spec.data_path.encrypted = true;
+            cluster.encryption = encryption::at_init(&cluster.spec.data_path, now);
+        });
+        let begun = begin(&harness.state, rotation(now), true).unwrap().unwrap();
+        harness.apply(&begun);
+        assert!(harness.state.cluster().unwrap().spec.data_path.key_epoch > 0);
     }
 
     fn renew(harness: &mut TestHarness, node: NodeId) {

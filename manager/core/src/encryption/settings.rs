@@ -1,0 +1,164 @@
+//! The data path settings of a new or updated cluster, and the nodes that they admit.
+
+use crate::{cluster::membership::name_of, networks::ports, state::State};
+use proto::model::{
+    Cluster, DataPathSpec, Encryption, EncryptionStage, Node, NodeState, PortProtocol, Timestamp,
+    cluster::INGRESS_LEVEL,
+    data_path::{DATA_PATH_PORT, WIREGUARD_PORT},
+};
+use std::num::NonZeroU16;
+
+/// The maximum number of nodes that an error names.
+const NAMES_MAX: usize = 5;
+
+/// Error for data path settings that cannot be applied, and for a node that does not support them.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum DataPathError {
+    /// A manager is too old to store the settings.
+    #[error(
+        "the data path settings need feature level {INGRESS_LEVEL}, but the cluster has level {0}: upgrade all \
+         managers first"
+    )]
+    FeatureLevel(u32),
+    /// The VXLAN port differs from the one at init.
+    #[error("cannot change the data path port of a running cluster: it is {0}/udp")]
+    PortFixed(u16),
+    /// The WireGuard port differs from the one that nodes rely on.
+    #[error(
+        "cannot change the WireGuard port {0}/udp while it is in use: turn encryption off first with \
+         `shoal swarm update --encrypt=false`"
+    )]
+    WireguardPortFixed(u16),
+    /// WireGuard and VXLAN would need the same port during the switch.
+    #[error(
+        "cannot use port {0}/udp for WireGuard: VXLAN needs it until the switch is complete; choose another \
+         port with --wireguard-port"
+    )]
+    PortOfVxlan(u16),
+    /// A service publishes the WireGuard port.
+    #[error(
+        "cannot use port {port}/udp for WireGuard: service `{service}` publishes it; choose another port with \
+         --wireguard-port"
+    )]
+    PortPublished {
+        /// The port.
+        port: u16,
+        /// The service's name.
+        service: String,
+    },
+    /// The named nodes are up and do not support encryption.
+    #[error("cannot turn encryption on while nodes run an older version of shoal: upgrade or remove {0}")]
+    OldNodes(String),
+    /// The named network was created with `-o encrypted`.
+    #[error("cannot turn encryption off: network `{0}` requires it (-o encrypted); remove the network first")]
+    RequiredByNetwork(String),
+    /// A key rotation was requested without encryption.
+    #[error(
+        "cannot rotate the WireGuard keys: encryption is off; turn it on with `shoal swarm update --encrypt`"
+    )]
+    NoKeys,
+    /// A joining or registering node does not support the named feature.
+    #[error("this node's version of shoal does not support the cluster's {0}: upgrade shoal on this node")]
+    Unsupported(&'static str),
+}
+
+/// Returns the encryption state of a new cluster. VXLAN never runs on its hosts, so WireGuard defaults to the data path port.
+pub fn at_init(spec: &DataPathSpec, now: Timestamp) -> Option<Encryption> {
+    let port = spec.wireguard_port.unwrap_or(spec.port);
+    spec.encrypted.then_some(Encryption { stage: EncryptionStage::On, port, mtu: None, since: now })
+}
+
+/// Checks the data path settings of an updated cluster against the state, and returns it with the resulting encryption state.
+pub fn apply_settings(state: &State, mut changed: Cluster, now: Timestamp) -> Result<Cluster, DataPathError> {
+    let before = state.cluster().map(|cluster| cluster.spec.data_path).unwrap_or_default();
+    let rotates = changed.spec.data_path.key_epoch > before.key_epoch;
+    changed.spec.data_path.key_epoch =
+        if rotates { next_key_epoch(before.key_epoch, now) } else { before.key_epoch };
+    let wanted = changed.spec.data_path;
+    if wanted == before {
+        return Ok(changed);
+    }
+    if changed.feature_level < INGRESS_LEVEL {
+        return Err(DataPathError::FeatureLevel(changed.feature_level));
+    }
+    if wanted.port != before.port {
+        return Err(DataPathError::PortFixed(before.port));
+    }
+    changed.encryption = match changed.encryption {
+        _ if !wanted.encrypted && rotates => return Err(DataPathError::NoKeys),
+        _ if !wanted.encrypted => {
+            check_not_required(state)?;
+            None
+        }
+        None => {
+            check_versions(state)?;
+            Some(connecting(state, &wanted, now)?)
+        }
+        Some(present) if wanted.wireguard_port.is_none_or(|port| port == present.port) => Some(present),
+        // No traffic depends on the port yet, and a blocked port is the usual reason for a switch to wait.
+        Some(present) if present.stage == EncryptionStage::Connecting => {
+            Some(connecting(state, &wanted, now)?)
+        }
+        Some(present) => return Err(DataPathError::WireguardPortFixed(present.port)),
+    };
+    Ok(changed)
+}
+
+/// Rejects a node that would send VXLAN in clear or to the wrong port.
+pub fn check_node(cluster: &Cluster, feature_level: u32) -> Result<(), DataPathError> {
+    if feature_level >= INGRESS_LEVEL {
+        Ok(())
+    } else if cluster.encryption.is_some() {
+        Err(DataPathError::Unsupported("encryption"))
+    } else if cluster.spec.data_path.port != DATA_PATH_PORT {
+        Err(DataPathError::Unsupported("data path port"))
+    } else {
+        Ok(())
+    }
+}
+
+/// Returns the epoch of a new key rotation. It is the time, because after a restore from a backup nodes can have keys of epochs
+/// that the state has never seen.
+pub(crate) fn next_key_epoch(present: u64, now: Timestamp) -> u64 {
+    present.saturating_add(1).max(u64::try_from(now.0).unwrap_or(0))
+}
+
+/// Returns whether a node's binary predates encryption.
+pub(super) fn is_old(node: &Node) -> bool {
+    node.description.as_ref().is_none_or(|description| description.feature_level < INGRESS_LEVEL)
+}
+
+fn check_not_required(state: &State) -> Result<(), DataPathError> {
+    match state.networks().find(|network| network.spec.encrypted) {
+        Some(network) => Err(DataPathError::RequiredByNetwork(network.spec.name.to_string())),
+        None => Ok(()),
+    }
+}
+
+/// Rejects old nodes that are up. One that is down is rejected when it registers again.
+fn check_versions(state: &State) -> Result<(), DataPathError> {
+    let old = state.nodes().filter(|node| node.status.state == NodeState::Ready && is_old(node));
+    let mut names: Vec<String> = old.map(|node| name_of(node)).collect();
+    if names.is_empty() {
+        return Ok(());
+    }
+    if names.len() > NAMES_MAX {
+        let more = names.len() - NAMES_MAX;
+        names.truncate(NAMES_MAX);
+        names.push(format!("and {more} more"));
+    }
+    Err(DataPathError::OldNodes(names.join(", ")))
+}
+
+/// Returns the first stage of a switch, if its port is free.
+fn connecting(state: &State, spec: &DataPathSpec, now: Timestamp) -> Result<Encryption, DataPathError> {
+    let port = spec.wireguard_port.unwrap_or(WIREGUARD_PORT);
+    if port == spec.port {
+        return Err(DataPathError::PortOfVxlan(port));
+    }
+    let udp = NonZeroU16::new(port).map(|number| ports::PortNumber { protocol: PortProtocol::Udp, number });
+    match udp.and_then(|udp| state.services().find(|service| ports::holds(service, udp))) {
+        Some(holder) => Err(DataPathError::PortPublished { port, service: holder.spec.name.to_string() }),
+        None => Ok(Encryption { stage: EncryptionStage::Connecting, port, mtu: None, since: now }),
+    }
+}

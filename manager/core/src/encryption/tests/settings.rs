@@ -1,0 +1,85 @@
+//! Checks of the data path settings.
+
+use super::{Scene, id};
+use crate::{
+    encryption::{DataPathError, check_node},
+    testing::{cluster, network_spec, service},
+};
+use proto::model::{NetworkSpec, NodeState, PortProtocol, cluster::INGRESS_LEVEL};
+
+#[test]
+fn an_old_cluster_accepts_only_the_default_settings() {
+    let mut scene = Scene::new();
+    scene.harness.edit_cluster(|cluster| cluster.feature_level = INGRESS_LEVEL - 1);
+    assert_eq!(scene.update(|_| {}), Ok(()));
+    assert_eq!(
+        scene.update(|spec| spec.encrypted = true),
+        Err(DataPathError::FeatureLevel(INGRESS_LEVEL - 1))
+    );
+}
+
+#[test]
+fn an_old_node_prevents_the_switch_unless_it_is_down_and_then_cannot_register() {
+    let mut scene = Scene::new();
+    let old = INGRESS_LEVEL - 1;
+    scene.harness.edit_node(id(2), |node| node.description.as_mut().unwrap().feature_level = old);
+    assert_eq!(check_node(scene.harness.state.cluster().unwrap(), old), Ok(()));
+    assert_eq!(scene.update(|spec| spec.encrypted = true), Err(DataPathError::OldNodes("node-2".into())));
+    scene.set_state(2, NodeState::Down);
+    scene.encrypt();
+    let encrypted = scene.harness.state.cluster().unwrap();
+    assert_eq!(check_node(encrypted, old), Err(DataPathError::Unsupported("encryption")));
+    assert_eq!(check_node(encrypted, INGRESS_LEVEL), Ok(()));
+}
+
+#[test]
+fn the_data_path_port_is_fixed_and_a_custom_one_excludes_old_nodes() {
+    assert_eq!(Scene::new().update(|spec| spec.port = 4790), Err(DataPathError::PortFixed(4789)));
+    let mut custom = cluster();
+    custom.spec.data_path.port = 4790;
+    assert_eq!(check_node(&custom, INGRESS_LEVEL - 1), Err(DataPathError::Unsupported("data path port")));
+}
+
+#[test]
+fn a_switch_needs_a_port_that_neither_vxlan_nor_a_service_uses() {
+    let mut scene = Scene::new();
+    let vpn = scene.harness.create(service("vpn").ingress_port(51820));
+    scene.harness.update(vpn, |spec| spec.ports[0].protocol = PortProtocol::Udp);
+    let mut encrypt = |port| scene.update(|spec| (spec.encrypted, spec.wireguard_port) = (true, port));
+    assert_eq!(encrypt(Some(4789)), Err(DataPathError::PortOfVxlan(4789)));
+    assert_eq!(encrypt(None), Err(DataPathError::PortPublished { port: 51820, service: "vpn".into() }));
+    assert_eq!(encrypt(Some(51821)), Ok(()));
+}
+
+#[test]
+fn the_wireguard_port_can_change_only_while_nodes_connect() {
+    let mut scene = Scene::new();
+    scene.blocked.insert((id(1), id(2)));
+    scene.encrypt();
+    scene.update(|spec| spec.wireguard_port = Some(4500)).unwrap();
+    scene.blocked.clear();
+    scene.settle();
+    assert_eq!(scene.config(1).port, 4500);
+    let moved = scene.update(|spec| spec.wireguard_port = Some(4501));
+    assert_eq!(moved, Err(DataPathError::WireguardPortFixed(4500)));
+}
+
+#[test]
+fn an_encrypted_network_keeps_encryption_on() {
+    let mut scene = Scene::encrypted();
+    scene.harness.add_network(NetworkSpec { encrypted: true, ..network_spec("vault") });
+    let turned_off = scene.update(|spec| spec.encrypted = false);
+    assert_eq!(turned_off, Err(DataPathError::RequiredByNetwork("vault".into())));
+}
+
+#[test]
+fn a_rotation_needs_encryption_and_the_key_epoch_never_falls() {
+    assert_eq!(Scene::new().update(|spec| spec.key_epoch += 1), Err(DataPathError::NoKeys));
+    let mut scene = Scene::encrypted();
+    let mut request = |epoch| {
+        scene.update(|spec| spec.key_epoch = epoch).unwrap();
+        scene.harness.state.cluster().unwrap().spec.data_path.key_epoch
+    };
+    let first = request(1);
+    assert_eq!((request(0), request(u64::MAX)), (first, first + 1));
+}
