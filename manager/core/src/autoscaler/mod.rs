@@ -6,6 +6,8 @@
 //! known of tasks never makes a change larger: see [`Reading`]. The same is true of connections that a node says nothing of
 //! (`connections`). Bounds may be higher at certain times (`schedules`), and are kept at once.
 //!
+//! The edge proxies report routed requests (`requests`), which are summed like connections.
+//!
 //! Wishes and changes of the last minutes are kept by the leader alone. A new one begins with the present number as the only
 //! wish, so that a change of leaders takes no tasks away.
 //!
@@ -24,6 +26,9 @@ mod properties;
 mod readings;
 mod recommendation;
 #[cfg(test)]
+mod request_tests;
+mod requests;
+#[cfg(test)]
 mod schedule_tests;
 mod schedules;
 #[cfg(test)]
@@ -33,6 +38,7 @@ pub use connections::{Connections, NewConnections, counts_connections};
 pub use history::History;
 pub use readings::{TaskUse, Usage};
 pub use recommendation::{Reading, Recommendation};
+pub use requests::{RequestLoad, Requests};
 
 use crate::{
     networks,
@@ -63,7 +69,7 @@ pub struct Autoscaler {
 struct Known {
     history: History,
     findings: Vec<String>,
-    /// When clients last waited for a task, or there was work; at first when this was begun.
+    /// The last time that a client waited for a task, a request arrived or there was work; initially the time of creation.
     asked_for: Timestamp,
 }
 
@@ -121,6 +127,8 @@ impl Autoscaler {
             }
             if work.is_some() {
                 known.asked_for = now;
+            } else if let Some(at) = usage.requests.last_at(service.id) {
+                known.asked_for = known.asked_for.max(at);
             }
             let contacts = bounds
                 .idle
@@ -204,9 +212,11 @@ fn wishes(
     });
     let of_connections = bounds.connections.map(|target| {
         let told = connections::of(state, service, &usage.connections, now);
-        recommendation::by_connections(current, (target, bounds.tolerance), &told)
+        recommendation::by_sum(("connections", "new per second"), current, (target, bounds.tolerance), &told)
     });
-    let wishes: Vec<Recommendation> = of_tasks.chain(of_query).chain(of_connections).collect();
+    let of_requests = requests::recommend(state, service, bounds, &usage.requests, now);
+    let wishes: Vec<Recommendation> =
+        of_tasks.chain(of_query).chain(of_connections).chain(of_requests).collect();
     if wishes.is_empty() { vec![recommendation::fewest(current, bounds.min)] } else { wishes }
 }
 

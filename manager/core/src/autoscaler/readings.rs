@@ -1,6 +1,6 @@
 //! What is known of each task's use, by what its node told last.
 
-use super::{Connections, Reading};
+use super::{Connections, Reading, Requests};
 use crate::{orchestrator::budget::serves, state::State};
 use proto::model::{Service, Task, TaskId, Timestamp};
 use std::{collections::BTreeMap, time::Duration};
@@ -15,6 +15,8 @@ pub struct Usage {
     pub tasks: BTreeMap<TaskId, TaskUse>,
     /// The new connections to services.
     pub connections: Connections,
+    /// The routed requests to services.
+    pub requests: Requests,
 }
 
 /// What one task uses.

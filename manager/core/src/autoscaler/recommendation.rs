@@ -85,21 +85,22 @@ pub(super) fn by_value(current: u32, (target, tolerance): (f64, u32), value: f64
     }
 }
 
-/// What is wished for by the new connections of a second: those that each node tells of, or `None` where it says nothing.
-pub(super) fn by_connections(
+/// Returns the recommendation for a metric that is summed over nodes. A node that has not reported is `None`.
+pub(super) fn by_sum(
+    (name, unit): (&str, &str),
     current: u32,
     (target, tolerance): (f64, u32),
     told: &[Option<f64>],
 ) -> Recommendation {
     let known: Vec<f64> = told.iter().flatten().copied().collect();
     if known.is_empty() {
-        return Recommendation::unknown("connections: no data yet".to_owned());
+        return Recommendation::unknown(format!("{name}: no data yet"));
     }
     let (sum, silent) = (known.iter().sum::<f64>(), told.len() - known.len());
     let wanted = shared(current, (target, tolerance), sum);
     // Those that are not known of might need the tasks that the others do not.
     let replicas = if silent > 0 { wanted.max(current) } else { wanted };
-    let mut words = format!("connections: {sum:.1} new per second, target {target} per task");
+    let mut words = format!("{name}: {sum:.1} {unit}, target {target} per task");
     if silent > 0 {
         words += &format!(", no data from {silent} of {} nodes", told.len());
     }

@@ -3,5 +3,6 @@
 pub mod affected_nodes;
 pub mod assignments;
 pub mod connection_drain;
+pub mod edge_proxies;
 pub mod network_acks;
 pub mod network_updates;
