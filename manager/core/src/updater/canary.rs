@@ -4,7 +4,7 @@
 //! that is added, is of that spec, so a new program does not come in by the back door.
 
 use crate::cron;
-use proto::model::{PreviousSpec, RolloutState, Service, ServiceSpec, SlotKey};
+use proto::model::{EdgeCanary, PreviousSpec, RolloutState, Service, ServiceSpec, SlotKey};
 use std::sync::Arc;
 
 /// How many slots may have the new spec; `None` if all may.
@@ -22,6 +22,31 @@ pub(crate) fn wanted(service: &Service, slot: SlotKey) -> (&Arc<ServiceSpec>, u6
         Some(previous) if !is_begun => (&previous.spec, previous.task_version),
         _ => (&service.spec, service.task_version),
     }
+}
+
+/// Returns the share of routed requests for a service's canaries, if its update sets one.
+pub fn edge_canary(service: &Service) -> Option<EdgeCanary> {
+    match holds_back(service) {
+        Some(_) => Some(EdgeCanary {
+            task_version: service.task_version,
+            weight: service.spec.update.canary_weight?,
+        }),
+        None => withdrawn(service),
+    }
+}
+
+/// Returns a weight of zero for weighted canaries that are being rolled back. Without it they would get a full share of the requests
+/// until they are replaced.
+fn withdrawn(service: &Service) -> Option<EdgeCanary> {
+    let state = service.rollout.as_ref()?.state;
+    let replaced = service.revisions.last()?;
+    let (update, rollout) = (&replaced.spec.update, replaced.rollout.as_ref()?);
+    let is_withdrawn = matches!(state, RolloutState::RollingBack | RolloutState::RollbackPaused)
+        && update.canary_weight.is_some()
+        && rollout.state.is_unsettled()
+        && !rollout.promoted
+        && replaced.task_version != service.task_version;
+    is_withdrawn.then_some(EdgeCanary { task_version: replaced.task_version, weight: 0 })
 }
 
 /// The spec that the slots beside the canaries keep.

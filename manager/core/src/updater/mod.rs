@@ -24,6 +24,9 @@
 //! failed by itself. If that takes longer than the progress deadline while nothing else is under way, the rollout ends in
 //! its failure action, and pauses where that is to go on.
 //!
+//! An update of a routed service also fails if the new tasks respond with more 5xx than the old ones (`error_rates`). That is decided
+//! outside the reconcile pass, because the response counts are not replicated.
+//!
 //! A node that takes no tasks keeps a global service's task as it is. When it takes some again, the rollout is begun anew for
 //! it (`reopened`).
 //!
@@ -37,6 +40,7 @@
 mod begin;
 pub(crate) mod canary;
 mod control;
+mod error_rates;
 mod judge;
 mod known;
 mod message;
@@ -47,7 +51,9 @@ mod tests;
 mod view;
 
 pub use begin::{begin_side_update, begin_update, new_service};
+pub use canary::edge_canary;
 pub use control::{ControlError, cancel, pause, promote, resume};
+pub use error_rates::{ErrorRates, Responses};
 pub use revisions::{GoBack, RollbackError, begin_rollback};
 pub(crate) use slot::late_at;
 

@@ -298,6 +298,6 @@ fn is_bound(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
 pub(super) fn can_begin(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     match slot.key {
         SlotKey::Replica(_) => true,
-        SlotKey::Node(node) => state.node(node).is_some_and(|node| global::takes(node, &service.spec.task)),
+        SlotKey::Node(node) => state.node(node).is_some_and(|node| global::takes(node, &service.spec)),
     }
 }

@@ -4,8 +4,9 @@ use super::{harness, images, rollout, web};
 use crate::{
     requests::service::Control,
     testing::{BROKEN_IMAGE, ServiceBuilder, TestHarness},
+    updater::edge_canary,
 };
-use proto::model::{FailureAction, RolloutCounts, RolloutState, ServiceId};
+use proto::model::{EdgeCanary, FailureAction, RolloutCounts, RolloutState, ServiceId};
 use std::time::Duration;
 
 fn with_canary() -> ServiceBuilder {
@@ -18,6 +19,33 @@ fn held(service: ServiceBuilder) -> (TestHarness, ServiceId) {
     harness.settle();
     assert_eq!(rollout(&harness, id).state, RolloutState::Held);
     (harness, id)
+}
+
+fn weighted() -> ServiceBuilder {
+    with_canary().route("shop.test", 8000).update(|config| config.canary_weight = Some(5))
+}
+
+#[test]
+fn a_weight_holds_from_before_the_first_canary_exists_until_the_promotion() {
+    let (mut harness, id) = harness(weighted());
+    assert_eq!(edge_canary(&harness.service(id)), None);
+    harness.update_image(id, "app:2");
+    let weight = Some(EdgeCanary { task_version: harness.service(id).task_version, weight: 5 });
+    assert_eq!(edge_canary(&harness.service(id)), weight);
+    harness.settle();
+    assert_eq!(edge_canary(&harness.service(id)), weight);
+    harness.control(id, Control::Promote).unwrap();
+    assert_eq!(edge_canary(&harness.service(id)), None);
+}
+
+#[test]
+fn weighted_canaries_get_no_requests_while_they_are_rolled_back() {
+    let (mut harness, id) = held(weighted());
+    let task_version = harness.service(id).task_version;
+    harness.control(id, Control::Cancel).unwrap();
+    assert_eq!(edge_canary(&harness.service(id)), Some(EdgeCanary { task_version, weight: 0 }));
+    harness.settle();
+    assert_eq!(edge_canary(&harness.service(id)), None);
 }
 
 #[test]

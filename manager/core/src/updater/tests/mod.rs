@@ -4,6 +4,7 @@ mod canaries;
 mod control;
 mod costs;
 mod deadline;
+mod error_rates;
 mod failures;
 mod requests;
 mod steps;

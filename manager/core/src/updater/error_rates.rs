@@ -1,0 +1,202 @@
+//! Failure of an update whose new tasks respond with more 5xx than the old ones.
+//!
+//! The leader counts the responses that the proxies report, for every routed service and task version, also between updates: a
+//! stop-first update of one replica has no old task left to compare with. The counts are not replicated. A new leader starts from
+//! zero, and takes the old tasks to have had no errors if none of them is left.
+
+use super::revisions;
+use crate::{
+    image_watch,
+    state::{Change, Expect, ObjectId, State, Transaction},
+};
+use proto::model::{
+    FailureAction, Rollout, RolloutState, Service, ServiceId, Timestamp, rollout::MAX_ERROR_RISE,
+};
+use std::{collections::BTreeMap, time::Duration};
+
+/// The minimum number of responses from which a share of errors is judged.
+const RESPONSES_MIN: u64 = 20;
+
+/// The minimum number of errors of the new tasks for a failure.
+const ERRORS_MIN: u64 = 5;
+
+/// The number of standard errors by which the new share must exceed the old one. It is high because the test is repeated with every
+/// report.
+const Z_MIN: f64 = 3.0;
+
+/// The minimum length of half a [`Window`], and its minimum number of responses.
+const HALF_WINDOW: Duration = Duration::from_secs(30);
+const HALF_WINDOW_RESPONSES: u64 = 100;
+
+/// A count of responses.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Responses {
+    /// All responses.
+    pub total: u64,
+    /// Those with status 5xx, including failures to reach the task.
+    pub errors: u64,
+}
+
+/// The recent responses of all routed services.
+#[derive(Debug, Default)]
+pub struct ErrorRates(BTreeMap<ServiceId, Versions>);
+
+/// The recent responses of one service's present and previous task version.
+#[derive(Debug, Default)]
+struct Versions {
+    windows: BTreeMap<u64, Window>,
+    /// The start and task version of the update that is being judged.
+    judged: Option<(Timestamp, u64)>,
+}
+
+/// A sliding window of two halves. Only responses advance it, so that of a version without tasks keeps its last content.
+#[derive(Debug, Clone, Copy, Default)]
+struct Window {
+    older: Responses,
+    newer: Responses,
+    newer_since: Timestamp,
+}
+
+impl ErrorRates {
+    /// Adds responses of a service's tasks of one version. Returns whether an update of the service is being judged.
+    pub fn record(
+        &mut self,
+        service: &Service,
+        task_version: u64,
+        responses: Responses,
+        now: Timestamp,
+    ) -> bool {
+        let versions = self.0.entry(service.id).or_default();
+        versions.follow(service);
+        if is_relevant(service, task_version) && responses.total > 0 {
+            let responses = Responses { errors: responses.errors.min(responses.total), ..responses };
+            let empty = Window { newer_since: now, ..Window::default() };
+            versions.windows.entry(task_version).or_insert(empty).add(responses, now);
+        }
+        versions.judged.is_some()
+    }
+
+    /// Drops the counts of services that are gone or have no route.
+    pub fn prune(&mut self, state: &State) {
+        self.0.retain(|id, _| state.service(*id).is_some_and(|service| service.spec.is_routed()));
+    }
+
+    /// Returns the failure action of each update whose share of errors has risen too far.
+    pub fn judge(&mut self, state: &State, now: Timestamp) -> Vec<Transaction> {
+        let mut transactions = Vec::new();
+        for (&id, versions) in self.0.iter_mut().filter(|(_, versions)| versions.judged.is_some()) {
+            let Some(service) = state.service(id) else { continue };
+            versions.follow(service);
+            let Some(failed) = versions.cause(service).and_then(|cause| fail(service, &cause, now)) else {
+                continue;
+            };
+            transactions.push(Transaction {
+                expect: vec![Expect { object: ObjectId::Service(id), version: service.version }],
+                changes: vec![Change::PutService(Box::new(failed))],
+            });
+        }
+        transactions
+    }
+}
+
+impl Versions {
+    /// Drops versions that the service no longer has. An update that begins or resumes is judged by its responses from then on.
+    fn follow(&mut self, service: &Service) {
+        let judged = judged_update(service).map(|rollout| (rollout.started_at, service.task_version));
+        if judged.is_some() && judged != self.judged {
+            self.windows.remove(&service.task_version);
+        }
+        self.judged = judged;
+        self.windows.retain(|version, _| is_relevant(service, *version));
+    }
+
+    /// Returns the cause of the update's failure, if it has failed.
+    fn cause(&self, service: &Service) -> Option<String> {
+        let (_, task_version) = self.judged?;
+        let of = |version: u64| self.windows.get(&version).map(Window::sum).unwrap_or_default();
+        let (new, old) = (of(task_version), of(service.previous.as_ref()?.task_version));
+        let max_rise = service.spec.update.max_error_rise.unwrap_or(MAX_ERROR_RISE);
+        has_risen(new, old, max_rise).then(|| {
+            let baseline = match old.total {
+                0 => "no responses of the old tasks".to_owned(),
+                total => format!("{:.1}% of {total} of the old tasks", old.percent()),
+            };
+            format!(
+                "5xx responses: {:.1}% of {} responses of the new tasks, compared with {baseline} \
+                 (--update-max-error-rise {max_rise})",
+                new.percent(),
+                new.total
+            )
+        })
+    }
+}
+
+impl Window {
+    fn add(&mut self, responses: Responses, now: Timestamp) {
+        if now.since(self.newer_since) >= HALF_WINDOW && self.newer.total >= HALF_WINDOW_RESPONSES {
+            *self = Self { older: self.newer, newer: Responses::default(), newer_since: now };
+        }
+        self.newer = self.newer.plus(responses);
+    }
+
+    fn sum(&self) -> Responses {
+        self.older.plus(self.newer)
+    }
+}
+
+impl Responses {
+    fn plus(self, other: Self) -> Self {
+        Self {
+            total: self.total.saturating_add(other.total),
+            errors: self.errors.saturating_add(other.errors),
+        }
+    }
+
+    /// Returns the percentage of errors; zero without responses.
+    fn percent(self) -> f64 {
+        100.0 * self.errors as f64 / self.total.max(1) as f64
+    }
+}
+
+fn is_relevant(service: &Service, task_version: u64) -> bool {
+    task_version == service.task_version
+        || service.previous.as_ref().is_some_and(|previous| previous.task_version == task_version)
+}
+
+/// Returns the service's update if it is in progress, which includes its monitor period, or awaits promotion.
+fn judged_update(service: &Service) -> Option<&Rollout> {
+    let (rollout, previous) = (service.rollout.as_ref()?, service.previous.as_ref()?);
+    let is_judged = matches!(rollout.state, RolloutState::Updating | RolloutState::Held)
+        && !service.removing
+        && previous.task_version != service.task_version
+        // A later start is that of a completed update, reopened for a node that it left out.
+        && rollout.started_at <= service.revision.since;
+    is_judged.then_some(rollout)
+}
+
+/// Returns whether the share of errors has risen by more than `max_rise` percentage points, and by more than chance.
+fn has_risen(new: Responses, old: Responses, max_rise: u8) -> bool {
+    let rise = new.percent() - old.percent();
+    if new.total < RESPONSES_MIN || new.errors < ERRORS_MIN || rise <= f64::from(max_rise) {
+        return false;
+    }
+    // The two-proportion z-test. Without it, a service that always has many errors would fail most updates by sampling noise.
+    let pooled = new.plus(old).percent();
+    let variance = pooled * (100.0 - pooled) * (1.0 / new.total as f64 + 1.0 / old.total.max(1) as f64);
+    old.total < RESPONSES_MIN || rise * rise >= Z_MIN * Z_MIN * variance
+}
+
+/// Returns the service after its failure action; `None` if that is to continue.
+fn fail(service: &Service, cause: &str, now: Timestamp) -> Option<Service> {
+    match image_watch::failure_action(service, &service.spec.update) {
+        FailureAction::Continue => None,
+        FailureAction::Rollback => {
+            revisions::roll_back(service, now, format!("update rolled back due to {cause}"))
+        }
+        FailureAction::Pause => {
+            let (state, message) = (RolloutState::Paused, format!("update paused due to {cause}"));
+            let paused = Rollout { state, ended_at: Some(now), message, ..service.rollout.clone()? };
+            Some(Service { rollout: Some(paused), ..service.clone() })
+        }
+    }
+}

@@ -1,0 +1,128 @@
+//! Updates that are judged by their tasks' 5xx responses.
+
+use super::{harness, images, rollout, web};
+use crate::{
+    requests::service::Control,
+    testing::{ServiceBuilder, TestHarness},
+    updater::{ErrorRates, Responses},
+};
+use proto::model::{FailureAction, RolloutState, ServiceId};
+use std::time::Duration;
+
+/// A routed service, and the leader's counts of its responses.
+struct Scene {
+    harness: TestHarness,
+    id: ServiceId,
+    rates: ErrorRates,
+    old_version: u64,
+}
+
+impl Scene {
+    fn new(service: ServiceBuilder) -> Self {
+        let (harness, id) = harness(service.route("shop.test", 8000));
+        let old_version = harness.service(id).task_version;
+        Self { harness, id, rates: ErrorRates::default(), old_version }
+    }
+
+    /// Returns an update that awaits promotion, after the old tasks had these responses.
+    fn held(service: ServiceBuilder, total: u64, errors: u64) -> Self {
+        let mut scene = Self::new(service.update(|config| config.canary = 1));
+        scene.respond(scene.old_version, total, errors);
+        scene.harness.update_image(scene.id, "app:2");
+        scene.harness.settle();
+        scene
+    }
+
+    /// Records responses and judges as the leader does; returns the state of the rollout.
+    fn respond(&mut self, task_version: u64, total: u64, errors: u64) -> Option<RolloutState> {
+        let now = self.harness.now;
+        self.rates.record(&self.harness.service(self.id), task_version, Responses { total, errors }, now);
+        while let Some(transaction) = self.rates.judge(&self.harness.state, now).pop() {
+            self.harness.apply(&transaction);
+        }
+        self.harness.service(self.id).rollout.as_ref().map(|rollout| rollout.state)
+    }
+
+    fn new_tasks_respond(&mut self, total: u64, errors: u64) -> RolloutState {
+        self.respond(self.harness.service(self.id).task_version, total, errors).unwrap()
+    }
+}
+
+#[test]
+fn a_rise_pauses_the_update_with_the_numbers_and_a_resumed_one_is_judged_from_zero() {
+    let mut scene = Scene::held(web(), 1000, 5);
+    assert_eq!(scene.new_tasks_respond(200, 76), RolloutState::Paused);
+    assert_eq!(
+        rollout(&scene.harness, scene.id).message,
+        "update paused due to 5xx responses: 38.0% of 200 responses of the new tasks, compared with 0.5% of 1000 \
+         of the old tasks (--update-max-error-rise 5)"
+    );
+    scene.harness.control(scene.id, Control::Resume).unwrap();
+    scene.harness.settle();
+    assert_eq!(scene.new_tasks_respond(50, 0), RolloutState::Held);
+}
+
+#[test]
+fn a_single_replica_is_rolled_back_in_its_monitor_period_against_the_remembered_baseline() {
+    let service = web().replicas(1).update(|config| config.failure_action = FailureAction::Rollback);
+    let mut scene = Scene::new(service);
+    scene.respond(scene.old_version, 500, 100);
+    scene.harness.run_for(Duration::from_secs(3600));
+    scene.harness.update_image(scene.id, "app:2");
+    scene.harness.run_for(Duration::from_secs(2));
+    assert_eq!(images(&scene.harness, scene.id), "app:2 x1");
+    assert_eq!(scene.new_tasks_respond(100, 22), RolloutState::Updating);
+    assert_eq!(scene.new_tasks_respond(100, 100), RolloutState::RollingBack);
+    scene.harness.settle();
+    assert_eq!(images(&scene.harness, scene.id), "app:1 x1");
+    let message = rollout(&scene.harness, scene.id).message;
+    assert!(message.contains("rolled back due to 5xx responses: 61.0% of 200"), "{message}");
+}
+
+#[test]
+fn a_failure_needs_enough_responses_enough_errors_and_a_significant_rise_above_the_limit() {
+    let cases = [
+        ((1000, 0), (19, 19), false),
+        ((1000, 0), (20, 20), true),
+        ((1000, 0), (20, 4), false),
+        ((1000, 0), (10_000, 500), false),
+        ((1000, 0), (10_000, 510), true),
+        ((1000, 200), (25, 9), false),
+        ((1000, 200), (250, 90), true),
+        ((1000, 1000), (1000, 1000), false),
+        ((0, 0), (20, 5), true),
+        ((1000, 0), (20, u64::MAX), true),
+    ];
+    for (old, new, fails) in cases {
+        let state = Scene::held(web(), old.0, old.1).new_tasks_respond(new.0, new.1);
+        assert_eq!(state == RolloutState::Paused, fails, "{old:?} {new:?}");
+    }
+}
+
+#[test]
+fn continue_and_a_limit_of_100_ignore_errors() {
+    let continues = web().update(|config| config.failure_action = FailureAction::Continue);
+    for service in [continues, web().update(|config| config.max_error_rise = Some(100))] {
+        assert_eq!(Scene::held(service, 100, 0).new_tasks_respond(100, 100), RolloutState::Held);
+    }
+}
+
+#[test]
+fn a_long_healthy_period_does_not_hide_a_canary_that_starts_to_fail() {
+    let mut scene = Scene::held(web(), 1000, 0);
+    for _ in 0..100 {
+        assert_eq!(scene.new_tasks_respond(100, 0), RolloutState::Held);
+        scene.harness.run_for(Duration::from_secs(30));
+    }
+    assert_eq!(scene.new_tasks_respond(100, 50), RolloutState::Paused);
+}
+
+#[test]
+fn errors_after_the_update_and_during_a_rollback_change_nothing() {
+    let mut scene = Scene::new(web());
+    scene.harness.update_image(scene.id, "app:2");
+    scene.harness.settle();
+    assert_eq!(scene.new_tasks_respond(100, 100), RolloutState::Completed);
+    scene.harness.rollback(scene.id);
+    assert_eq!(scene.new_tasks_respond(1000, 1000), RolloutState::RollingBack);
+}
