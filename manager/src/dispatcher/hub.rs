@@ -1,6 +1,14 @@
 //! The sessions that are open, and when each node was last heard.
 
-use super::{fanout_limit::FanoutLimit, loads::Loads, tables::SharedTables, wake_requests::WakeRequests};
+use super::{
+    edge_sessions::{EdgeSessions, ProxiesBehind},
+    fanout_limit::FanoutLimit,
+    loads::Loads,
+    responses::ResponseCounts,
+    tables::SharedTables,
+    tunnels::Tunnels,
+    wake_requests::WakeRequests,
+};
 use crate::{
     clock::Clock,
     consensus::{raft::Changes, store::Store},
@@ -10,13 +18,15 @@ use manager_core::{
         affected_nodes::{AffectedNodes, Concerned, News},
         network_acks::Reached,
     },
+    encryption::{self, DataPaths},
     liveness,
     networks::Tables,
+    routes::EdgeConfig,
     state::{Event, EventKind, ObjectId, State},
 };
 use proto::{
     model::{NodeId, TaskId, Timestamp},
-    wire::{CertificateValidity, ManagerMessage},
+    wire::{CertificateValidity, EncryptionStatus, ManagerMessage},
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -57,6 +67,9 @@ pub struct Hub {
     tables: SharedTables,
     loads: Loads,
     awaited: WakeRequests,
+    responses: ResponseCounts,
+    pub(super) edges: EdgeSessions,
+    tunnels: Tunnels,
     /// Of who finds out what is new for an agent.
     pub(crate) turns: FanoutLimit,
     /// When this process was last seen running.
@@ -214,6 +227,8 @@ impl Hub {
 
     /// Notes that a session has ended.
     pub fn close(&self, node: NodeId, number: u64, now: Timestamp) {
+        self.edges.unsubscribe(node, number);
+        self.tunnels.forget_session(node, number);
         let mut nodes = self.nodes();
         let Some(known) = nodes.get_mut(&node) else { return };
         if known.session.as_ref().is_none_or(|session| session.number != number) {
@@ -236,6 +251,9 @@ impl Hub {
         self.tables.clear();
         self.loads.clear();
         self.awaited.clear();
+        self.responses.clear();
+        self.edges.clear();
+        self.tunnels.clear();
         self.has_news.store(true, Ordering::Release);
         *self.awake_at.lock().unwrap_or_else(PoisonError::into_inner) = None;
         for known in std::mem::take(&mut *self.nodes()).into_values() {
@@ -253,6 +271,54 @@ impl Hub {
     /// Services that clients wait for.
     pub fn awaited(&self) -> &WakeRequests {
         &self.awaited
+    }
+
+    /// Returns the responses of routed services.
+    pub fn responses(&self) -> &ResponseCounts {
+        &self.responses
+    }
+
+    /// Returns the nodes' reports on their WireGuard devices.
+    pub fn tunnels(&self) -> &Tunnels {
+        &self.tunnels
+    }
+
+    /// Returns the state of encryption, with what it waits for; `None` while it is off.
+    pub fn encryption_status(&self, state: &State) -> Option<EncryptionStatus> {
+        let stored = EncryptionStatus::from(state.cluster()?.encryption.as_ref()?);
+        let progress = encryption::progress(state, &self.tunnels.reports());
+        let stale_keys = u32::try_from(progress.stale_keys).unwrap_or(u32::MAX);
+        Some(EncryptionStatus { waiting: progress.waiting, stale_keys, ..stored })
+    }
+
+    /// Waits until a proxy runs, and all running proxies on nodes that are not down serve the configuration of a committed state
+    /// version or of a later one. Cancel safe.
+    pub async fn proxies_serve(
+        &self,
+        store: &Store,
+        version: u64,
+        timeout: Duration,
+    ) -> Result<(), ProxiesBehind> {
+        self.wake_nodes(self.edges.follow(&store.latest()));
+        // The configuration has the version of its last change, which can be before or after that state.
+        self.edges.wait_for(self.edges.version().min(version), store.watch(), timeout).await
+    }
+
+    /// Returns the proxies' configuration of a state or a later one, and wakes the session from now on when it changes.
+    pub(super) fn edge_config(&self, state: &State, node: NodeId, number: u64) -> EdgeConfig {
+        self.wake_nodes(self.edges.follow(state));
+        self.edges.subscribe(node, number)
+    }
+
+    /// Returns the data path configuration of a state or a later one. The first caller to see changed peers wakes all sessions.
+    pub(super) fn data_paths(&self, state: &State) -> DataPaths {
+        let (paths, is_changed) = self.tunnels.follow(state);
+        if is_changed {
+            for session in self.nodes().values().filter_map(|known| known.session.as_ref()) {
+                session.seat.wake.notify_one();
+            }
+        }
+        paths
     }
 
     /// Waits until a node has come or gone, or is heard again after a silence.
@@ -327,9 +393,11 @@ impl Hub {
                 audience = AffectedNodes::default();
             }
             self.forget_removed(events.as_deref().unwrap_or_default());
-            // A task's change concerns the other nodes of its networks as well.
+            // A change also concerns the other nodes of a network, the nodes with a proxy, and WireGuard peers.
             if self.has_sessions() {
-                self.newest(&store, clock.now());
+                let (state, _) = self.newest(&store, clock.now());
+                self.wake_nodes(self.edges.follow(&state));
+                self.data_paths(&state);
             }
         }
     }

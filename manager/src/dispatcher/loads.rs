@@ -2,7 +2,8 @@
 //! in its memory.
 
 use manager_core::{
-    autoscaler::{NewConnections, TaskUse, Usage, counts_connections},
+    autoscaler::{NewConnections, RequestLoad, TaskUse, Usage, counts_connections},
+    dispatch::edge_proxies::has_proxy,
     state::State,
 };
 use proto::{
@@ -33,7 +34,7 @@ struct Known {
 }
 
 impl Loads {
-    /// Notes what a node says of its own tasks; of others it has nothing to say.
+    /// Records a node's report on its own tasks, and on the connections and requests that it balances. The rest is ignored.
     pub(super) fn heard(&self, state: &State, node: NodeId, report: UsageReport, now: Timestamp) {
         let mut known = self.known();
         let usage = Arc::make_mut(&mut known.usage);
@@ -53,6 +54,19 @@ impl Loads {
                 usage.connections.insert((id, node), connections);
             }
         }
+        if report.requests.is_empty() || !has_proxy(state, node) {
+            return;
+        }
+        for requests in report.requests {
+            if let Some(id) = requests.service_id.parse().ok().filter(|id| state.is_autoscaled(*id)) {
+                let load = RequestLoad {
+                    per_second: requests.per_second,
+                    concurrency: requests.concurrency,
+                    at: now,
+                };
+                usage.requests.record(id, node, load);
+            }
+        }
     }
 
     /// What all tasks use and which connections begin, as far as it is known.
@@ -61,6 +75,7 @@ impl Loads {
         let usage = Arc::make_mut(&mut known.usage);
         usage.tasks.retain(|_, used| now.since(used.at) < KEPT);
         usage.connections.retain(|_, told| now.since(told.at) < KEPT);
+        usage.requests.expire(KEPT, now);
         known.usage.clone()
     }
 
@@ -108,9 +123,22 @@ pub(super) fn demand(state: &State, node: NodeId) -> UsageDemand {
     demand.service_ids = services.map(|service| service.id.to_string()).collect();
     let asked = [&demand.task_ids, &demand.idle_task_ids, &demand.service_ids];
     if asked.iter().any(|ids| !ids.is_empty()) {
-        demand.period_ms = u64::try_from(PERIOD.as_millis()).unwrap_or(u64::MAX);
+        demand.period_ms = period_ms();
     }
     demand
+}
+
+/// Adds the services that a node's proxies route to. All of them are reported, because the share of 5xx responses with which an
+/// update is compared must be known before it begins.
+pub(super) fn with_requests(demand: UsageDemand, routed: &[String]) -> UsageDemand {
+    match routed.is_empty() {
+        true => demand,
+        false => UsageDemand { routed_service_ids: routed.to_vec(), period_ms: period_ms(), ..demand },
+    }
+}
+
+fn period_ms() -> u64 {
+    u64::try_from(PERIOD.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]
@@ -119,7 +147,7 @@ mod tests {
     use manager_core::testing::{TestHarness, node, service};
     use proto::{
         model::Autoscale,
-        wire::{ServiceConnections, TaskUsage},
+        wire::{ServiceConnections, ServiceRequests, TaskUsage},
     };
 
     #[test]
@@ -138,7 +166,7 @@ mod tests {
         let loads = Loads::default();
         let used = |id: &String| TaskUsage { task_id: id.clone(), ..Default::default() };
         let tasks = of(one).iter().chain(&of(other)).map(used).collect();
-        loads.heard(&harness.state, one, UsageReport { tasks, services: Vec::new() }, harness.now);
+        loads.heard(&harness.state, one, UsageReport { tasks, ..Default::default() }, harness.now);
         let known: Vec<String> = loads.usage(harness.now).tasks.keys().map(ToString::to_string).collect();
         assert_eq!(known, of(one));
         assert_eq!(loads.usage(harness.now + KEPT), Arc::default());
@@ -159,6 +187,24 @@ mod tests {
     }
 
     #[test]
+    fn requests_count_only_from_a_node_with_a_proxy() {
+        let mut harness = TestHarness::new();
+        let [proxy, worker] = [node(1).manager(), node(2)].map(|node| harness.add(node));
+        let by_requests = Autoscale { requests: Some(50.0), ..Autoscale::between(1, 9) };
+        let web = harness.create(service("web").route("shop.test", 8000).autoscale(by_requests));
+        harness.settle();
+        assert!(with_requests(demand(&harness.state, proxy), &[web.to_string()]).period_ms > 0);
+        let requests =
+            vec![ServiceRequests { service_id: web.to_string(), per_second: 9.0, ..Default::default() }];
+        let (loads, report) = (Loads::default(), UsageReport { requests, ..Default::default() });
+        loads.heard(&harness.state, worker, report.clone(), harness.now);
+        assert_eq!(loads.usage(harness.now), Arc::default());
+        loads.heard(&harness.state, proxy, report, harness.now);
+        assert_ne!(loads.usage(harness.now), Arc::default());
+        assert_eq!(loads.usage(harness.now + KEPT), Arc::default());
+    }
+
+    #[test]
     fn every_node_tells_of_connections_to_a_port_that_it_answers_at() {
         let mut harness = TestHarness::new();
         let (one, other) = (harness.add(node(1)), harness.add(node(2)));
@@ -176,7 +222,7 @@ mod tests {
         loads.heard(
             &harness.state,
             one,
-            UsageReport { tasks: Vec::new(), services: told.to_vec() },
+            UsageReport { services: told.to_vec(), ..Default::default() },
             harness.now,
         );
         let expected = NewConnections { per_second: 20.0, at: harness.now };

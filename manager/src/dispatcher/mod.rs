@@ -5,6 +5,8 @@
 
 mod attachments;
 mod containers;
+mod edge_sessions;
+mod edge_updates;
 mod fanout_limit;
 mod hub;
 mod loads;
@@ -12,15 +14,20 @@ mod logs;
 mod network_questions;
 mod registration;
 mod reports;
+mod responses;
 mod service;
 mod session;
 mod tables;
+mod tunnels;
 mod wake_requests;
 
 pub use containers::{Containers, Inputs, Outputs};
+pub use edge_sessions::ProxiesBehind;
 pub use hub::{AWAKE_PERIOD, Hub};
 pub use loads::Loads;
 pub use logs::{LogBroker, LogStream};
 pub use network_questions::{NetworkQuestions, Silence};
+pub use responses::ResponseCounts;
 pub use service::DispatcherService;
+pub use tunnels::Tunnels;
 pub use wake_requests::WakeRequests;

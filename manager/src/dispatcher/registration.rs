@@ -2,12 +2,12 @@
 
 use crate::{
     caller::Caller,
-    clock::Clock,
+    clock::{Clock, RandomIds},
     consensus::store::{ProposeError, Store},
     rpc::status::of_propose,
 };
 use manager_core::{
-    networks,
+    encryption, networks, routes,
     state::{Change, Expect, ObjectId, Refusal, State, Transaction},
 };
 use proto::{
@@ -32,7 +32,8 @@ struct Said {
 /// The most characters that name the issuer of a certificate.
 const ISSUER_CHARS_MAX: usize = 128;
 
-/// Records a node's description, address and readiness.
+/// Records a node's description, address and readiness, and replaces its proxy if its binary has changed. Rejects a node that is
+/// too old for the cluster's data path.
 pub async fn record(
     store: &Store,
     clock: Clock,
@@ -41,7 +42,16 @@ pub async fn record(
     register: Register,
 ) -> Result<(), Status> {
     let said = checked(caller, register)?;
-    change(store, id, |state, node| explained(state, registered(node, &said, clock.now()))).await
+    if let Some(cluster) = store.latest().cluster() {
+        encryption::check_node(cluster, said.description.feature_level)
+            .map_err(|error| Status::failed_precondition(error.to_string()))?;
+    }
+    change(store, id, |state, node| {
+        let now = clock.now();
+        let proxy = routes::replace_proxy(state, id, &said.description, now, &mut RandomIds);
+        (explained(state, registered(node, &said, now)), proxy)
+    })
+    .await
 }
 
 /// Records what a node says of itself by a heartbeat, if that is news.
@@ -53,7 +63,7 @@ pub async fn record_heartbeat(store: &Store, id: NodeId, heartbeat: Heartbeat) -
         generic: heartbeat.generic.map(GenericResources::try_from).transpose().map_err(malformed)?,
     };
     told.check()?;
-    change(store, id, |_, node| told.noted(node)).await
+    change(store, id, |_, node| (told.noted(node), None)).await
 }
 
 /// What changes of a node while its session goes on. Older agents do not tell all of it.
@@ -99,19 +109,24 @@ impl NodeReport {
     }
 }
 
-async fn change(store: &Store, id: NodeId, change: impl Fn(&State, &Node) -> Node) -> Result<(), Status> {
+/// Stores a changed node, together with a change that follows from it.
+async fn change(
+    store: &Store,
+    id: NodeId,
+    change: impl Fn(&State, &Node) -> (Node, Option<Change>),
+) -> Result<(), Status> {
     loop {
         let state = store.latest();
         let Some(node) = state.node(id) else {
             return Err(Status::permission_denied("this node was removed from the cluster"));
         };
-        let changed = change(&state, node);
+        let (changed, consequence) = change(&state, node);
         if changed == **node {
             return Ok(());
         }
         let transaction = Transaction {
             expect: vec![Expect { object: ObjectId::Node(id), version: node.version }],
-            changes: vec![Change::PutNode(Box::new(changed))],
+            changes: std::iter::once(Change::PutNode(Box::new(changed))).chain(consequence).collect(),
         };
         // All nodes may register at once, each of which would keep a state of its own in memory.
         drop(state);

@@ -1,17 +1,22 @@
 //! One agent's session: assignments go out, reports come in.
 
 use super::{
+    edge_updates::SentEdge,
     hub::{Outbound, Seat},
     loads, registration, reports,
     service::DispatcherService,
 };
 use manager_core::{
-    dispatch::{assignments::SentAssignments, network_acks::NetworkAcks},
+    dispatch::{assignments::SentAssignments, edge_proxies::has_proxy, network_acks::NetworkAcks},
+    encryption::{self, DataPathError, SentDataPath},
     requests::registry_login::login_for,
     state::{State, Transaction},
 };
 use proto::{
-    model::{CarriedOut, DesiredState, NodeId, Role, Task, TaskState, Timestamp},
+    model::{
+        CarriedOut, DesiredState, Node, NodeId, Role, Task, TaskState, Timestamp, TunnelReport,
+        cluster::INGRESS_LEVEL,
+    },
     wire::{
         self, AgentMessage, Heartbeat, ManagerMessage, ManagerPeer, Registered, StatusAck, StatusReport,
         agent_message, manager_message::Kind,
@@ -54,6 +59,8 @@ enum End {
     NotLeader,
     #[error("the heartbeat period changed; agents must register again")]
     NewPeriod,
+    #[error(transparent)]
+    Unsupported(#[from] DataPathError),
     #[error("cannot store the status report: {0}")]
     Report(crate::consensus::store::ProposeError),
 }
@@ -64,7 +71,12 @@ struct Sent {
     tasks: SentAssignments,
     under_way: NetworkAcks,
     managers: Option<wire::ManagerList>,
+    /// The last demand, without its routed services.
     usage: wire::UsageDemand,
+    /// The routed services of the last demand. The list is shared with `edge`, so an unchanged one compares by pointer.
+    routed: Arc<Vec<String>>,
+    data_path: SentDataPath,
+    edge: SentEdge,
 }
 
 impl Session {
@@ -148,7 +160,10 @@ impl Session {
         if state.cluster().is_some_and(|cluster| cluster.spec.heartbeat_period != self.period) {
             return Err(End::NewPeriod);
         }
-        let mut said = Vec::new();
+        // Both precede the assignments of the same state: a network must not start unencrypted, and a canary's weight must be in
+        // effect before its task serves.
+        let mut said = Vec::from_iter(self.data_path_update(&state, node, sent)?);
+        said.extend(self.edge_updates(&state, sent).into_iter().map(Kind::Edge));
         said.extend(managers_to_tell(&state, node.spec.role, sent));
         said.extend(self.loads_to_ask_for(&state, sent));
         let (held, again) = self.service.hub.held(self.node, now);
@@ -193,12 +208,34 @@ impl Session {
         Ok((said, again))
     }
 
-    /// Of which tasks the agent is to say what they use, if these are others than before.
+    /// Returns the change of the node's data path. The session of an older node ends if it would need one.
+    fn data_path_update(&self, state: &State, node: &Node, sent: &mut Sent) -> Result<Option<Kind>, End> {
+        let level = node.description.as_ref().map_or(0, |description| description.feature_level);
+        if level < INGRESS_LEVEL {
+            state.cluster().map_or(Ok(()), |cluster| encryption::check_node(cluster, level))?;
+            return Ok(None);
+        }
+        Ok(sent.data_path.update(&self.service.hub.data_paths(state), self.node).map(Kind::DataPath))
+    }
+
+    /// Returns the change of the proxies' configuration. It has private keys, so a node holds it only while it has a proxy.
+    fn edge_updates(&self, state: &State, sent: &mut Sent) -> Vec<wire::EdgeUpdate> {
+        let hub = &self.service.hub;
+        if has_proxy(state, self.node) {
+            return sent.edge.update(hub.edge_config(state, self.node, self.number));
+        }
+        let Some(withdrawal) = sent.edge.withdraw() else { return Vec::new() };
+        hub.edges.unsubscribe(self.node, self.number);
+        vec![withdrawal]
+    }
+
+    /// Returns the usage that the agent is to report, if that has changed.
     fn loads_to_ask_for(&self, state: &State, sent: &mut Sent) -> Option<Kind> {
         let usage = loads::demand(state, self.node);
-        (sent.usage != usage).then(|| {
+        let routed = std::mem::replace(&mut sent.routed, sent.edge.routed_services().clone());
+        (sent.usage != usage || routed != sent.routed).then(|| {
             sent.usage = usage.clone();
-            Kind::Usage(usage)
+            Kind::Usage(loads::with_requests(usage, &sent.routed))
         })
     }
 
@@ -217,7 +254,19 @@ impl Session {
             }
             Some(agent_message::Kind::Usage(report)) => {
                 let (state, now) = (self.service.store.snapshot(), self.service.clock.now());
+                self.service.hub.responses().record(&state, self.node, &report.requests, now);
                 self.service.hub.loads().heard(&state, self.node, report, now);
+                Ok(())
+            }
+            Some(agent_message::Kind::Edge(ack)) => {
+                self.service.hub.edges.acknowledge(self.node, self.number, ack.version);
+                Ok(())
+            }
+            Some(agent_message::Kind::Tunnel(report)) => {
+                match TunnelReport::try_from(report) {
+                    Ok(report) => self.service.hub.tunnels().record(self.node, self.number, report),
+                    Err(error) => warn!(%error, "malformed tunnel report ignored"),
+                }
                 Ok(())
             }
             Some(agent_message::Kind::Awaited(said)) => {

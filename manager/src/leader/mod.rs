@@ -2,6 +2,8 @@
 
 pub(crate) mod autoscaling;
 pub(crate) mod down_node_probe;
+mod encryption;
+mod error_rates;
 pub mod image_watch;
 pub mod membership;
 pub(crate) mod rebalancing;
@@ -176,6 +178,8 @@ impl LeaderLoop {
             self.leave_when_drained(),
             backup::begin_always(&self.store, self.clock),
             autoscaling::decide_always(&self.store, &self.hub, self.clock),
+            encryption::run(&self.store, &self.hub, self.clock),
+            error_rates::run(&self.store, &self.hub, self.clock),
             image_watch::follow_always(&self.store, self.clock, self.registries.clone()),
             replication::run(&self.images),
             down_node_probe::knock_always(&self.store, &self.leadership)
