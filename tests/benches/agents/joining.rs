@@ -28,7 +28,7 @@ async fn join(mut ca: CaClient<Channel>, number: usize, token: &str, root_pem: &
         csr_pem: key.csr_pem,
         availability: Availability::Active.into(),
         hostname: format!("agent-{number}"),
-        addresses: Vec::new(),
+        ..JoinRequest::default()
     };
     let joined = ca.join(request).await.with_context(|| format!("agent-{number} does not join"))?;
     let cert_pem = joined.into_inner().certificate_pem;

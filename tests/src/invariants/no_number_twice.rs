@@ -20,7 +20,7 @@ pub(super) fn check(step: &Step<'_>) -> Kept {
     }
     for task in step.tasks().filter(|task| holds_node(task)) {
         let attached = task.spec.task.attachments.iter().map(|attachment| attachment.network);
-        let ingress = ingress(step.after).filter(|_| task.spec.publishes_ingress());
+        let ingress = ingress(step.after).filter(|_| task.spec.uses_ingress_network());
         // One that was disconnected by force has given its address up before its node let go of it.
         let has = |network| task.addresses.iter().any(|address| address.network == network);
         let holds = task.connections.iter().filter(|it| !it.leaving || has(it.network));

@@ -198,5 +198,6 @@ pub(super) fn newcomer(id: NodeId) -> Node {
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        tunnel: None,
     }
 }

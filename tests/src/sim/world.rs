@@ -272,7 +272,13 @@ impl World {
                     ObjectId::Service(_) | ObjectId::ServiceSpec(_) | ObjectId::Spare(_) | ObjectId::Cluster,
                     _,
                 )
-                | (ObjectId::Network(_) | ObjectId::Payload(_) | ObjectId::Stack(_), _)
+                | (
+                    ObjectId::Network(_)
+                    | ObjectId::Payload(_)
+                    | ObjectId::Stack(_)
+                    | ObjectId::Certificate(_),
+                    _,
+                )
                 | (ObjectId::Task(_), EventKind::Deleted) => {}
             }
         }
