@@ -38,6 +38,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     // Secrets must not get into a log by way of the message they came in.
     config.skip_debug([
         ".shoal.v1.BackupKeyResponse",
+        ".shoal.v1.BasicAuth",
         ".shoal.v1.BuildOptions",
         ".shoal.v1.BuildQuery",
         ".shoal.v1.BuildReply",

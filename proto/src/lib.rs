@@ -10,7 +10,10 @@ pub mod content_digest;
 pub mod convert;
 pub mod error_chain;
 pub mod events;
+pub mod framing;
 pub mod h2_coalesce;
+pub mod htpasswd;
+pub mod http_path;
 pub mod http_proxy;
 pub mod image_reference;
 pub mod log_lines;
@@ -20,6 +23,7 @@ pub mod rate_limit;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod tmpfs;
+pub mod traefik;
 pub mod wire;
 
 /// The former name of [`aligned_timer`].

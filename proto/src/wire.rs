@@ -51,12 +51,14 @@ debug_without_tokens! {
     CreateJoinTokenResponse { grant, manager_addrs }
     CreateUserResponse { user, manager_addrs }
     BackupKeyResponse {}
+    BasicAuth { users_from }
     BuildOptions { dockerfile_name, target, platform, tags, push, stack, repository, on_cluster }
     BuildQuery { id }
     BuildReply { id }
     NamedBuildContext { name }
+    EdgeCertificate { chain_pem }
     InitResponse { node_id, advertise_addr }
-    JoinRequest { hostname, addresses }
+    JoinRequest { hostname, addresses, feature_level }
     JoinTokensResponse { manager_addrs }
     MetricQuery { url, query, target }
     RestoreOptions { advertise_addr, listen_addr, data_path_addr }

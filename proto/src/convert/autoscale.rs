@@ -18,8 +18,8 @@ const TARGET_MAX: u32 = 10_000;
 const LOGIN_BYTES_MAX: usize = 8000;
 /// The shortest time without connections that counts: nodes tell of them every few seconds.
 const IDLE_MIN: Duration = Duration::from_secs(10);
-/// What can say how many tasks there are to be.
-const FOLLOWED: &str = "cpu, memory, connections, query or a schedule";
+/// The scaling triggers, for messages.
+const FOLLOWED: &str = "requests, concurrency, cpu, memory, connections, query or a schedule";
 /// What people know schedules by.
 const SCHEDULE_OPTION: &str = "--autoscale-schedule";
 /// The most schedules, as the leader looks at all of them every few seconds.
@@ -44,6 +44,8 @@ impl From<&Autoscale> for wire::Autoscale {
             connections: autoscale.connections.unwrap_or(0.0),
             schedules: autoscale.schedules.iter().map(Into::into).collect(),
             idle_ms: autoscale.idle.map_or(0, millis),
+            requests: autoscale.requests.unwrap_or(0.0),
+            concurrency: autoscale.concurrency.unwrap_or(0.0),
         }
     }
 }
@@ -81,8 +83,10 @@ pub(super) fn autoscale(
     if idle.is_some_and(|idle| idle < IDLE_MIN) {
         wrong(format!("idle is too short: must be at least {IDLE_MIN:?}"));
     }
-    let follows_load =
-        wire.cpu_percent > 0 || wire.memory_percent > 0 || wire.connections != 0.0 || wire.query.is_some();
+    let follows_load = wire.cpu_percent > 0
+        || wire.memory_percent > 0
+        || [wire.connections, wire.requests, wire.concurrency] != [0.0; 3]
+        || wire.query.is_some();
     let (min, max) = match mode {
         // There are as many as people ask for, or none.
         ServiceMode::Replicated { replicas } if idle.is_some() && !follows_load && wire.max == 0 => {
@@ -118,13 +122,9 @@ pub(super) fn autoscale(
     let query = wire.query.and_then(|asked| query(asked, problems));
     let (cpu, memory) =
         (Some(wire.cpu_percent).filter(|&it| it > 0), Some(wire.memory_percent).filter(|&it| it > 0));
-    let connections = Some(wire.connections).filter(|&it| it != 0.0);
-    if connections.is_some_and(|target| !(target.is_finite() && target > 0.0)) {
-        problems.add(
-            OPTION,
-            "connections must be greater than 0: it is the target of new connections per second per task",
-        );
-    }
+    let connections = target("connections", wire.connections, "new connections per second", problems);
+    let requests = target("requests", wire.requests, "requests per second", problems);
+    let concurrency = target("concurrency", wire.concurrency, "requests in flight", problems);
     if !follows_load && wire.schedules.is_empty() {
         match idle {
             None => problems.add(
@@ -149,7 +149,29 @@ pub(super) fn autoscale(
     }
     let up = scaling_pace::read(wire.up, ScalingPace::UP, problems);
     let down = scaling_pace::read(wire.down, ScalingPace::DOWN, problems);
-    Some(Autoscale { min, max, cpu, memory, query, tolerance, up, down, connections, schedules, idle })
+    Some(Autoscale {
+        min,
+        max,
+        cpu,
+        memory,
+        query,
+        tolerance,
+        up,
+        down,
+        connections,
+        schedules,
+        idle,
+        requests,
+        concurrency,
+    })
+}
+
+/// Reads a target per task; zero is none.
+fn target(key: &str, value: f64, unit: &str, problems: &mut Problems) -> Option<f64> {
+    if !value.is_finite() || value < 0.0 {
+        problems.add(OPTION, format!("{key} must be greater than 0: it is the target of {unit} per task"));
+    }
+    (value != 0.0).then_some(value)
 }
 
 /// Reads when the bounds are higher than between `min` and `max`.
@@ -357,7 +379,7 @@ mod tests {
             (wire::Autoscale { min: 0, ..good.clone() }, "min=0"),
             (wire::Autoscale { min: 10, ..good.clone() }, "max=9 must be at least min"),
             (wire::Autoscale { max: 0, ..good.clone() }, "max is required"),
-            (wire::Autoscale { cpu_percent: 0, ..good.clone() }, "set cpu, memory, connections, query"),
+            (wire::Autoscale { cpu_percent: 0, ..good.clone() }, "cpu, memory, connections, query"),
             (
                 wire::Autoscale { memory_percent: 50, ..good.clone() },
                 "set --reserve-memory or --limit-memory",
@@ -382,6 +404,8 @@ mod tests {
             (wire::Autoscale { query: Some(login("token\n")), ..good.clone() }, "on one line"),
             (wire::Autoscale { tolerance_percent: Some(100), ..good.clone() }, "less than 100"),
             (wire::Autoscale { connections: -1.0, ..good.clone() }, "new connections per second"),
+            (wire::Autoscale { requests: f64::NAN, ..good.clone() }, "requests per second"),
+            (wire::Autoscale { concurrency: -1.0, ..good.clone() }, "requests in flight"),
             (wire::Autoscale { idle_ms: 9000, ..good.clone() }, "must be at least 10s"),
         ] {
             let refused = read(wrong, 1_000_000_000).unwrap_err();

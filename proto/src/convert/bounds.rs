@@ -101,8 +101,8 @@ pub(super) fn span(option: &str, millis: u64, problems: &mut Problems) -> Durati
     span
 }
 
-/// The beginning of what a person sent, to show it in a message without repeating all of it.
-pub(super) fn shown(text: &str) -> String {
+/// Returns the first 60 characters of a user's input, escaped for a message.
+pub(crate) fn shown(text: &str) -> String {
     text.chars().take(60).flat_map(char::escape_debug).collect()
 }
 

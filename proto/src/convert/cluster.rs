@@ -1,6 +1,8 @@
 //! The cluster object and its settings.
 
-use super::{address_pools, bounds, external_ca, placement_rules, rebalance, time::millis};
+use super::{
+    address_pools, bounds, data_path, edge_spec, external_ca, placement_rules, rebalance, time::millis,
+};
 use crate::{
     model::{Cluster, ClusterSpec, Constraint, Problems, permission::parse_permissions},
     wire,
@@ -44,12 +46,14 @@ impl From<&ClusterSpec> for wire::ClusterSpec {
             build_constraints: Some(wire::BuildConstraints {
                 list: spec.build_constraints.iter().map(ToString::to_string).collect(),
             }),
+            edge: Some((&spec.edge).into()),
+            data_path: Some((&spec.data_path).into()),
         }
     }
 }
 
 impl wire::ClusterSpec {
-    /// The settings that are asked for in place of the present ones. Those stay that the program which asks may not know of.
+    /// Reads the settings of an update. Absent settings that an older client may not know keep their `present` values.
     pub fn read_over(mut self, present: &ClusterSpec) -> Result<ClusterSpec, Problems> {
         let present = wire::ClusterSpec::from(present);
         self.external_cas = self.external_cas.or(present.external_cas);
@@ -58,6 +62,8 @@ impl wire::ClusterSpec {
         self.rebalance = self.rebalance.or(present.rebalance);
         self.node_access = self.node_access.or(present.node_access);
         self.build_constraints = self.build_constraints.or(present.build_constraints);
+        self.edge = self.edge.or(present.edge);
+        self.data_path = self.data_path.or(present.data_path);
         self.try_into()
     }
 }
@@ -83,6 +89,7 @@ impl From<&Cluster> for wire::Cluster {
             }),
             root_identifier: String::new(),
             rebalancing_since: cluster.rebalancing_since.map(|at| at.0),
+            encryption: cluster.encryption.as_ref().map(wire::EncryptionStatus::from),
         }
     }
 }
@@ -134,6 +141,8 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
                 &wire.build_constraints.unwrap_or_default().list,
                 &mut problems,
             ),
+            edge: edge_spec::read(wire.edge.unwrap_or_default(), &mut problems),
+            data_path: data_path::read(wire.data_path.unwrap_or_default(), &mut problems),
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
@@ -271,6 +280,7 @@ mod tests {
             registry_logins: [("r.example".to_owned(), SharedLogin { login, updated_at: Timestamp(0) })]
                 .into(),
             rebalancing_since: None,
+            encryption: None,
         };
         let shown = format!("{:?}", wire::Cluster::from(&cluster));
         assert!(shown.contains("certificate") && !shown.contains("hidden"), "{shown}");

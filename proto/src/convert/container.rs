@@ -5,7 +5,6 @@ use super::{
     capability::capabilities,
     confinement,
     dns_config::dns_config,
-    image_reference::check_image_reference,
     kernel, mount, payload, probe,
     time::millis,
 };
@@ -56,9 +55,8 @@ impl From<&ContainerSpec> for wire::ContainerSpec {
     }
 }
 
-/// Reads a container's spec, noting every problem.
+/// Reads a container's spec, and adds every problem. The caller checks the image, which an edge proxy does not have.
 pub(super) fn container(wire: wire::ContainerSpec, problems: &mut Problems) -> ContainerSpec {
-    problems.take("IMAGE", check_image_reference(&wire.image));
     bounds::arguments("--entrypoint", &wire.entrypoint, problems);
     bounds::arguments("ARG", &wire.args, problems);
     let argument_bytes = wire.entrypoint.iter().chain(&wire.args).map(String::len).sum();

@@ -3,8 +3,9 @@
 use super::*;
 use crate::{
     model::{
-        CarriedOut, ClusterSpec, NetworkId, NetworkSpec, NetworkUpdate, Node, NodeDescription, NodeSpec,
-        PayloadDelivery, PayloadSpec, ServiceSpec, StackSpec, Task, TaskStatus,
+        CarriedOut, ClusterSpec, EdgeSite, EdgeSpec, NetworkId, NetworkSpec, NetworkUpdate, Node,
+        NodeDescription, NodeSpec, PayloadDelivery, PayloadSpec, ServiceSpec, StackSpec, Task, TaskStatus,
+        TunnelReport,
     },
     testing::{self, damaged, read_frugally},
     wire,
@@ -34,6 +35,17 @@ proptest! {
     #[test]
     fn garbled_services_are_survived(bytes in garbled::<_, wire::ServiceSpec>(testing::service_spec())) {
         survives::<ServiceSpec, wire::ServiceSpec>(&bytes);
+    }
+
+    #[test]
+    fn garbled_routes_and_tunnels_are_survived(
+        site in garbled::<_, wire::EdgeSite>(testing::edge_site()),
+        spec in garbled::<_, wire::EdgeSpec>(testing::edge_spec()),
+        report in garbled::<_, wire::TunnelReport>(testing::tunnel_report()),
+    ) {
+        survives::<EdgeSite, wire::EdgeSite>(&site);
+        survives::<EdgeSpec, wire::EdgeSpec>(&spec);
+        survives::<TunnelReport, wire::TunnelReport>(&report);
     }
 
     #[test]

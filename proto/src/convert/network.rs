@@ -3,7 +3,8 @@
 use super::{attached_container, bounds, network_kind, subnet};
 use crate::{
     model::{
-        IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS, Name, Network, NetworkSpec, NodeId, NodeLease, Problems,
+        IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS, Name, Network, NetworkKind, NetworkSpec, NodeId, NodeLease,
+        Problems,
     },
     wire,
 };
@@ -12,6 +13,7 @@ use std::{fmt::Display, ops::RangeInclusive, str::FromStr};
 
 const SUBNET: &str = "--subnet";
 const GATEWAY: &str = "--gateway";
+const ENCRYPTED: &str = "--opt encrypted";
 const RANGE: &str = "--ip-range";
 /// The prefix lengths that a network can have: from 4 usable addresses to 4 million, and for IPv6 so
 /// that every number has an address.
@@ -52,6 +54,7 @@ impl From<&NetworkSpec> for wire::NetworkSpec {
             mtu: spec.mtu.map(u32::from),
             driver,
             options,
+            encrypted: spec.encrypted,
         }
     }
 }
@@ -91,7 +94,7 @@ pub(super) fn node(id: NodeId, lease: &NodeLease) -> wire::NetworkNode {
 impl TryFrom<wire::NetworkSpec> for NetworkSpec {
     type Error = Problems;
 
-    fn try_from(wire: wire::NetworkSpec) -> Result<Self, Problems> {
+    fn try_from(mut wire: wire::NetworkSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
         let name = problems.take("NETWORK", Name::try_from(wire.name));
         if name.as_ref().is_some_and(|name| ["host", "none", "default", "bridge"].contains(&name.as_str())) {
@@ -126,7 +129,15 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
             problems.add("--internal", "the ingress network cannot be internal: remove the option");
         }
         let mtu = wire.mtu.and_then(|mtu| problems.take("--opt mtu", read_mtu(mtu, wire.ipv6, wire.ingress)));
+        let option = problems.take(ENCRYPTED, read_encrypted(wire.options.remove("encrypted").as_deref()));
+        let encrypted = wire.encrypted || option == Some(true);
         let kind = network_kind::from_wire(&wire.driver, wire.options, &mut problems);
+        if encrypted && kind != NetworkKind::Overlay {
+            problems.add(
+                ENCRYPTED,
+                format!("a {} network has no tunnel to encrypt: use an overlay", kind.driver()),
+            );
+        }
         network_kind::check(
             &kind,
             network_kind::Wanted {
@@ -149,7 +160,17 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
             ipv6_pool,
             mtu,
             kind,
+            encrypted,
         })
+    }
+}
+
+/// Reads Docker's driver option `encrypted`, which usually has no value.
+fn read_encrypted(value: Option<&str>) -> Result<bool, String> {
+    match value {
+        None | Some("false") => Ok(false),
+        Some("" | "true") => Ok(true),
+        Some(other) => Err(format!("invalid value `{}`: use true or false", bounds::shown(other))),
     }
 }
 
@@ -258,6 +279,16 @@ mod tests {
         };
         let read = NetworkSpec::try_from(wire.clone()).unwrap();
         assert_eq!(wire::NetworkSpec::from(&read), wire);
+    }
+
+    #[test]
+    fn only_an_overlay_can_be_encrypted() {
+        let options = [("encrypted".to_owned(), String::new())].into();
+        let read = NetworkSpec::try_from(wire::NetworkSpec { options, ..spec(vec![]) }).unwrap();
+        let wire = wire::NetworkSpec::from(&read);
+        assert!(wire.encrypted && wire.options.is_empty());
+        let problems = problems_of(wire::NetworkSpec { driver: "bridge".into(), ..wire });
+        assert_eq!(problems, "--opt encrypted: a bridge network has no tunnel to encrypt: use an overlay");
     }
 
     #[test]

@@ -53,6 +53,7 @@ pub(super) fn from_wire(
         let shown: String = option.chars().take(60).collect();
         let known = match driver {
             "macvlan" => "parent, macvlan_mode and mtu",
+            "" | "overlay" => "mtu and encrypted",
             _ => "mtu",
         };
         problems.add("--opt", format!("unknown option `{shown}` for this driver: use {known}"));

@@ -53,6 +53,8 @@ impl From<&NetworkService> for wire::NetworkService {
             endpoints: service.endpoints.iter().map(endpoint).collect(),
             by_hand: service.by_hand.iter().map(by_hand).collect(),
             holds: service.holds,
+            route_ports: service.route_ports.iter().copied().map(u32::from).collect(),
+            edge: service.edge,
         }
     }
 }
@@ -66,6 +68,7 @@ fn endpoint((task, endpoint): (&TaskId, &NetworkEndpoint)) -> wire::NetworkEndpo
         serving: endpoint.state == EndpointState::Serving,
         draining: endpoint.state == EndpointState::Draining,
         hostname: endpoint.hostname.clone().unwrap_or_default(),
+        task_version: endpoint.task_version.unwrap_or(0),
     }
 }
 
@@ -165,6 +168,7 @@ impl TryFrom<wire::NetworkService> for NetworkService {
             let aliases = one.aliases.into_iter().map(Alias::try_from).collect();
             Ok((well_formed("task_id", one.task_id.parse())?, well_formed("by_hand", aliases)?))
         });
+        let route_ports: Result<BTreeSet<u16>, _> = wire.route_ports.into_iter().map(u16::try_from).collect();
         Ok(NetworkService {
             id: well_formed("id", wire.id.parse())?,
             name: well_formed("name", Name::try_from(wire.name))?,
@@ -174,6 +178,8 @@ impl TryFrom<wire::NetworkService> for NetworkService {
             endpoints: endpoints_of(wire.endpoints)?,
             by_hand: by_hand.collect::<Result<_, WireError>>()?,
             holds: wire.holds,
+            route_ports: well_formed("route_ports", route_ports)?,
+            edge: wire.edge,
         })
     }
 }
@@ -189,7 +195,8 @@ fn endpoints_of(wire: Vec<wire::NetworkEndpoint>) -> Result<BTreeMap<TaskId, Net
             (false, false) => EndpointState::Idle,
         };
         let hostname = Some(endpoint.hostname).filter(|name| !name.is_empty());
-        Ok((task, NetworkEndpoint { slot, number: endpoint.number, node, state, hostname }))
+        let task_version = Some(endpoint.task_version).filter(|&version| version != 0);
+        Ok((task, NetworkEndpoint { slot, number: endpoint.number, node, state, hostname, task_version }))
     };
     wire.into_iter().map(endpoint).collect()
 }
@@ -264,6 +271,7 @@ pub(super) mod tests {
             node: Id::from_bits(3),
             state,
             hostname: (state == EndpointState::Serving).then(|| "web-1".to_owned()),
+            task_version: (state == EndpointState::Serving).then_some(2),
         };
         use EndpointState::{Draining, Idle, Serving};
         let endpoints = [Idle, Serving, Draining]
@@ -289,6 +297,8 @@ pub(super) mod tests {
                 endpoints: endpoints.collect(),
                 by_hand: [(Id::from_bits(7), BTreeSet::from(["db".parse().unwrap()]))].into(),
                 holds: true,
+                route_ports: BTreeSet::from([8000]),
+                edge: true,
             }],
             remove_services: vec![Id::from_bits(8)],
             change_services: vec![EndpointsUpdate {

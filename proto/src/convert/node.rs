@@ -8,8 +8,8 @@ use super::{
 };
 use crate::{
     model::{
-        Availability, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, Problems,
-        Replacement, Role, Timestamp,
+        Availability, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, NodeTunnel,
+        Problems, Replacement, Role, Timestamp,
     },
     wire,
 };
@@ -134,6 +134,7 @@ impl From<&Node> for wire::Node {
             replaces: node.replaces.as_ref().map(wire::Replacement::from),
             taint_ages: placement_rules::taint_ages_to_wire(node),
             renewable_from: node.renewable_from.map(|from| from.0),
+            tunnel: node.tunnel.as_ref().map(wire::NodeTunnel::from),
         }
     }
 }
@@ -275,6 +276,7 @@ impl TryFrom<wire::Node> for Node {
             replaces: wire.replaces.map(Replacement::try_from).transpose()?,
             taint_ages: placement_rules::taint_ages(wire.taint_ages)?,
             renewable_from: wire.renewable_from.map(Timestamp),
+            tunnel: wire.tunnel.map(NodeTunnel::try_from).transpose()?,
         })
     }
 }

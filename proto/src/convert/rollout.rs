@@ -30,6 +30,8 @@ impl From<&RolloutConfig> for wire::RolloutConfig {
             order: order.into(),
             progress_deadline_ms: Some(millis(config.progress_deadline)),
             canary: config.canary,
+            canary_weight: config.canary_weight.map(u32::from),
+            max_error_rise: config.max_error_rise.map(u32::from),
         }
     }
 }
@@ -108,10 +110,18 @@ pub(super) fn config(
     if direction == Direction::Rollback && wire.canary > 0 {
         problems.add(direction.option("canary"), "a rollback has no canaries: remove the option".to_owned());
     }
+    if direction == Direction::Update && wire.canary_weight.is_some() && wire.canary == 0 {
+        problems.add(
+            direction.option("canary-weight"),
+            "there are no canaries: set --update-canary, or remove the option",
+        );
+    }
     let deadline = wire.progress_deadline_ms.unwrap_or_else(|| millis(PROGRESS_DEADLINE));
     RolloutConfig {
         progress_deadline: bounds::span(&direction.option("progress-deadline"), deadline, problems),
         canary: wire.canary,
+        canary_weight: percent(direction, "canary-weight", wire.canary_weight, problems),
+        max_error_rise: percent(direction, "max-error-rise", wire.max_error_rise, problems),
         parallelism: wire.parallelism,
         delay: bounds::span(&direction.option("delay"), wire.delay_ms, problems),
         failure_action: failure_action(direction, wire.failure_action, problems),
@@ -119,6 +129,17 @@ pub(super) fn config(
         max_failure_ratio: wire.max_failure_ratio,
         order: order(direction, wire.order, problems),
     }
+}
+
+/// Reads a percentage that only updates have.
+fn percent(direction: Direction, name: &str, value: Option<u32>, problems: &mut Problems) -> Option<u8> {
+    let value = value?;
+    let percent = match (direction, u8::try_from(value)) {
+        (Direction::Rollback, _) => Err("applies only to updates: remove the option".to_owned()),
+        (Direction::Update, Ok(percent @ 0..=100)) => Ok(percent),
+        (Direction::Update, _) => Err(format!("{value} is not a percentage: use 0 to 100")),
+    };
+    problems.take(&direction.option(name), percent)
 }
 
 fn failure_action(direction: Direction, number: i32, problems: &mut Problems) -> FailureAction {
@@ -173,6 +194,22 @@ mod tests {
         assert_eq!(
             problems_of(Direction::Rollback, wire),
             "--rollback-failure-action: a rollback cannot be rolled back: use pause or continue"
+        );
+    }
+
+    #[test]
+    fn a_canary_weight_needs_canaries_and_percentages_are_bounded() {
+        let wire =
+            wire::RolloutConfig { canary_weight: Some(0), max_error_rise: Some(101), ..Default::default() };
+        assert_eq!(
+            problems_of(Direction::Update, wire),
+            "--update-canary-weight: there are no canaries: set --update-canary, or remove the option\n\
+             --update-max-error-rise: 101 is not a percentage: use 0 to 100"
+        );
+        assert_eq!(
+            problems_of(Direction::Rollback, wire),
+            "--rollback-canary-weight: applies only to updates: remove the option\n\
+             --rollback-max-error-rise: applies only to updates: remove the option"
         );
     }
 

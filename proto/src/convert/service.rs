@@ -4,7 +4,7 @@ use super::{
     autoscale, bounds, confinement, cron_labels, image_watch, job, min_available, placement_rules, port,
     priority,
     rollout::{self, Direction},
-    schedule, task_spec,
+    route, schedule, task_spec,
 };
 use crate::{
     model::{
@@ -43,6 +43,7 @@ impl From<&ServiceSpec> for wire::ServiceSpec {
             autoscale: spec.autoscale.as_ref().map(Into::into),
             image_updates: spec.image_updates.as_ref().map(wire::ImageUpdates::from),
             stays: spec.stays,
+            routes: Some(wire::Routes { list: spec.routes.iter().map(wire::Route::from).collect() }),
         }
     }
 }
@@ -150,26 +151,28 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
                 "dnsrr does not support ingress ports: publish them with mode=host, or use vip",
             );
         }
-        match name {
-            Some(name) => problems.finish(ServiceSpec {
-                name,
-                labels,
-                mode,
-                priority,
-                task,
-                ports,
-                update,
-                rollback,
-                endpoint_mode,
-                job,
-                schedule,
-                min_available,
-                autoscale,
-                image_updates,
-                stays: wire.stays,
-            }),
-            None => Err(problems),
-        }
+        let routes = route::routes(wire.routes, &mut problems);
+        let Some(name) = name else { return Err(problems) };
+        let spec = ServiceSpec {
+            name,
+            labels,
+            mode,
+            priority,
+            task,
+            ports,
+            update,
+            rollback,
+            endpoint_mode,
+            job,
+            schedule,
+            min_available,
+            autoscale,
+            image_updates,
+            stays: wire.stays,
+            routes,
+        };
+        route::check_service(&spec, &mut problems);
+        problems.finish(spec)
     }
 }
 
@@ -262,6 +265,7 @@ mod tests {
             autoscale: None,
             image_updates: None,
             stays: false,
+            routes: Vec::new(),
         };
         expected.task.container.image = "nginx".into();
         assert_eq!(spec, expected);

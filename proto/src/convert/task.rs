@@ -146,8 +146,8 @@ impl TryFrom<wire::TaskStatus> for TaskStatus {
     }
 }
 
-/// Cuts a text that a node sent: every manager keeps it.
-fn shortened(mut text: String) -> String {
+/// Truncates a string from a node, because managers keep it.
+pub(super) fn shortened(mut text: String) -> String {
     text.truncate(text.floor_char_boundary(TEXT_BYTES_MAX));
     text
 }

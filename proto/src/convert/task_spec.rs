@@ -1,6 +1,9 @@
 //! What each task of a service is.
 
-use super::{bounds, container, generic_resource, io_limits, log, placement_rules, resources, restart};
+use super::{
+    bounds, container, generic_resource, image_reference::check_image_reference, io_limits, log,
+    placement_rules, resources, restart,
+};
 use crate::{
     model::{Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec, network::NETWORKS_MAX},
     wire,
@@ -24,6 +27,7 @@ impl From<&TaskSpec> for wire::TaskSpec {
             generic: task.generic.clone().into_iter().collect(),
             platforms: task.platforms.iter().map(ToString::to_string).collect(),
             io: io_limits::to_wire(&task.io),
+            edge: task.edge,
             ..placement_rules::to_wire(&task.rules)
         }
     }
@@ -45,8 +49,14 @@ pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSp
     bounds::count("--platform", wire.platforms.len(), problems);
     bounds::count("--placement-pref", wire.preferences.len(), problems);
     let rules = placement_rules::rules(&wire, problems);
+    let container = wire.container.unwrap_or_default();
+    if !wire.edge {
+        problems.take("IMAGE", check_image_reference(&container.image));
+    } else if !container.image.is_empty() {
+        problems.add("IMAGE", "an edge proxy runs the node's own binary: remove the image");
+    }
     let task = TaskSpec {
-        container: container::container(wire.container.unwrap_or_default(), problems),
+        container: container::container(container, problems),
         limits: resources::limits(&wire.limits.unwrap_or_default(), problems),
         reservations: resources::reservations(&wire.reservations.unwrap_or_default(), problems),
         restart: restart::restart(wire.restart, problems),
@@ -61,6 +71,7 @@ pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSp
         platforms: problems.take_all("--platform", wire.platforms.iter().map(|text| text.parse())),
         io: io_limits::io_limits(wire.io.unwrap_or_default(), problems),
         rules,
+        edge: wire.edge,
     };
     let of_network = task.container.sysctls.iter().find(|setting| setting.is_of_network());
     if let (TaskNetwork::Host, Some(setting)) = (task.network, of_network) {

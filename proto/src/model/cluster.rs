@@ -287,6 +287,16 @@ pub fn check_build_constraints(count: usize, feature_level: u32) -> Result<(), B
     }
 }
 
+/// Error for using routes or data path settings in a cluster whose feature level is too low to store them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
+#[error("needs feature level {INGRESS_LEVEL}, but the cluster has level {0}: upgrade all managers first")]
+pub struct IngressUnsupported(pub u32);
+
+/// Checks that a cluster at `feature_level` can store the features of [`INGRESS_LEVEL`].
+pub fn check_ingress_level(feature_level: u32) -> Result<(), IngressUnsupported> {
+    if feature_level < INGRESS_LEVEL { Err(IngressUnsupported(feature_level)) } else { Ok(()) }
+}
+
 /// The certificate authority that signs the nodes' certificates.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RootCa {

@@ -1,9 +1,11 @@
 //! The transport of container traffic between nodes: VXLAN, optionally inside WireGuard.
 
 use super::{NodeId, Timestamp};
+use base64::{Engine, engine::general_purpose::STANDARD};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     net::{IpAddr, Ipv4Addr},
 };
 
@@ -15,6 +17,9 @@ pub const WIREGUARD_PORT: u16 = 51820;
 
 /// The first address of the subnet of tunnel addresses, a /8. It exists only in the nodes' underlay namespaces.
 pub const TUNNEL_BASE: Ipv4Addr = Ipv4Addr::new(10, 0, 0, 0);
+
+/// The highest host index in that subnet.
+pub const TUNNEL_INDEX_MAX: u32 = 0x00ff_fffe;
 
 /// The cluster's data path settings.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,6 +137,23 @@ pub struct TunnelReport {
 /// Returns the address of a node inside the WireGuard network.
 pub fn tunnel_address(index: u32) -> Ipv4Addr {
     Ipv4Addr::from(u32::from(TUNNEL_BASE) | (index & 0x00ff_ffff))
+}
+
+impl fmt::Display for EncryptionStage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(match self {
+            EncryptionStage::Connecting => "connecting",
+            EncryptionStage::LoweringMtu => "lowering MTU",
+            EncryptionStage::On => "on",
+        })
+    }
+}
+
+impl fmt::Display for TunnelKey {
+    /// Writes base64, as `wg` does.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.pad(&STANDARD.encode(self.0))
+    }
 }
 
 impl Default for DataPathSpec {

@@ -1,16 +1,21 @@
 //! HTTP routes: the hosts and paths at which the edge proxies serve a service.
 
-use super::{HostPattern, PayloadName, ServiceSpec};
+use super::{HostPattern, PayloadName, ServiceSpec, TaskNetwork};
+use crate::http_path;
 use ipnet::IpNet;
 use serde::{Deserialize, Serialize};
 use std::{
     collections::{BTreeMap, BTreeSet},
+    fmt,
     num::{NonZeroU16, NonZeroU32, NonZeroU64},
     time::Duration,
 };
 
 /// The maximum number of routes of one service.
 pub const ROUTES_MAX: usize = 100;
+
+/// The maximum number of routes of one host, over all services. A site is sent in one message.
+pub const SITE_ROUTES_MAX: usize = 256;
 
 /// Sends the requests for a host and path to a service's tasks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -89,7 +94,7 @@ pub enum RouteTls {
 }
 
 /// HTTP basic authentication, with at least one source of users.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct BasicAuth {
     /// htpasswd lines, `USER:HASH`.
     pub users: Vec<String>,
@@ -139,6 +144,47 @@ impl Route {
         }
     }
 
+    /// Returns `HOST` or `HOST/PATH`.
+    pub fn address(&self) -> String {
+        if self.path == "/" { self.host.to_string() } else { format!("{}{}", self.host, self.path) }
+    }
+
+    /// Returns whether the route's path covers a [normalized](http_path::normalize) path.
+    pub fn matches(&self, path: &str) -> bool {
+        match path.strip_prefix(self.path.as_str()) {
+            Some("") => true,
+            Some(rest) => !self.exact_path && (self.path == "/" || rest.starts_with('/')),
+            None => false,
+        }
+    }
+
+    /// Returns whether the route restricts its clients, by credentials or by address.
+    pub fn is_guarded(&self) -> bool {
+        self.basic_auth.is_some() || !self.allow.is_empty()
+    }
+
+    /// Returns whether serving a normalized path by the `chosen` route could bypass the restrictions of this one, because a backend
+    /// may read the path as one that this route covers. Such a request must be rejected.
+    pub fn is_bypassed_by(&self, path: &str, chosen: &Route) -> bool {
+        let resembles = |path: &str| http_path::resembles(path, &self.path, self.exact_path);
+        // A route whose own path resembles this one, such as `/Docs` beside `/docs`, is an intended exception.
+        let is_exception = || (chosen.exact_path || !self.exact_path) && resembles(&chosen.path);
+        self.is_guarded() && !self.matches(path) && resembles(path) && !is_exception()
+    }
+
+    /// Returns the reason why the route cannot be served together with `other`, if there is one.
+    pub fn conflict_with(&self, other: &Route) -> Option<&'static str> {
+        if self.host != other.host {
+            None
+        } else if self.tls != other.tls {
+            Some("another route of the host has another tls setting: use the same one for all")
+        } else if self.path == other.path && self.exact_path == other.exact_path {
+            Some("another route has the same host and path: remove one of them")
+        } else {
+            None
+        }
+    }
+
     /// Returns the secrets that the route reads.
     pub fn secrets(&self) -> impl Iterator<Item = &PayloadName> {
         self.tls.secrets().chain(self.basic_auth.iter().flat_map(|auth| &auth.secret))
@@ -156,7 +202,25 @@ impl RouteTls {
     }
 }
 
+impl fmt::Debug for BasicAuth {
+    /// Omits the password hashes, which may come from a secret.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("BasicAuth").field("users", &self.users.len()).field("secret", &self.secret).finish()
+    }
+}
+
 impl ServiceSpec {
+    /// Checks that the service can have routes.
+    pub fn check_routable(&self) -> Result<(), &'static str> {
+        if self.mode.is_job() {
+            Err("a job cannot have routes: use a replicated or global service")
+        } else if self.task.network != TaskNetwork::Node {
+            Err("routes conflict with --network host or none: remove one of them")
+        } else {
+            Ok(())
+        }
+    }
+
     /// Returns the container ports that the proxies connect to.
     pub fn route_ports(&self) -> BTreeSet<NonZeroU16> {
         self.routes.iter().filter_map(Route::port).collect()
@@ -170,5 +234,44 @@ impl ServiceSpec {
     /// Returns whether the service's tasks are in the ingress network, for published ports or for routes.
     pub fn uses_ingress_network(&self) -> bool {
         self.publishes_ingress() || self.is_routed()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn open(path: &str) -> Route {
+        Route { path: path.to_owned(), ..Route::new("shop.test".parse().unwrap(), NonZeroU16::MIN) }
+    }
+
+    fn guarded(path: &str) -> Route {
+        Route { basic_auth: Some(BasicAuth::default()), ..open(path) }
+    }
+
+    #[test]
+    fn a_prefix_matches_whole_segments_and_an_exact_path_only_itself() {
+        let paths = ["/", "/api", "/api/", "/api/v1", "/apis"];
+        let matched = |route: Route| paths.into_iter().filter(|path| route.matches(path)).collect::<Vec<_>>();
+        assert_eq!(matched(open("/")), paths);
+        assert_eq!(matched(open("/api")), ["/api", "/api/", "/api/v1"]);
+        assert_eq!(matched(Route { exact_path: true, ..open("/api") }), ["/api"]);
+        assert_eq!(matched(Route { exact_path: true, ..open("/") }), ["/"]);
+    }
+
+    #[test]
+    fn a_path_that_only_resembles_a_guarded_route_bypasses_it() {
+        for path in ["/admin%2Fusers", "/admin;x/users", "/Admin"] {
+            assert!(guarded("/admin").is_bypassed_by(path, &open("/")), "{path}");
+            assert!(!open("/admin").is_bypassed_by(path, &open("/")), "{path}");
+        }
+        assert!(Route { exact_path: true, ..guarded("/admin") }.is_bypassed_by("/admin/", &open("/admin")));
+        assert!(!guarded("/admin").is_bypassed_by("/projects/a%2Fb", &open("/")));
+    }
+
+    #[test]
+    fn a_route_of_its_own_is_no_bypass() {
+        assert!(!guarded("/admin").is_bypassed_by("/admin/help", &open("/admin/help")));
+        assert!(!guarded("/admin").is_bypassed_by("/Admin/x", &open("/Admin")));
     }
 }

@@ -79,6 +79,11 @@ proptest! {
     }
 
     #[test]
+    fn any_host_pattern_is_survived(text in near(&["Shop.example.com", "*.example.com.", "xn--bcher-kva.test", "localhost"])) {
+        survives::<HostPattern>(&text)?;
+    }
+
+    #[test]
     fn any_word_is_survived(text in near(&[
         "SIGTERM", "usr1", "9", "SIGRTMIN+3", "50%", "2", "linux/amd64", "linux/arm/v7", "shop_web", "db_password.v2",
         "running", "eth0.100", "vepa", "manager", "drain",

@@ -1,6 +1,6 @@
 //! Nodes, and the cluster's settings.
 
-use super::{confinement::permissions, id, placement_rules, text, timestamp};
+use super::{confinement::permissions, id, node_tunnel, placement_rules, text, timestamp};
 use crate::model::{
     AddressPools, Availability, ClusterSpec, Constraint, DiskCondition, ExternalCa, GenericResource,
     GenericResources, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus,
@@ -20,7 +20,7 @@ pub fn node() -> impl Strategy<Value = Node> {
         in_vain,
     });
     let managing = (option::of(manager), option::of(timestamp()), option::of(replacement));
-    let ages = (placement_rules::taint_ages(), option::of(timestamp()));
+    let ages = (placement_rules::taint_ages(), option::of(timestamp()), option::of(node_tunnel()));
     (object, node_spec(), option::of(node_description()), node_status(), managing, ages).prop_map(
         |(
             (id, [version, spec_version], created_at, updated_at),
@@ -28,7 +28,7 @@ pub fn node() -> impl Strategy<Value = Node> {
             description,
             status,
             (manager, until, replaces),
-            (taint_ages, renewable_from),
+            (taint_ages, renewable_from, tunnel),
         )| Node {
             id,
             version,
@@ -43,6 +43,7 @@ pub fn node() -> impl Strategy<Value = Node> {
             replaces,
             taint_ages,
             renewable_from,
+            tunnel,
         },
     )
 }
@@ -196,6 +197,8 @@ pub fn cluster_spec() -> impl Strategy<Value = ClusterSpec> {
                 } else {
                     Vec::new()
                 },
+                edge: Default::default(),
+                data_path: Default::default(),
             },
         )
 }

@@ -64,6 +64,7 @@ pub fn service_spec() -> impl Strategy<Value = ServiceSpec> {
                 autoscale,
                 image_updates,
                 stays,
+                routes: Vec::new(),
             }
         },
     )
@@ -141,6 +142,7 @@ pub fn task_spec() -> impl Strategy<Value = TaskSpec> {
                     platforms,
                     io,
                     rules,
+                    edge: false,
                 }
             },
         )
@@ -180,6 +182,8 @@ fn autoscale() -> impl Strategy<Value = Autoscale> {
                 connections: connections.map(f64::from),
                 schedules: schedules.into_iter().map(bounds).collect(),
                 idle,
+                requests: None,
+                concurrency: None,
             }
         })
 }
@@ -270,6 +274,8 @@ fn rollout_config(actions: &'static [FailureAction]) -> impl Strategy<Value = Ro
                 order,
                 progress_deadline: deadline,
                 canary,
+                canary_weight: None,
+                max_error_rise: None,
             }
         },
     )

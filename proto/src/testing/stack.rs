@@ -38,6 +38,7 @@ pub fn stack_spec() -> impl Strategy<Value = StackSpec> {
             ipv6_pool: None,
             mtu: None,
             kind: Default::default(),
+            encrypted: false,
         };
         let payload = |(nth, mut spec): (usize, crate::model::PayloadSpec)| {
             spec.name = format!("{stack}_file.{nth}").parse().expect("letters, digits, a low line and a dot");

@@ -1,0 +1,78 @@
+//! Validation of a service's routes as a set, and of the options that depend on them.
+
+use super::OPTION;
+use crate::{
+    convert::autoscale,
+    model::{Autoscale, Problems, Route, ServiceSpec, route::ROUTES_MAX},
+    traefik, wire,
+};
+
+impl wire::ServiceSpec {
+    /// Prepares the routes of a request. Absent routes become those of the `present` spec, so that clients that predate routes keep
+    /// them. Routes that were translated from labels are dropped, because the manager translates the labels again.
+    pub fn resolve_routes(&mut self, present: Option<&ServiceSpec>) {
+        let routes = self.routes.get_or_insert_with(|| wire::Routes {
+            list: present.iter().flat_map(|spec| &spec.routes).map(wire::Route::from).collect(),
+        });
+        routes.list.retain(|route| route.traefik_router.is_empty());
+    }
+}
+
+/// Reads a service's routes; absent is none.
+pub(in crate::convert) fn routes(wire: Option<wire::Routes>, problems: &mut Problems) -> Vec<Route> {
+    let list = wire.unwrap_or_default().list;
+    let mut routes: Vec<Route> = Vec::new();
+    if list.len() > ROUTES_MAX {
+        problems.add(OPTION, format!("specified {} times: the limit is {ROUTES_MAX}", list.len()));
+        return routes;
+    }
+    for wire in list {
+        match Route::try_from(wire) {
+            Ok(route) => {
+                if let Some(conflict) = routes.iter().find_map(|earlier| route.conflict_with(earlier)) {
+                    problems.add(OPTION, format!("{}: {conflict}", route.address()));
+                }
+                routes.push(route);
+            }
+            Err(found) => problems.0.extend(found.0),
+        }
+    }
+    routes
+}
+
+/// Checks that the service can have its routes, and has those that its other options need.
+pub(in crate::convert) fn check_service(spec: &ServiceSpec, problems: &mut Problems) {
+    if !spec.routes.is_empty() {
+        problems.take(OPTION, spec.check_routable());
+    }
+    // Only a manager knows whether the labels become routes. A route that was rejected has its own problem.
+    let is_undecided =
+        traefik::has_routers(&spec.labels) || problems.0.iter().any(|problem| problem.field == OPTION);
+    if !is_undecided && let Err(found) = check_request_options(spec) {
+        problems.0.extend(found.0);
+    }
+}
+
+/// Rejects the options that act on routed requests if the service gets none.
+pub fn check_request_options(spec: &ServiceSpec) -> Result<(), Problems> {
+    const REMEDY: &str = "add a route to a port of the service, or remove";
+    let mut problems = Problems::default();
+    if spec.is_routed() {
+        return Ok(());
+    }
+    if spec.autoscale.as_ref().is_some_and(Autoscale::follows_requests) {
+        problems.add(
+            autoscale::OPTION,
+            format!("requests and concurrency are measured on routes: {REMEDY} them"),
+        );
+    }
+    for (option, value) in [
+        ("--update-canary-weight", spec.update.canary_weight),
+        ("--update-max-error-rise", spec.update.max_error_rise),
+    ] {
+        if value.is_some() {
+            problems.add(option, format!("applies only to routed requests: {REMEDY} the option"));
+        }
+    }
+    problems.finish(())
+}
