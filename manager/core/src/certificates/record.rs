@@ -1,0 +1,224 @@
+//! The stored types: a host's certificate record, the ACME account and the internal CA.
+//!
+//! Private keys are [`Content`], like secrets: they are never printed, and are zeroized with their last holder.
+
+use super::{Failure, FailureCause, FailureKind, Secrets, Source};
+use crate::state::{Change, Expect, ObjectId, State, Transaction};
+use proto::model::{Challenge, ChallengeKind, Content, HostPattern, Timestamp};
+use serde::{Deserialize, Serialize};
+use sha2::{Digest, Sha256};
+use std::sync::Arc;
+
+/// Identifies a host's record: the first 16 bytes of the SHA-256 of the host.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub struct CertificateId([u8; 16]);
+
+/// The certificate of one host, and the progress towards the next.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct HostCertificate {
+    /// The host.
+    pub host: HostPattern,
+    /// The state's version at the last change; zero until it is stored.
+    pub version: u64,
+    /// The last certificate from ACME or the internal CA. It outlives the host's routes until it expires.
+    pub issued: Option<Issued>,
+    /// The certificate in the host's secrets. After a switch to a CA it is served until that has issued one.
+    pub imported: Option<Imported>,
+    /// The ACME order in progress.
+    pub order: Option<Order>,
+    /// The backoff, if the last attempt failed.
+    pub failure: Option<Failure>,
+    /// The challenge type for the next order. A failed validation switches it, and a successful one keeps it.
+    pub next_challenge: ChallengeKind,
+    /// Whether a user has asked for a new certificate.
+    pub renewal_requested: bool,
+    /// Whether the served certificate has expired. It is stored so that every manager logs the event.
+    pub expired: bool,
+}
+
+/// A CA that the cluster obtains certificates from.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Issuer {
+    /// The internal CA.
+    Internal,
+    /// The ACME server with this directory URL.
+    Acme(String),
+}
+
+/// A certificate that the cluster has obtained.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Issued {
+    /// Its CA.
+    pub issuer: Issuer,
+    /// The chain in PEM, leaf first.
+    pub chain_pem: Arc<str>,
+    /// The private key in PEM.
+    pub key_pem: Content,
+    /// The leaf's public facts.
+    pub leaf: Leaf,
+    /// The time at which it was obtained.
+    pub at: Timestamp,
+    /// The time from which it is renewed.
+    pub renew_at: Timestamp,
+    /// The time of the next request for renewal information; `None` for the internal CA.
+    pub check_at: Option<Timestamp>,
+}
+
+/// The public facts of a leaf certificate.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Leaf {
+    /// The issuer's name.
+    pub issuer: String,
+    /// The serial number in lowercase hex.
+    pub serial: String,
+    /// The start of its validity.
+    pub not_before: Timestamp,
+    /// The end of its validity.
+    pub not_after: Timestamp,
+}
+
+/// The result of parsing a host's secrets. The chain and the key stay in the secrets.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Imported {
+    /// The contents that were parsed; `None` if a secret is missing.
+    pub secrets: Option<Secrets>,
+    /// The leaf, or the reason why it cannot be served.
+    pub leaf: Result<Leaf, String>,
+}
+
+/// An ACME order (RFC 8555, 7.1.3).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Order {
+    /// The directory URL of its server.
+    pub directory: String,
+    /// The URL of its account.
+    pub account: String,
+    /// Its URL.
+    pub url: String,
+    /// The certificate's private key in PEM. It is committed before the order is finalized, so any leader can use the result.
+    pub key_pem: Content,
+    /// The challenge that the proxies respond to until the order ends.
+    pub challenge: Option<Challenge>,
+}
+
+/// The cluster's ACME account.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AcmeAccount {
+    /// The directory URL of its server.
+    pub directory: String,
+    /// Its URL.
+    pub url: String,
+    /// Its private key in PKCS #8 DER.
+    pub key: Content,
+    /// The contact address that the server has.
+    pub email: Option<String>,
+    /// The key ID of the external account that it is bound to.
+    pub external_id: Option<String>,
+    /// The backoff, if the last change of the contact address failed.
+    pub failure: Option<Failure>,
+}
+
+/// The CA for private names. It is unrelated to the root of the nodes' certificates.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct InternalCa {
+    /// Its self-signed certificate in PEM.
+    pub cert_pem: String,
+    /// Its private key in PEM.
+    pub key_pem: Content,
+}
+
+impl CertificateId {
+    /// Returns the ID of a host's record.
+    pub fn of(host: &HostPattern) -> Self {
+        let digest = Sha256::digest(host.as_str());
+        Self(std::array::from_fn(|index| digest[index]))
+    }
+}
+
+impl HostCertificate {
+    /// Returns an empty record.
+    pub fn new(host: HostPattern) -> Self {
+        Self {
+            host,
+            version: 0,
+            issued: None,
+            imported: None,
+            order: None,
+            failure: None,
+            next_challenge: ChallengeKind::Http,
+            renewal_requested: false,
+            expired: false,
+        }
+    }
+
+    /// Returns a copy of a host's record, or an empty one.
+    pub fn of(state: &State, host: &HostPattern) -> Self {
+        state.certificate(host).map_or_else(|| Self::new(host.clone()), |record| Self::clone(record))
+    }
+
+    /// Returns the transaction that stores the record, unless the stored one has changed since it was copied.
+    pub fn put(self) -> Transaction {
+        Transaction {
+            expect: vec![self.expectation()],
+            changes: vec![Change::PutCertificate(Box::new(self))],
+        }
+    }
+
+    /// Returns the transaction that deletes the record, unless it has changed.
+    pub fn delete(self) -> Transaction {
+        Transaction { expect: vec![self.expectation()], changes: vec![Change::DeleteCertificate(self.host)] }
+    }
+
+    fn expectation(&self) -> Expect {
+        Expect { object: ObjectId::Certificate(CertificateId::of(&self.host)), version: self.version }
+    }
+
+    /// Returns whether both have the same certificate and the same order, so that work based on one applies to the other.
+    pub fn has_same_progress(&self, other: &Self) -> bool {
+        self.issued.as_ref().map(|issued| &issued.leaf) == other.issued.as_ref().map(|issued| &issued.leaf)
+            && self.order == other.order
+    }
+
+    /// Returns the certificate if it comes from this CA.
+    pub fn issued_by(&self, issuer: &Issuer) -> Option<&Issued> {
+        self.issued.as_ref().filter(|issued| issued.issuer == *issuer)
+    }
+
+    /// Returns the leaf that is served for a source, with its CA unless it comes from a secret. Without a source, returns the kept one.
+    pub(crate) fn served_leaf(&self, source: Option<&Source>) -> Option<(Option<&Issuer>, &Leaf)> {
+        let issued = self.issued.as_ref().map(|issued| (Some(&issued.issuer), &issued.leaf));
+        let imported = self.imported.as_ref().and_then(|it| it.leaf.as_ref().ok()).map(|leaf| (None, leaf));
+        match source {
+            Some(Source::Secret(_)) => imported,
+            Some(Source::Issuer(issuer)) if self.issued_by(issuer).is_none() => imported.or(issued),
+            Some(Source::Issuer(_)) | None => issued,
+        }
+    }
+
+    /// Replaces the certificate, and ends the order and the backoff.
+    pub fn issue(&mut self, issued: Issued) {
+        self.issued = Some(issued);
+        (self.imported, self.order, self.failure) = (None, None, None);
+        (self.renewal_requested, self.expired) = (false, false);
+    }
+
+    /// Records the result of parsing the host's secrets.
+    pub fn import(&mut self, imported: Imported) {
+        (self.imported, self.expired) = (Some(imported), false);
+    }
+
+    /// Records a failed attempt, which leaves the served certificate alone. `settings` is as in [`Failure::settings`].
+    pub fn fail(&mut self, cause: &FailureCause, settings: Option<u64>, now: Timestamp) {
+        self.failure = Some(Failure::after(self.failure.as_ref(), cause, settings, now));
+        let tried = self.order.as_ref().and_then(|order| order.challenge.as_ref()).map(|it| it.kind);
+        if cause.kind == FailureKind::Validation {
+            self.next_challenge = match tried.unwrap_or(self.next_challenge) {
+                ChallengeKind::Http => ChallengeKind::TlsAlpn,
+                ChallengeKind::TlsAlpn => ChallengeKind::Http,
+            };
+        }
+        if cause.ends_order {
+            self.order = None;
+        }
+    }
+}
