@@ -3,6 +3,7 @@
 //! States are compared where something has changed, so that a change costs what it costs to look its objects up. Nothing is
 //! kept here: whoever follows the state hands in the one before.
 
+mod certificates;
 mod containers;
 mod cron;
 mod moves;
@@ -11,7 +12,10 @@ mod services;
 
 pub use nodes::leader_change;
 
-use crate::state::{Event, ObjectId, State};
+use crate::{
+    certificates::CertificateId,
+    state::{Event, ObjectId, State},
+};
 use proto::model::{Network, Payload, PayloadKind, Task, TaskId};
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -64,6 +68,8 @@ pub enum Kind {
     Container,
     /// Images of a node.
     Image,
+    /// The certificate of a host.
+    Certificate,
 }
 
 /// What can happen to them.
@@ -97,6 +103,14 @@ pub enum Action {
     RunSkipped,
     /// It does not, as its time was noticed too late.
     RunMissed,
+    /// A host has its first certificate from a source.
+    Issue,
+    /// A certificate was replaced from the same source.
+    Renew,
+    /// An attempt to obtain a certificate failed.
+    Fail,
+    /// A certificate expired while it was served.
+    Expire,
 }
 
 impl fmt::Display for Kind {
@@ -109,6 +123,7 @@ impl fmt::Display for Kind {
             Kind::Config => "config",
             Kind::Container => "container",
             Kind::Image => "image",
+            Kind::Certificate => "certificate",
         })
     }
 }
@@ -130,6 +145,10 @@ impl fmt::Display for Action {
             Action::RunBegun => "job_run: begun",
             Action::RunSkipped => "job_run: skipped",
             Action::RunMissed => "job_run: missed",
+            Action::Issue => "issue",
+            Action::Renew => "renew",
+            Action::Fail => "fail",
+            Action::Expire => "expire",
         })
     }
 }
@@ -192,6 +211,10 @@ pub fn between(old: &State, new: &State, changed: &[Event]) -> Vec<ClusterEvent>
                     named(version, kind, action, &id, &payload.spec.name)
                 }));
             }
+            ObjectId::Certificate(id) => {
+                let (before, after) = (old.certificate_by_id(id), new.certificate_by_id(id));
+                events.extend(certificates::changes(before, after, new));
+            }
             ObjectId::Cluster | ObjectId::ServiceSpec(_) | ObjectId::Spare(_) | ObjectId::Stack(_) => {}
         }
     }
@@ -204,6 +227,8 @@ fn differing(old: &State, new: &State) -> BTreeSet<ObjectId> {
     let mut objects = BTreeSet::new();
     objects.extend(new.nodes_since(old).filter_map(|(was, is)| Some(ObjectId::Node(is.or(was)?.id))));
     objects.extend(new.services_since(old).filter_map(|(was, is)| Some(ObjectId::Service(is.or(was)?.id))));
+    let hosts = new.certificates_since(old).filter_map(|(was, is)| is.or(was)).map(|record| &record.host);
+    objects.extend(hosts.map(|host| ObjectId::Certificate(CertificateId::of(host))));
     for state in [old, new] {
         objects.extend(state.networks().map(|network| ObjectId::Network(network.id)));
         objects.extend(state.payloads().map(|payload| ObjectId::Payload(payload.id)));

@@ -1,12 +1,16 @@
 //! Changes to the state: what is written to the log and applied by every member.
 
 use super::{AuditEvent, ServiceUpdate};
-use crate::images::CatalogChange;
+use crate::{
+    certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
+    images::CatalogChange,
+};
 use proto::model::{
-    Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, GenericResources,
-    ImageWatch, JobRun, Moved, Network, NetworkAddress, NetworkId, Node, NodeId, NodeLease, NodeStatus,
-    Payload, PayloadId, Preemptor, RestartHistory, Roll, Rollout, RolloutCounts, RolloutState, Service,
-    ServiceId, SlotKey, SlotProgress, Stack, StackId, TaskId, TaskStatus, Timestamp,
+    Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, Encryption,
+    GenericResources, HostPattern, ImageWatch, JobRun, Moved, Network, NetworkAddress, NetworkId, Node,
+    NodeId, NodeLease, NodeStatus, NodeTunnel, Payload, PayloadId, Preemptor, RestartHistory, Roll, Rollout,
+    RolloutCounts, RolloutState, Service, ServiceId, SlotKey, SlotProgress, Stack, StackId, TaskId,
+    TaskStatus, Timestamp,
 };
 use serde::{Deserialize, Serialize};
 use std::collections::{BTreeMap, BTreeSet};
@@ -51,6 +55,8 @@ pub enum ObjectId {
     Stack(StackId),
     /// How many slots a service can spare by its disruption budget. Only to be expected.
     Spare(ServiceId),
+    /// The certificate record of a host.
+    Certificate(CertificateId),
 }
 
 /// So far back the same expectation is looked for. Loops go through the services one by one, so it can only be among the last.
@@ -340,6 +346,23 @@ pub enum Change {
         /// The leader's time.
         at: Timestamp,
     },
+    /// Sets the state of data path encryption; `None` turns it off.
+    SetEncryption(Option<Encryption>),
+    /// Registers a node's WireGuard device; ignored if the node is gone. Rejected if another node has its key or index.
+    SetNodeTunnel {
+        /// The node.
+        node: NodeId,
+        /// The device; `None` releases the key and the index.
+        tunnel: Option<NodeTunnel>,
+    },
+    /// Adds or replaces the certificate record of a host.
+    PutCertificate(Box<HostCertificate>),
+    /// Deletes the certificate record of a host, if it has one.
+    DeleteCertificate(HostPattern),
+    /// Adds or replaces the cluster's ACME account.
+    PutAcmeAccount(Box<AcmeAccount>),
+    /// Adds the internal CA; ignored if there is one, which clients may already trust.
+    CreateInternalCa(Box<InternalCa>),
 }
 
 /// A run of a job to begin.

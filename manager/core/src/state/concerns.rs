@@ -4,14 +4,17 @@ use super::{
     Change, ObjectId, State,
     spec_diff::{changed_fields, changed_fields_of_cluster, changed_fields_of_node},
 };
+use crate::certificates::CertificateId;
 
 impl Change {
     /// The objects that it changes; two where one is brought together with another.
     pub fn concerns(&self) -> [Option<ObjectId>; 2] {
         let one = match self {
-            Change::PutCluster(_) => ObjectId::Cluster,
+            Change::PutCluster(_) | Change::SetEncryption(_) => ObjectId::Cluster,
             Change::PutNode(node) => ObjectId::Node(node.id),
-            Change::SetNodeStatus { node, .. } | Change::DeleteNode(node) => ObjectId::Node(*node),
+            Change::SetNodeStatus { node, .. }
+            | Change::SetNodeTunnel { node, .. }
+            | Change::DeleteNode(node) => ObjectId::Node(*node),
             Change::PutService(service) => ObjectId::Service(service.id),
             Change::UpdateService(update) => ObjectId::Service(update.service),
             Change::PutRollout { service, .. }
@@ -50,6 +53,10 @@ impl Change {
             | Change::DeletePayload(payload) => ObjectId::Payload(*payload),
             Change::PutStack(stack) => ObjectId::Stack(stack.id),
             Change::DeleteStack(stack) => ObjectId::Stack(*stack),
+            Change::PutCertificate(record) => ObjectId::Certificate(CertificateId::of(&record.host)),
+            Change::DeleteCertificate(host) => ObjectId::Certificate(CertificateId::of(host)),
+            // Managers create these when they need them. No request supplies their content.
+            Change::PutAcmeAccount(_) | Change::CreateInternalCa(_) => return [None, None],
             // Access to the catalog is by repository: see `images::access`.
             Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };
@@ -98,6 +105,7 @@ impl State {
                 format!("{} {}", payload.spec.kind, payload.spec.name)
             }
             ObjectId::Stack(id) => format!("stack {}", self.stack(id)?.spec.name),
+            ObjectId::Certificate(id) => format!("certificate {}", self.certificate_by_id(id)?.host),
         })
     }
 }

@@ -8,6 +8,7 @@ mod affinity_index;
 mod apply;
 mod audit;
 mod btree;
+mod certificates;
 mod change;
 mod concerns;
 #[cfg(test)]
@@ -19,6 +20,8 @@ mod journals;
 #[cfg(test)]
 mod level_11_sample;
 #[cfg(test)]
+mod level_12_sample;
+#[cfg(test)]
 mod level_7_sample;
 #[cfg(test)]
 mod level_8_sample;
@@ -27,6 +30,7 @@ mod level_9_sample;
 mod loads;
 mod part;
 mod query;
+mod route_index;
 #[cfg(test)]
 mod samples;
 mod secret_index;
@@ -39,6 +43,7 @@ mod task_key;
 #[cfg(test)]
 mod tests;
 mod touched;
+mod tunnels;
 mod volume_binding;
 
 pub use apply::{Applied, Refusal};
@@ -55,18 +60,21 @@ use crate::images::Catalog;
 use audit::Audit;
 pub(crate) use btree::Map;
 use btree::Set;
+use certificates::Certificates;
 use failures::Failure;
 use loads::OnNode;
 use proto::model::{
     Cluster, Name, Network, NetworkId, Node, NodeId, Payload, PayloadId, PayloadKind, PayloadName, Service,
     ServiceId, Slot, Stack, StackId, Task, TaskId, TasksOf,
 };
+use route_index::RouteIndex;
 use secret_index::SecretIndex;
 use served::Served;
 use std::sync::Arc;
 use task_counts::NodeTaskCounts;
 use task_key::TaskKey;
 use touched::Touched;
+use tunnels::TunnelIndex;
 use volume_binding::{VolumeBinding, VolumeBindingKey};
 
 /// Everything the managers agree on.
@@ -91,9 +99,12 @@ pub struct State {
     payloads: Map<PayloadId, Arc<Payload>>,
     stacks: Map<StackId, Arc<Stack>>,
     catalog: Arc<Catalog>,
+    certificates: Certificates,
+    routes: RouteIndex,
+    tunnels: TunnelIndex,
     /// Names are unique among services that are not being removed.
     service_names: Map<Name, ServiceId>,
-    /// Services that publish a port on every node and are not being removed.
+    /// Services that have an ingress port or a forwarding route, and are not being removed.
     services_in_ingress: Set<ServiceId>,
     /// Those whose number of tasks follows their load.
     services_autoscaled: Set<ServiceId>,

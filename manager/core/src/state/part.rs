@@ -3,8 +3,8 @@
 use super::{ObjectId, State, btree::Map};
 
 impl State {
-    /// The state as if there were only some of the services, tasks, networks, secrets, configs and stacks. It is for looking
-    /// at: what is decided from it may clash with the rest.
+    /// Returns the state with only some of the services, tasks, networks, secrets, configs, stacks and certificates. It is for
+    /// reading: a decision made from it may conflict with the rest.
     pub fn part(&self, keeps: impl Fn(ObjectId) -> bool) -> State {
         /// Those of one kind that are kept.
         macro_rules! kept {
@@ -21,6 +21,7 @@ impl State {
             networks: kept!(networks, Network),
             payloads: kept!(payloads, Payload),
             stacks: kept!(stacks, Stack),
+            certificates: self.certificates.part(|id| keeps(ObjectId::Certificate(id))),
             audit: Default::default(),
             ..self.clone()
         }

@@ -29,6 +29,7 @@ impl State {
             ObjectId::Network(id) => self.network(id).map(|network| network.version),
             ObjectId::Payload(id) => self.payload(id).map(|payload| payload.version),
             ObjectId::Stack(id) => self.stack(id).map(|stack| stack.version),
+            ObjectId::Certificate(id) => self.certificate_by_id(id).map(|record| record.version),
             ObjectId::Spare(id) => self
                 .service(id)
                 .map(|service| budget::spare(self, service).map_or(u64::MAX, |slots| slots as u64)),
@@ -101,7 +102,7 @@ impl State {
         self.service_names.get(name).and_then(|id| self.services.get(id))
     }
 
-    /// Whether any service publishes a port on every node, so that every node takes part in the ingress network.
+    /// Returns whether any service has an ingress port or a forwarding route, so that every node joins the ingress network.
     pub fn is_ingress_used(&self) -> bool {
         !self.services_in_ingress.is_empty()
     }

@@ -4,12 +4,12 @@
 
 use super::{
     AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample,
+    level_11_sample, level_12_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
-    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, NODE_ACCESS_LEVEL},
+    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, INGRESS_LEVEL, NODE_ACCESS_LEVEL},
 };
 use proto::testing::StoredValue;
 use serde::{Deserialize, Serialize};
@@ -62,6 +62,7 @@ fn sample() -> State {
     level_8_sample::add(&mut harness);
     level_9_sample::add(&mut harness);
     level_11_sample::add(&mut harness, front);
+    level_12_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
@@ -167,6 +168,15 @@ fn snapshots_of_every_format_are_read_whole() {
 }
 
 #[test]
+fn a_state_without_certificates_has_no_section_for_them() {
+    use std::collections::BTreeMap;
+    let bytes = rmp_serde::to_vec_named(&small_sample().to_image()).unwrap();
+    let sections: BTreeMap<String, serde::de::IgnoredAny> = rmp_serde::from_slice(&bytes).unwrap();
+    assert!(sections.contains_key("services"));
+    assert!(!["certificates", "acme_account", "internal_ca"].iter().any(|name| sections.contains_key(*name)));
+}
+
+#[test]
 fn states_of_earlier_programs_are_read_whole() {
     write_on_demand("level", FEATURE_LEVEL, || sample().to_image());
     for level in LEVELS {
@@ -199,6 +209,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= 11 {
             level_11_sample::assert_present(&state);
+        }
+        if level >= INGRESS_LEVEL {
+            level_12_sample::assert_present(&state);
         }
     }
 }

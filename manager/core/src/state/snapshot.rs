@@ -1,7 +1,12 @@
 //! Serializable form of the state: the content of a snapshot.
 
-use super::{AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit};
-use crate::images::Catalog;
+use super::{
+    AuditRecord, State, TaskKey, VolumeBinding, VolumeBindingKey, audit::Audit, certificates::Certificates,
+};
+use crate::{
+    certificates::{AcmeAccount, HostCertificate, InternalCa},
+    images::Catalog,
+};
 use proto::model::{
     Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
     Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
@@ -40,6 +45,12 @@ struct Flat<T> {
     homes: Vec<(VolumeBindingKey, VolumeBinding)>,
     #[serde(default, skip_serializing_if = "Catalog::is_empty")]
     catalog: Arc<Catalog>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    certificates: Vec<Arc<HostCertificate>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    acme_account: Option<Arc<AcmeAccount>>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    internal_ca: Option<Arc<InternalCa>>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -131,6 +142,9 @@ impl State {
             audit: self.audit(0).cloned().collect(),
             homes: self.homes.iter().map(|(key, home)| (key.clone(), *home)).collect(),
             catalog: self.catalog.clone(),
+            certificates: self.certificates().cloned().collect(),
+            acme_account: self.acme_account().cloned(),
+            internal_ca: self.internal_ca().cloned(),
         }
     }
 
@@ -142,6 +156,7 @@ impl State {
         let mut state = State { version: image.version, cluster: image.cluster, ..State::default() };
         for node in image.nodes {
             state.index_node(&node);
+            state.index_tunnel(node.id, node.tunnel);
             state.nodes.insert_mut(node.id, node);
         }
         for network in image.networks {
@@ -155,6 +170,7 @@ impl State {
         for service in image.services {
             state.index_service(&service);
             state.index_vips(&service);
+            state.index_routes(None, Some(&*service));
             state.services.insert_mut(service.id, service);
         }
         for SnapshotTask { spec, task } in image.tasks {
@@ -172,6 +188,7 @@ impl State {
         state.audit = Audit::of(image.audit);
         state.homes = image.homes.into_iter().collect();
         state.catalog = image.catalog;
+        state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
         state.touch_all();
         Ok(state)
     }

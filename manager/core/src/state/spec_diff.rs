@@ -3,12 +3,12 @@
 
 use proto::model::{
     AddressPools, Autoscale, Autoscaling, Availability, ClusterSpec, Confinement, Constraint, ContainerSpec,
-    Cron, DnsConfig, EndpointMode, ExternalCa, ExtraHost, ImageUpdates, ImageWatch, IoLimits, JobConfig,
-    JobRun, Limits, MinAvailable, Mount, Name, NetworkAttachment, NodeSpec, PayloadUse, Permission,
-    PlacementRules, PlacementStrategy, Platform, PortProtocol, Preference, Priority, Probe, PublishedPort,
-    Rebalance, RegistryLogin, Reservations, RestartHistory, RestartPolicy, RevisionMark, Role, Rollout,
-    RolloutConfig, Schedule, Service, ServiceMode, ServiceSpec, Signal, SlotKey, Sysctl, Taint, TaskNetwork,
-    TaskSpec, Timestamp, Ulimit, log::LogConfig,
+    Cron, DataPathSpec, DnsConfig, EdgeSpec, EndpointMode, ExternalCa, ExtraHost, ImageUpdates, ImageWatch,
+    IoLimits, JobConfig, JobRun, Limits, MinAvailable, Mount, Name, NetworkAttachment, NodeSpec, PayloadUse,
+    Permission, PlacementRules, PlacementStrategy, Platform, PortProtocol, Preference, Priority, Probe,
+    PublishedPort, Rebalance, RegistryLogin, Reservations, RestartHistory, RestartPolicy, RevisionMark, Role,
+    Rollout, RolloutConfig, Route, Schedule, Service, ServiceMode, ServiceSpec, Signal, SlotKey, Sysctl,
+    Taint, TaskNetwork, TaskSpec, Timestamp, Ulimit, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -150,6 +150,7 @@ difference! {
             autoscale: Option<Autoscale>,
             image_updates: Option<ImageUpdates>,
             stays: bool = "rebalance",
+            routes: Vec<Route>,
         }
         parts { task: TaskDifference, }
         rest {}
@@ -174,6 +175,7 @@ difference! {
             platforms: Vec<Platform>,
             io: IoLimits = "disk limits",
             rules: PlacementRules = "placement rules",
+            edge: bool,
         }
         parts { container: ContainerDifference, }
         rest {}
@@ -254,6 +256,8 @@ difference! {
             rebalance: Rebalance,
             node_access: bool,
             build_constraints: Vec<Constraint>,
+            edge: EdgeSpec = "edge settings",
+            data_path: DataPathSpec,
         }
         parts {}
         rest {}
@@ -283,6 +287,16 @@ mod tests {
             prop_assert_eq!(&told(&known, &known), &known);
             let new = ServiceSpec { task: TaskSpec { container: new.task.container, ..known.task.clone() }, ..known.clone() };
             prop_assert_eq!(&told(&known, &new), &new);
+        }
+
+        #[test]
+        fn a_diff_adds_replaces_and_removes_routes(
+            plain in testing::service_spec(), first in testing::routes(), second in testing::routes(),
+        ) {
+            let [first, second] = [first, second].map(|routes| ServiceSpec { routes, ..plain.clone() });
+            for (known, new) in [(&plain, &first), (&first, &second), (&second, &plain)] {
+                prop_assert_eq!(&told(known, new), new);
+            }
         }
     }
 

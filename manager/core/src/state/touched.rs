@@ -18,6 +18,8 @@ pub(super) struct Touched {
     services: Latest<ServiceId>,
     /// Nodes themselves, also those that are gone.
     nodes: Latest<NodeId>,
+    /// Any input of the sites and their certificates.
+    sites: u64,
 }
 
 /// The last change of each, and what changed last.
@@ -92,6 +94,12 @@ impl State {
         self.touched.nodes.since(version, Id::from_bits(0))
     }
 
+    /// Returns the version of the last change of a service with routes, the edge settings, a certificate, or a secret while there are
+    /// sites. It may be too high, but not too low. Rollouts, autoscaling and tasks do not count.
+    pub fn sites_changed_at(&self) -> u64 {
+        self.touched.sites
+    }
+
     /// The services that are others than in an earlier state, each as it was and as it is.
     pub(crate) fn services_since<'a>(
         &'a self,
@@ -142,7 +150,12 @@ impl State {
         self.touched.networks.touch(network, self.version);
     }
 
+    pub(super) fn touch_sites(&mut self) {
+        self.touched.sites = self.version;
+    }
+
     pub(super) fn touch_all(&mut self) {
+        self.touch_sites();
         let all: Vec<NetworkId> = self.networks().map(|network| network.id).collect();
         all.into_iter().for_each(|network| self.touch(network));
     }

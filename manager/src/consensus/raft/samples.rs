@@ -4,6 +4,10 @@
 
 use super::{Entry, Member, RaftId, TypeConfig, Written};
 use manager_core::{
+    certificates::{
+        HostCertificate,
+        testing::{issued_record, order},
+    },
     state::{Change, Expect, NewTask, ObjectId, Transaction},
     testing::{cluster, service},
     updater::new_service,
@@ -118,6 +122,16 @@ fn fixed_address_entries() -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }
 
+/// An entry that creates a service with a route, and stores its certificate and order, at level 12.
+fn route_entries() -> AppendEntriesRequest<TypeConfig> {
+    let spec = service("web").route("shop.example/api", 8000).build();
+    let change = Change::PutService(Box::new(new_service(ServiceId::from_bits(6), spec, Timestamp(1_000))));
+    let record = HostCertificate { order: Some(order()), ..issued_record("shop.example", Timestamp(1_000)) };
+    let batch = vec![Written::from(Transaction::of(vec![change])), Written::new(record.put()).0];
+    let payload = EntryPayload::Normal(Entry { batches: vec![batch].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -178,6 +192,9 @@ impl Samples {
         }
         if level >= 11 {
             samples.message(&fixed_address_entries());
+        }
+        if level >= 12 {
+            samples.message(&route_entries());
         }
         samples.written
     }

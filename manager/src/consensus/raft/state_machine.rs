@@ -43,6 +43,8 @@ pub struct Feed {
     latest: Arc<Mutex<Arc<State>>>,
     /// Told when the cluster's settings, its nodes or the managers' group may have changed.
     cluster: Arc<watch::Sender<()>>,
+    /// Notified when [`State::sites_changed_at`] changes.
+    sites: Arc<watch::Sender<()>>,
     changes: broadcast::Sender<Changes>,
     steps: broadcast::Sender<Step>,
 }
@@ -53,6 +55,7 @@ impl Default for Feed {
             state: Arc::new(watch::Sender::new(State::default())),
             latest: Arc::default(),
             cluster: Arc::default(),
+            sites: Arc::default(),
             changes: broadcast::Sender::new(CHANGES_KEPT),
             steps: broadcast::Sender::new(STEPS_KEPT),
         }
@@ -85,6 +88,11 @@ impl Feed {
         self.cluster.subscribe()
     }
 
+    /// Returns a receiver that is notified when an input of the sites or their certificates may have changed.
+    pub fn site_changes(&self) -> watch::Receiver<()> {
+        self.sites.subscribe()
+    }
+
     /// What changes from now on. A receiver that falls behind is told so and looks at everything.
     pub fn changes(&self) -> broadcast::Receiver<Changes> {
         self.changes.subscribe()
@@ -97,12 +105,15 @@ impl Feed {
 
     fn publish(&self, state: State, events: Option<Vec<Event>>) {
         let latest = Arc::new(state.clone());
-        // What only the one before had is let go of after the lock.
-        let _before = std::mem::replace(&mut *self.lock_latest(), latest);
+        // The previous state is freed outside the lock.
+        let before = std::mem::replace(&mut *self.lock_latest(), latest);
         self.state.send_replace(state.clone());
         let is_of_cluster = |event: &Event| matches!(event.object, ObjectId::Cluster | ObjectId::Node(_));
         if events.as_ref().is_none_or(|events| events.iter().any(is_of_cluster)) {
             self.cluster.send_replace(());
+        }
+        if before.sites_changed_at() != state.sites_changed_at() {
+            self.sites.send_replace(());
         }
         let changes: Changes = events.map(Into::into);
         // Without receivers there is nobody to tell.
@@ -324,6 +335,19 @@ mod tests {
         let clusters: Vec<_> = (0..10 * STEPS_KEPT).map(publish).collect();
         let kept = clusters.iter().filter(|cluster| cluster.strong_count() > 0).count();
         assert_eq!(kept, STEPS_KEPT);
+    }
+
+    #[test]
+    fn only_a_change_of_the_sites_notifies_their_watchers() {
+        let (feed, mut harness) = (Feed::default(), TestHarness::new());
+        feed.publish(harness.state.clone(), None);
+        let sites = feed.site_changes();
+        harness.edit_cluster(|cluster| cluster.spec.task_history_limit += 1);
+        feed.publish(harness.state.clone(), Some(Vec::new()));
+        assert!(!sites.has_changed().unwrap());
+        harness.edit_cluster(|cluster| cluster.spec.edge.traefik_labels = true);
+        feed.publish(harness.state.clone(), Some(Vec::new()));
+        assert!(sites.has_changed().unwrap());
     }
 
     #[tokio::test]

@@ -133,6 +133,11 @@ impl Store {
         self.feed.cluster_changes()
     }
 
+    /// Returns a receiver that is notified when an input of the sites or their certificates may have changed.
+    pub fn site_changes(&self) -> watch::Receiver<()> {
+        self.feed.site_changes()
+    }
+
     /// What changes from now on.
     pub fn changes(&self) -> broadcast::Receiver<Changes> {
         self.feed.changes()

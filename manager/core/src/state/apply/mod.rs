@@ -9,8 +9,8 @@ mod stacks;
 mod sure;
 mod tasks;
 
-use super::{Change, Event, EventKind, IpamOwner, ObjectId, State, Transaction};
-use crate::{images::CatalogError, networks::ports::PortNumber};
+use super::{Change, Event, EventKind, Expect, IpamOwner, ObjectId, State, Transaction};
+use crate::{images::CatalogError, networks::ports::PortNumber, routes};
 use proto::model::{Cluster, NetworkId, Node, NodeId, NodeState, NodeStatus, Service, cluster::HOMES_LEVEL};
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
@@ -97,6 +97,9 @@ pub enum Refusal {
     /// The image catalog does not allow the change.
     #[error(transparent)]
     Catalog(#[from] CatalogError),
+    /// A route conflicts with a concurrent change.
+    #[error("{0}")]
+    Route(String),
 }
 
 impl State {
@@ -113,7 +116,7 @@ impl State {
         self.version += 1;
         let mut events = Vec::with_capacity(transaction.changes.len());
         for (nth, change) in transaction.changes.iter().enumerate() {
-            match self.apply_change(change) {
+            match self.apply_change(change, &transaction.expect) {
                 Ok(event) => events.extend(event),
                 Err(refusal) => {
                     debug_assert!(
@@ -131,17 +134,21 @@ impl State {
         Ok(Applied { version: self.version, events })
     }
 
-    fn apply_change(&mut self, change: &Change) -> Result<Option<Event>, Refusal> {
+    fn apply_change(&mut self, change: &Change, expected: &[Expect]) -> Result<Option<Event>, Refusal> {
         match change {
-            Change::PutCluster(cluster) => Ok(Some(self.put_cluster(cluster))),
+            Change::PutCluster(cluster) => {
+                let checked = routes::check_cluster_put(self, cluster, expected);
+                checked.map_err(|error| Refusal::Route(error.to_string()))?;
+                Ok(Some(self.put_cluster(cluster)))
+            }
             Change::PutNode(node) => Ok(Some(self.put_node(node))),
             Change::SetNodeStatus { node, status } => Ok(self.set_node_status(*node, status)),
             Change::DeleteNode(id) => self.delete_node(*id).map(Some),
-            Change::PutService(service) => self.put_service(Service::clone(service)).map(Some),
+            Change::PutService(service) => self.put_service(Service::clone(service), expected).map(Some),
             Change::UpdateService(update) => {
                 let id = update.service;
                 let updated = self.service(id).and_then(|known| update.onto(known));
-                self.put_service(updated.ok_or(Refusal::NotFound(ObjectId::Service(id)))?).map(Some)
+                self.put_service(updated.ok_or(Refusal::NotFound(ObjectId::Service(id)))?, expected).map(Some)
             }
             Change::PutRollout { service, rollout } => Ok(self.put_rollout(*service, rollout)),
             Change::SetRolloutStatus { service, state, message, ended_at, counts, stuck_since } => Ok(self
@@ -213,6 +220,18 @@ impl State {
                 self.catalog = Arc::new(catalog);
                 Ok(None)
             }
+            Change::SetEncryption(encryption) => Ok(self.set_encryption(*encryption)),
+            Change::SetNodeTunnel { node, tunnel } => self.set_node_tunnel(*node, *tunnel),
+            Change::PutCertificate(record) => Ok(Some(self.put_certificate(record))),
+            Change::DeleteCertificate(host) => Ok(self.delete_certificate(host)),
+            Change::PutAcmeAccount(account) => {
+                self.put_acme_account(account);
+                Ok(None)
+            }
+            Change::CreateInternalCa(ca) => {
+                self.create_internal_ca(ca);
+                Ok(None)
+            }
         }
     }
 
@@ -221,6 +240,12 @@ impl State {
         let last_vni = self.cluster.as_ref().map_or(cluster.last_vni, |known| known.last_vni);
         let knows_homes = |known: &Arc<Cluster>| known.feature_level >= HOMES_LEVEL;
         let knew_homes = self.cluster.as_ref().is_some_and(knows_homes);
+        let has_same_sites = |known: &Arc<Cluster>| {
+            known.spec.edge == cluster.spec.edge && known.feature_level == cluster.feature_level
+        };
+        if !self.cluster.as_ref().is_some_and(has_same_sites) {
+            self.touch_sites();
+        }
         self.cluster = Some(Arc::new(Cluster { version: self.version, last_vni, ..cluster.clone() }));
         if !knew_homes && self.cluster.as_ref().is_some_and(knows_homes) {
             self.note_all_homes();
@@ -233,6 +258,7 @@ impl State {
         let same = self.nodes.get(&node.id).filter(|present| present.spec == node.spec);
         let spec_version = same.map_or(version, |present| present.spec_version);
         let served = self.served_from(node.id, node.status.state);
+        self.index_tunnel(node.id, node.tunnel);
         self.nodes.insert_mut(node.id, Arc::new(Node { version, spec_version, ..node.clone() }));
         self.index_node(node);
         self.count_anew(served);
@@ -282,6 +308,7 @@ impl State {
         if self.catalog.stores.contains(&id) {
             Arc::make_mut(&mut self.catalog).remove_node(id);
         }
+        self.index_tunnel(id, None);
         self.nodes.remove_mut(&id);
         self.managers.remove_mut(&id);
         self.nodes_away.remove_mut(&id);
@@ -295,6 +322,6 @@ pub(super) fn put(object: ObjectId) -> Event {
     Event { object, kind: EventKind::Put, node: None }
 }
 
-fn deleted(object: ObjectId) -> Event {
+pub(super) fn deleted(object: ObjectId) -> Event {
     Event { object, kind: EventKind::Deleted, node: None }
 }

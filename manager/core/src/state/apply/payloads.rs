@@ -5,7 +5,7 @@ use crate::{
     payloads,
     state::{Event, ObjectId, State},
 };
-use proto::model::{Content, ContentVersion, Payload, PayloadId, Roll, Service, Timestamp};
+use proto::model::{Content, ContentVersion, Payload, PayloadId, PayloadKind, Roll, Service, Timestamp};
 use std::{
     collections::{BTreeMap, BTreeSet},
     sync::Arc,
@@ -18,6 +18,7 @@ impl State {
             return Err(Refusal::NameTaken(spec.name.to_string()));
         }
         let payload = Arc::new(Payload { version: self.version, ..payload.clone() });
+        self.touch_sites_for(spec.kind);
         self.index_payload(&payload);
         self.payloads.insert_mut(id, payload);
         Ok(put(ObjectId::Payload(id)))
@@ -68,7 +69,7 @@ impl State {
     }
 
     pub(super) fn delete_payload(&mut self, id: PayloadId) -> Result<Event, Refusal> {
-        if payloads::users(self, id).next().is_some() {
+        if payloads::users(self, id).next().is_some() || self.is_in_edge_settings(id) {
             return Err(Refusal::InUse(ObjectId::Payload(id)));
         }
         if let Some(payload) = self.payloads.get(&id).cloned() {
@@ -76,8 +77,25 @@ impl State {
             self.payloads.remove_mut(&id);
             self.payloads_renewed.remove_mut(&id);
             self.forget_users(id);
+            self.touch_sites_for(payload.spec.kind);
         }
         Ok(deleted(ObjectId::Payload(id)))
+    }
+
+    /// Returns whether it is the secret of the registry's certificate or of the external account.
+    fn is_in_edge_settings(&self, id: PayloadId) -> bool {
+        let (Some(cluster), Some(payload)) = (self.cluster(), self.payload(id)) else { return false };
+        let edge = &cluster.spec.edge;
+        let of_registry = edge.registry.iter().flat_map(|site| site.tls.secrets());
+        let mut names = of_registry.chain(edge.acme.external_account.iter().map(|account| &account.secret));
+        payload.spec.kind == PayloadKind::Secret && names.any(|name| *name == payload.spec.name)
+    }
+
+    /// Records that a secret changed, which a site may read.
+    fn touch_sites_for(&mut self, kind: PayloadKind) {
+        if kind == PayloadKind::Secret && self.has_sites() {
+            self.touch_sites();
+        }
     }
 
     /// Refuses a service whose tasks would wait for ever for something that is gone.
@@ -106,7 +124,8 @@ impl State {
         let payload = Arc::make_mut(self.payloads.get_mut(&id).ok_or(Refusal::NotFound(object))?);
         change(payload);
         payload.version = self.version;
-        let editions = payload.editions.len();
+        let (editions, kind) = (payload.editions.len(), payload.spec.kind);
+        self.touch_sites_for(kind);
         self.index_editions(id, editions);
         Ok(put(object))
     }

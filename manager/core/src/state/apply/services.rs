@@ -3,7 +3,8 @@
 use super::{Refusal, deleted, put};
 use crate::{
     networks::ports,
-    state::{Event, IpamOwner, NewRun, ObjectId, State},
+    routes,
+    state::{Event, Expect, IpamOwner, NewRun, ObjectId, State},
 };
 use proto::model::{
     Autoscaling, Cron, ImageWatch, JobRun, NetworkId, RestartHistory, Rollout, Service, ServiceId,
@@ -12,7 +13,7 @@ use proto::model::{
 use std::{collections::BTreeMap, mem::discriminant, sync::Arc};
 
 impl State {
-    pub(super) fn put_service(&mut self, service: Service) -> Result<Event, Refusal> {
+    pub(super) fn put_service(&mut self, service: Service, expected: &[Expect]) -> Result<Event, Refusal> {
         let name = &service.spec.name;
         if !service.removing && self.service_names.get(name).is_some_and(|&holder| holder != service.id) {
             return Err(Refusal::NameTaken(name.to_string()));
@@ -22,6 +23,8 @@ impl State {
             return Err(Refusal::NotFound(ObjectId::Network(gone.network)));
         }
         self.check_payloads(&service)?;
+        routes::check_service_put(self, &service, expected)
+            .map_err(|error| Refusal::Route(error.to_string()))?;
         let (id, version) = (service.id, self.version);
         let before = self.services.get(&id).cloned();
         if let Some(ports::Clash { port, holder }) = ports::clash(self, before.as_deref(), &service) {
@@ -38,6 +41,7 @@ impl State {
         if !is_indexed {
             self.index_service(&service);
         }
+        self.index_routes(before.as_deref(), Some(&*service));
         self.note_uses(before.as_deref(), &service);
         self.services.insert_mut(id, service);
         self.touch_service(id);
@@ -53,6 +57,7 @@ impl State {
         self.forget_index_of(id);
         self.release_vips(id);
         if let Some(service) = self.services.get(&id).cloned() {
+            self.index_routes(Some(&*service), None);
             self.forget_uses(&service);
             self.trim_homes(&service.spec.name);
         }
@@ -202,7 +207,7 @@ impl State {
         if !service.removing {
             self.service_names.insert_mut(service.spec.name.clone(), service.id);
         }
-        if !service.removing && service.spec.publishes_ingress() {
+        if !service.removing && service.spec.uses_ingress_network() {
             self.services_in_ingress.insert_mut(service.id);
         }
         if !service.removing && service.spec.autoscale.is_some() {
@@ -251,7 +256,7 @@ fn are_indexed_alike(one: &Service, other: &Service) -> bool {
         let spec = &service.spec;
         (
             service.removing,
-            spec.publishes_ingress(),
+            spec.uses_ingress_network(),
             spec.autoscale.is_some(),
             spec.task.has_fixed_address(),
             discriminant(&spec.mode),
