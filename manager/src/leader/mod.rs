@@ -1,6 +1,7 @@
 //! Leader-only loops: orchestration decisions and Raft membership changes.
 
 pub(crate) mod autoscaling;
+mod certificates;
 pub(crate) mod down_node_probe;
 mod encryption;
 mod error_rates;
@@ -178,6 +179,7 @@ impl LeaderLoop {
             self.leave_when_drained(),
             backup::begin_always(&self.store, self.clock),
             autoscaling::decide_always(&self.store, &self.hub, self.clock),
+            certificates::run(&self.store, &self.hub),
             encryption::run(&self.store, &self.hub, self.clock),
             error_rates::run(&self.store, &self.hub, self.clock),
             image_watch::follow_always(&self.store, self.clock, self.registries.clone()),
