@@ -23,6 +23,9 @@
 //! | [`stacks`] | the start order within a stack, and what is removed with it |
 //! | [`payloads`] | which versions of secrets and configs are in use |
 //! | [`networks`] | each node's view of its networks, and published ports |
+//! | [`routes`] | who holds which host, the edge service, and the proxies' configuration |
+//! | [`certificates`] | which certificates are ordered, renewed and served |
+//! | [`encryption`] | keys, stages and key rotation of the encrypted data path |
 //! | [`reaper`] | which finished tasks and services are deleted |
 //! | [`dispatch`] | the assignments and network updates that each node is sent |
 //! | [`cluster`] | membership, elections, certificates, backups, feature levels |
@@ -34,10 +37,12 @@ mod amounts;
 pub mod authz;
 pub mod autoscaler;
 pub mod builds;
+pub mod certificates;
 pub mod cluster;
 pub mod cron;
 mod decision;
 pub mod dispatch;
+pub mod encryption;
 pub mod events;
 pub mod image_watch;
 pub mod images;
@@ -51,6 +56,7 @@ pub mod reaper;
 pub mod rebalancer;
 pub mod reconcile;
 pub mod requests;
+pub mod routes;
 pub mod scheduler;
 pub mod stacks;
 pub mod state;

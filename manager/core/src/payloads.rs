@@ -1,7 +1,7 @@
 //! Secrets and configs: who uses them, which of their contents are needed, and what a node is given of them.
 
 use crate::{
-    Decision,
+    Decision, routes,
     state::{Change, State},
 };
 use proto::model::{
@@ -17,15 +17,26 @@ pub fn uses(spec: &ServiceSpec, payload: PayloadId) -> bool {
     spec.task.container.payloads().any(|(_, used)| used.payload == payload)
 }
 
-/// The services that use a payload by their spec, or by the one before, to which they may go back by themselves; revisions
-/// before that are no reason to keep one for ever. Those that are being removed need nothing any more: their tasks have
-/// what they need.
+/// Returns the services whose tasks or routes use a secret or config, in their spec or in the previous one, to which they can be
+/// rolled back automatically. Older revisions do not count, nor do services that are being removed.
 pub fn users(state: &State, payload: PayloadId) -> impl Iterator<Item = &Arc<Service>> {
-    let is_user = move |service: &&Arc<Service>| {
+    let has_file = move |service: &&Arc<Service>| {
         let previous = service.previous.as_ref().is_some_and(|before| uses(&before.spec, payload));
         !service.removing && (uses(&service.spec, payload) || previous)
     };
-    state.possible_users(payload).filter(is_user)
+    let of_routes = state.payload(payload).into_iter().flat_map(move |it| routes::secret_users(state, it));
+    state.possible_users(payload).filter(has_file).chain(of_routes.filter(move |service| !has_file(service)))
+}
+
+/// Returns whether a spec's tasks or routes use a secret or config.
+pub(crate) fn is_used_by(spec: &ServiceSpec, payload: &Payload) -> bool {
+    uses(spec, payload.id) || routes::uses_secret(spec, payload)
+}
+
+/// Returns whether a service or the cluster's settings prevent the removal of a secret or config.
+pub(crate) fn is_in_use(state: &State, id: PayloadId) -> bool {
+    users(state, id).next().is_some()
+        || state.payload(id).is_some_and(|payload| routes::setting_that_uses(state, payload).is_some())
 }
 
 /// The secrets and configs that a spec names.

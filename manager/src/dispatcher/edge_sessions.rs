@@ -65,7 +65,7 @@ impl EdgeSessions {
         if shared.subscribers.get(&node).is_none_or(|known| known.session < session) {
             shared.subscribers.insert(node, Subscriber { session, acknowledged: None });
         }
-        shared.config.clone()
+        shared.config.detached()
     }
 
     /// Ends a session's subscription, if it has one.

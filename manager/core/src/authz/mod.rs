@@ -15,7 +15,8 @@ use crate::{
     state::{Change, ObjectId, State},
 };
 use proto::model::{
-    Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords, stack::stack_of,
+    HostPattern, Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords,
+    stack::stack_of,
 };
 use std::collections::BTreeMap;
 use uses::{Uses, of_connections, of_network};
@@ -72,6 +73,16 @@ pub enum Denied {
         /// The service or network.
         object: String,
     },
+    /// A service would get a wildcard route, which receives the requests of all unclaimed hosts under it.
+    #[error(
+        "--route: only an admin may add the wildcard {host} to {object}: route each host by its name instead"
+    )]
+    Wildcard {
+        /// The wildcard.
+        host: HostPattern,
+        /// The service.
+        object: String,
+    },
 }
 
 /// Whether a person may make changes that lead from one state to another.
@@ -112,15 +123,17 @@ pub fn seen(person: &User, state: &State) -> State {
                 let network = state.network(id);
                 network.is_some_and(|it| own.iter().any(|service| networks::uses(it, &service.spec)))
             }
-            ObjectId::Payload(id) => own.iter().any(|service| payloads::uses(&service.spec, id)),
+            ObjectId::Payload(id) => state
+                .payload(id)
+                .is_some_and(|it| own.iter().any(|service| payloads::is_used_by(&service.spec, it))),
             _ => false,
         };
         is_used || is_own(person, state, object)
     })
 }
 
-/// Who may change an object. People, the cluster's settings and which nodes are managers, or may become some, are matters
-/// of trust.
+/// Returns the role that may change an object. Users, the cluster's settings, the edge service, and the choice of managers need an
+/// admin.
 fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
     match object {
         ObjectId::Cluster => UserRole::Admin,
@@ -131,6 +144,7 @@ fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
             };
             if part(before) == part(after) { UserRole::Operator } else { UserRole::Admin }
         }
+        ObjectId::Service(id) if before.service(id).is_some_and(|it| it.spec.task.edge) => UserRole::Admin,
         _ => UserRole::Operator,
     }
 }
@@ -156,7 +170,16 @@ pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
                 state.payload(id).is_none_or(|payload| is_labelled(&payload.spec.labels))
             }
             ObjectId::Stack(id) => state.stack(id).is_none_or(|stack| is_own_name(stack.spec.name.as_str())),
+            ObjectId::Certificate(id) => {
+                state.certificate_by_id(id).is_none_or(|record| is_own_host(person, state, &record.host))
+            }
         }
+}
+
+/// Returns whether a user has the whole cluster, or a stack with a route on a host.
+pub fn is_own_host(person: &User, state: &State, host: &HostPattern) -> bool {
+    person.stacks.is_empty()
+        || state.services_on_host(host).any(|service| is_own(person, state, ObjectId::Service(service.id)))
 }
 
 /// Refuses what a service or network comes to have that only others may give.
@@ -182,6 +205,9 @@ fn check_uses(person: &User, before: &State, after: &State, object: ObjectId) ->
         let object = words(before, after, object);
         // It may come from a spec that an admin has made.
         return Err(Denied::IntoNodes { options: without_passwords(&new.join(", ")), object });
+    }
+    if let Some(host) = has.wildcards.difference(&had.wildcards).next() {
+        return Err(Denied::Wildcard { host: host.clone(), object: words(before, after, object) });
     }
     match has.of_others.difference(&had.of_others).next() {
         Some(other) => Err(out_of_reach(person, other.clone())),
@@ -259,5 +285,7 @@ fn changed_people(before: &State, after: &State) -> Vec<String> {
     if changed.is_empty() { vec!["the cluster's settings".to_owned()] } else { changed }
 }
 
+#[cfg(test)]
+mod route_tests;
 #[cfg(test)]
 mod tests;

@@ -13,7 +13,7 @@ use proto::model::{
 };
 use std::sync::Arc;
 
-fn person(level: UserRole, stacks: &[&str]) -> User {
+pub(super) fn person(level: UserRole, stacks: &[&str]) -> User {
     User {
         id: PersonId::from_bits(1),
         name: "eve".parse().unwrap(),
@@ -25,7 +25,7 @@ fn person(level: UserRole, stacks: &[&str]) -> User {
 }
 
 /// Whether the person may make a change; why not in words.
-fn may(who: &User, state: &State, transaction: &Transaction) -> Result<(), String> {
+pub(super) fn may(who: &User, state: &State, transaction: &Transaction) -> Result<(), String> {
     let mut after = state.clone();
     after.apply(transaction).unwrap();
     check(who, state, &after, &transaction.changes).map_err(|denied| denied.to_string())
@@ -35,7 +35,7 @@ fn of_stack(name: &str, stack: &str) -> ServiceBuilder {
     service(name).of_stack(stack)
 }
 
-fn creating(harness: &TestHarness, builder: ServiceBuilder) -> Transaction {
+pub(super) fn creating(harness: &TestHarness, builder: ServiceBuilder) -> Transaction {
     create(&harness.state, ServiceId::from_bits(9), builder.build(), harness.now).unwrap()
 }
 

@@ -3,11 +3,12 @@
 use super::{is_own, volumes};
 use crate::{
     images::{self, ImageName},
+    routes::{self, Owner},
     state::{ObjectId, State},
 };
 use proto::model::{
-    Autoscale, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, ServiceSpec, Task, TaskNetwork,
-    Template, TemplateField, User,
+    Autoscale, HostPattern, Mount, MountKind, NetworkId, NetworkKind, NetworkSpec, ServiceSpec, Task,
+    TaskNetwork, Template, TemplateField, User,
     confinement::Seccomp,
     log::{LogAddress, LogConfig},
 };
@@ -20,6 +21,8 @@ pub(super) struct Uses {
     pub of_nodes: BTreeSet<String>,
     /// Of other stacks than the person's.
     pub of_others: BTreeSet<String>,
+    /// The wildcards that it routes.
+    pub wildcards: BTreeSet<HostPattern>,
 }
 
 impl Uses {
@@ -48,12 +51,16 @@ impl Uses {
         of_nodes.extend(confinement.runtime.iter().map(|name| format!("--runtime {name}")));
         of_nodes.extend(reaching_log(&spec.task.log));
         of_nodes.extend(spec.autoscale.as_ref().and_then(reaching_query));
+        let hosts = spec.routes.iter().map(|route| &route.host);
+        let wildcards = hosts.filter(|host| host.is_wildcard()).cloned().collect();
         if person.stacks.is_empty() {
-            return Self { of_nodes, of_others: BTreeSet::new() };
+            return Self { of_nodes, of_others: BTreeSet::new(), wildcards };
         }
         let networks = spec.task.attachments.iter().map(|it| ObjectId::Network(it.network));
         let payloads = container.payloads().map(|(_, used)| ObjectId::Payload(used.payload));
-        let others = networks.chain(payloads).filter(|&object| !is_own(person, state, object));
+        let of_routes = routes::secrets_of(state, spec).map(|secret| ObjectId::Payload(secret.id));
+        let others =
+            networks.chain(payloads).chain(of_routes).filter(|&object| !is_own(person, state, object));
         let volumes = container.mounts.iter().filter_map(|mount| match &mount.kind {
             MountKind::Volume { name: Some(name), .. } => Some(filled(name, spec)),
             _ => None,
@@ -65,9 +72,26 @@ impl Uses {
             .map(|name| name.repository)
             .filter(|name| images::is_internal(name) && images::access::check_read(person, name).is_err())
             .map(|name| format!("image {name} (its name must start with `shoal.internal/STACK/`)"));
-        let of_others = others.filter_map(|object| state.words(object)).chain(volumes).chain(image).collect();
-        Self { of_nodes, of_others }
+        let others = others.filter_map(|object| state.words(object)).chain(volumes).chain(image);
+        let of_others = others.chain(hosts_under_other_wildcards(person, state, spec)).collect();
+        Self { of_nodes, of_others, wildcards }
     }
+}
+
+/// Returns the routed hosts that would take requests from a wildcard outside the user's stacks. An admin can allow one by sharing
+/// it, or the wildcard.
+fn hosts_under_other_wildcards(person: &User, state: &State, spec: &ServiceSpec) -> Vec<String> {
+    if spec.routes.is_empty() {
+        return Vec::new();
+    }
+    let mut others = routes::wildcard_holders(state);
+    others.retain(|(_, owner)| !person.stacks.iter().any(|stack| *owner == Owner::Stack(stack.as_str())));
+    let hosts = spec.routes.iter().map(|route| &route.host).filter(|host| !routes::is_shared(state, host));
+    let described = hosts.filter_map(|host| {
+        let wildcard = host.wildcard().filter(|wildcard| others.iter().any(|(held, _)| *held == wildcard))?;
+        Some(format!("host {host} (it is under another owner's wildcard {wildcard})"))
+    });
+    described.collect()
 }
 
 /// A text of a service's mounts with what the service itself says in it: by another label they show something else.
@@ -150,7 +174,7 @@ fn links(state: &State, networks: impl Iterator<Item = NetworkId>) -> impl Itera
 /// What a task has that was connected by hand.
 pub(super) fn of_connections(state: &State, task: &Task) -> Uses {
     let of_nodes = links(state, task.connections.iter().map(|it| it.network)).collect();
-    Uses { of_nodes, of_others: BTreeSet::new() }
+    Uses { of_nodes, ..Uses::default() }
 }
 
 /// Volumes belong to nobody; those of a stack begin with its name. With stacks `a` and `a_b` it is the longer name that counts.

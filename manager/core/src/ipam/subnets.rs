@@ -126,6 +126,7 @@ pub fn ingress_network(state: &State, id: NetworkId, now: Timestamp) -> Option<N
         ipv6_pool: None,
         mtu: None,
         kind: NetworkKind::Overlay,
+        encrypted: false,
     };
     new_network(state, id, spec, now).ok()
 }

@@ -93,19 +93,19 @@ fn others<'a, K: Ord, V: PartialEq>(
     })
 }
 
-/// Whether tasks of a spec are in a network: it names the network, or publishes a port through it.
+/// Returns whether tasks of a spec are in a network: it names the network, or has ports or routes through it.
 pub fn uses(network: &Network, spec: &ServiceSpec) -> bool {
     let attaches = spec.task.attachments.iter().any(|it| it.network == network.id);
-    attaches || (network.spec.ingress && spec.publishes_ingress())
+    attaches || (network.spec.ingress && spec.uses_ingress_network())
 }
 
-/// The networks that tasks of a spec have an address in: those it names, in its order, and the ingress
-/// network if a port is published there.
+/// Returns the networks in which tasks of a spec have an address: those it names, in its order, and the ingress
+/// network if it has ingress ports or routes.
 pub fn networks_of<'a>(state: &'a State, spec: &ServiceSpec) -> Result<Vec<&'a Network>, MissingNetwork> {
     let named = spec.task.attachments.iter().map(|it| it.network);
     let named = named.map(|id| state.network(id).ok_or(MissingNetwork::Removed(id)));
     let mut networks = named.map(|found| found.map(|it| &**it)).collect::<Result<Vec<_>, _>>()?;
-    if spec.publishes_ingress() {
+    if spec.uses_ingress_network() {
         networks.push(ingress(state).ok_or(MissingNetwork::Ingress)?);
     }
     Ok(networks)
@@ -118,7 +118,7 @@ pub(crate) fn present_networks_of<'a>(
 ) -> impl Iterator<Item = &'a Network> {
     let named: Vec<NetworkId> = spec.task.attachments.iter().map(|it| it.network).collect();
     let named = named.into_iter().filter_map(|id| state.network(id));
-    named.chain(spec.publishes_ingress().then(|| ingress(state)).flatten()).map(|it| &**it)
+    named.chain(spec.uses_ingress_network().then(|| ingress(state)).flatten()).map(|it| &**it)
 }
 
 /// Whether clients of a service can be held while it has no task, and nodes see all who connect. What is on a link of theirs

@@ -12,9 +12,6 @@ use std::{
     num::NonZeroU16,
 };
 
-/// Where nodes receive the packets of networks (RFC 7348, 5).
-const VXLAN_PORT: u16 = 4789;
-
 /// What a node tells published ports apart by.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, serde::Serialize, serde::Deserialize)]
 pub struct PortNumber {
@@ -128,7 +125,7 @@ pub(crate) fn choose(state: &State, service: &mut Service) -> Result<(), NoPortL
     Ok(())
 }
 
-/// Says who of the cluster itself needs a port of every node.
+/// Returns the reason why the cluster itself needs a port on every node, if it does.
 pub(crate) fn user_of(state: &State, port: PortNumber) -> Option<&'static str> {
     let serves_there = |node: &Node| {
         let addr = node.manager.as_ref().map(|manager| manager.addr.as_str()).unwrap_or_default();
@@ -138,9 +135,21 @@ pub(crate) fn user_of(state: &State, port: PortNumber) -> Option<&'static str> {
         PortProtocol::Tcp => {
             state.nodes().any(|node| serves_there(node)).then_some("a manager listens on it")
         }
-        PortProtocol::Udp => (port.number.get() == VXLAN_PORT).then_some("nodes use it for VXLAN traffic"),
+        PortProtocol::Udp => {
+            let (cluster, number) = (state.cluster()?, port.number.get());
+            if cluster.encryption.is_some_and(|encryption| encryption.port == number) {
+                Some("nodes use it for WireGuard traffic")
+            } else {
+                (cluster.spec.data_path.port == number).then_some("nodes use it for VXLAN traffic")
+            }
+        }
         PortProtocol::Sctp => None,
     }
+}
+
+/// Returns whether a service holds a port, in either mode.
+pub(crate) fn holds(service: &Service, port: PortNumber) -> bool {
+    held(service).iter().any(|(number, _)| *number == port)
 }
 
 /// Every port that a service holds, once for each mode. One that is being removed has given them up.

@@ -7,8 +7,11 @@
 //! | is down | stays, and goes on when the node is back; one that is out of date is stopped |
 //! | is drained, active without suiting the service, or has a taint that drives the task away | is stopped |
 //! | was removed | is forgotten |
+//!
+//! The edge proxies have their own rules: see `edge`.
 
 use super::{
+    edge::{self, ProxyNodes},
     new_task,
     slots::{self, SlotTasks},
     takes_tasks,
@@ -22,8 +25,8 @@ use crate::{
     updater::canary,
 };
 use proto::model::{
-    Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceMode, SlotKey, Task,
-    TaskSpec, Timestamp,
+    Availability, DesiredState, IdSource, Node, NodeId, NodeState, Service, ServiceMode, ServiceSpec,
+    SlotKey, Task, Timestamp,
 };
 use std::collections::BTreeMap;
 
@@ -32,10 +35,12 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
     let mut decision = Decision::default();
     let is_global = |service: &&_| is_global(service);
     for service in scope.services(state).map(AsRef::as_ref).filter(is_global) {
+        let proxies = service.spec.task.edge.then(|| ProxyNodes::of(state, service));
         let slots = scope.slots(state, service.id);
         for slot in slots.iter() {
             let SlotKey::Node(id) = slot.key else { continue };
-            tidy(service, &slot, state.node(id).map(AsRef::as_ref), &mut decision);
+            let node = state.node(id).map(AsRef::as_ref);
+            tidy(service, &slot, node, stay(service, node, proxies.as_ref()), &mut decision);
         }
         let has_none = |id| state.tasks_in(service.id, SlotKey::Node(id)).next().is_none();
         forget(state, service, has_none, &mut decision);
@@ -44,7 +49,8 @@ pub(crate) fn decide(state: &State, scope: &Scope, now: Timestamp, ids: &mut dyn
         let some = scope.some_of(service.id);
         let all = some.is_none().then(|| state.nodes()).into_iter().flatten();
         let some = some.into_iter().flatten().filter_map(|&key| state.node(on_node(key)?));
-        for node in all.chain(some).filter(|node| accepts(node, service)) {
+        let is_included = |node: &Node| proxies.as_ref().is_none_or(|proxies| proxies.includes(node));
+        for node in all.chain(some).filter(|node| accepts(node, service) && is_included(node)) {
             let slot = by_node.get(&node.id);
             let key = SlotKey::Node(node.id);
             let filled =
@@ -65,15 +71,18 @@ pub(crate) fn accepts(node: &Node, service: &Service) -> bool {
     takes(node, wanted_on(node, service))
 }
 
-/// Whether the node takes a new task of a spec.
-pub(crate) fn takes(node: &Node, spec: &TaskSpec) -> bool {
-    takes_tasks(node) && placement::suits(node, spec)
+/// Returns whether the node takes a new task of a spec.
+pub(crate) fn takes(node: &Node, spec: &ServiceSpec) -> bool {
+    if spec.task.edge {
+        return node.status.state == NodeState::Ready && edge::is_eligible(node, &spec.task);
+    }
+    takes_tasks(node) && placement::suits(node, &spec.task) && !placement::needs_upgrade(node, spec)
 }
 
 /// What is asked of the service's task on a node: before an update is promoted, that is what it was.
-fn wanted_on<'a>(node: &Node, service: &'a Service) -> &'a TaskSpec {
+fn wanted_on<'a>(node: &Node, service: &'a Service) -> &'a ServiceSpec {
     let (spec, _) = canary::wanted(service, SlotKey::Node(node.id));
-    &spec.task
+    spec
 }
 
 fn is_global(service: &Service) -> bool {
@@ -101,23 +110,30 @@ enum Stay {
     Forgotten,
 }
 
-fn stay(service: &Service, node: Option<&Node>) -> Stay {
+fn stay(service: &Service, node: Option<&Node>, proxies: Option<&ProxyNodes<'_>>) -> Stay {
     let Some(node) = node else { return Stay::Forgotten };
+    if let Some(proxies) = proxies {
+        return match node.status.state {
+            NodeState::Down => Stay::Current,
+            NodeState::Ready if proxies.includes(node) => Stay::All,
+            NodeState::Ready if !proxies.awaits_successor() => Stay::None,
+            NodeState::Ready | NodeState::Unknown => Stay::Unended,
+        };
+    }
     let wanted = wanted_on(node, service);
     match (node.spec.availability, node.status.state) {
         (Availability::Drain, _) => Stay::None,
         // A rolling update can't wait for the node, and its task would be out of date when it is back.
         (_, NodeState::Down) => Stay::Current,
-        (Availability::Pause, NodeState::Ready) if taints::expels(node, wanted) => Stay::None,
+        (Availability::Pause, NodeState::Ready) if taints::expels(node, &wanted.task) => Stay::None,
         (Availability::Pause, _) | (_, NodeState::Unknown) => Stay::Unended,
         (Availability::Active, NodeState::Ready) if takes(node, wanted) => Stay::All,
-        (Availability::Active, NodeState::Ready) if placement::may_keep(node, wanted) => Stay::Unended,
+        (Availability::Active, NodeState::Ready) if placement::may_keep(node, &wanted.task) => Stay::Unended,
         (Availability::Active, NodeState::Ready) => Stay::None,
     }
 }
 
-fn tidy(service: &Service, slot: &SlotTasks<'_>, node: Option<&Node>, decision: &mut Decision) {
-    let stay = stay(service, node);
+fn tidy(service: &Service, slot: &SlotTasks<'_>, node: Option<&Node>, stay: Stay, decision: &mut Decision) {
     let desired = if matches!(stay, Stay::Forgotten) { DesiredState::Remove } else { DesiredState::Shutdown };
     let ended = |task: &Task| task.status.state.is_terminal();
     let (_, wanted) = canary::wanted(service, slot.key);

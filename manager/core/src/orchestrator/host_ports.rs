@@ -46,9 +46,8 @@ pub(super) fn blocks_replacement(
         let load = state.load_of(node.id);
         released.contains(&node.id) || !ports.iter().any(|&port| load.has_port(port))
     };
-    let eligible = state
-        .nodes()
-        .filter(|node| homes.iter().all(|&home| home == node.id) && global::takes(node, &spec.task));
+    let eligible =
+        state.nodes().filter(|node| homes.iter().all(|&home| home == node.id) && global::takes(node, spec));
     eligible.filter(|node| is_free(node)).nth(unplaced).is_none()
 }
 

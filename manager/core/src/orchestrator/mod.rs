@@ -18,6 +18,7 @@
 //! slot is never seen empty in between.
 
 pub(crate) mod budget;
+pub(crate) mod edge;
 pub mod enforcer;
 pub mod global;
 pub mod handover;
@@ -50,9 +51,9 @@ pub(crate) fn is_lost(state: &State, task: &Task) -> bool {
         && node().is_none_or(|node| node.status.state == NodeState::Down)
 }
 
-/// Whether the task's node is there, and the task may not stay on it.
+/// Returns whether the task's node exists and the task may not stay on it. Proxies follow the rules of `edge` instead.
 pub(crate) fn must_leave(state: &State, task: &Task) -> bool {
-    if task.status.state < TaskState::Assigned {
+    if task.status.state < TaskState::Assigned || task.spec.task.edge {
         return false;
     }
     let Some(node) = task.node.and_then(|node| state.node(node)) else { return false };

@@ -3,8 +3,8 @@
 
 use crate::orchestrator::taints;
 use proto::model::{
-    Comparison, Constraint, MountKind, Node, NodeDescription, TaskSpec, comparison::number,
-    constraint::NodeKey,
+    Comparison, Constraint, MountKind, Node, NodeDescription, ServiceSpec, TaskSpec, cluster::INGRESS_LEVEL,
+    comparison::number, constraint::NodeKey,
 };
 use std::{borrow::Cow, net::IpAddr};
 
@@ -21,6 +21,16 @@ pub fn may_keep(node: &Node, spec: &TaskSpec) -> bool {
         && has_platform(node, spec)
         && lacking_runtime(node, spec).is_none()
         && !taints::expels(node, spec)
+}
+
+/// Returns whether a node can run a proxy, and lets proxies connect to its tasks.
+pub fn supports_routes(node: &Node) -> bool {
+    node.description.as_ref().is_some_and(|description| description.feature_level >= INGRESS_LEVEL)
+}
+
+/// Returns whether a node must be upgraded before it can run tasks of a spec.
+pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
+    (spec.task.edge || spec.is_routed()) && !supports_routes(node)
 }
 
 /// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.

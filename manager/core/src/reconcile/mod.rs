@@ -21,7 +21,7 @@ use crate::{
     liveness::{self, Calm, Liveness},
     moment::Moment,
     orchestrator::{enforcer, global, handover, job, replicated, restart, taints},
-    payloads, reaper, scheduler, stacks,
+    payloads, reaper, routes, scheduler, stacks,
     state::{Change, State, Transaction},
     updater,
 };
@@ -125,6 +125,7 @@ impl Reconciler {
         loops.run("root rotation", |state| root_rotation::decide(state, now, liveness.leader_since));
         loops.run("replacement", |state| replacement::decide(state, now, liveness));
         loops.run("taints", |state| taints::decide(state, moment));
+        loops.run("edge", |state| routes::decide(state, now, ids));
         loops.run_on("updater", |state, scope| updater::decide(state, scope, rollouts, moment, ids));
         loops.run_on("replicated", |state, scope| replicated::decide(state, scope, tasks_max, now, ids));
         loops.run_on("global", |state, scope| global::decide(state, scope, now, ids));

@@ -6,7 +6,11 @@
 
 use crate::{
     networks::{ingress, others_holding},
-    orchestrator::slots::{Slots, is_live},
+    orchestrator::{
+        edge,
+        slots::{Slots, is_live},
+    },
+    routes,
     state::{ObjectId, State},
 };
 use proto::model::{Network, NetworkId, NodeId, Service, ServiceId, SlotKey, Task};
@@ -129,6 +133,17 @@ impl Concerned {
             match is.filter(is_back) {
                 Some(is) => drop(all.services.insert(is.service, Part::default())),
                 None => is.or(was).into_iter().for_each(|task| all.add_slot(task.service, task.slot)),
+            }
+        }
+        // Whether a node keeps its proxy depends on the other eligible nodes and their proxies.
+        if let Some(proxies) = routes::edge_service(now) {
+            let is_eligible = |id: NodeId| {
+                let mut versions = both.into_iter().filter_map(|state| state.node(id));
+                versions.any(|node| edge::is_eligible(node, &proxies.spec.task))
+            };
+            let mut changed = both.into_iter().flat_map(|state| state.nodes_changed_since(common));
+            if all.services.contains_key(&proxies.id) || changed.any(is_eligible) {
+                all.services.insert(proxies.id, Part::default());
             }
         }
         for node in both.into_iter().flat_map(|state| state.nodes_changed_since(common)) {

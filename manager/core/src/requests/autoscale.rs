@@ -55,8 +55,10 @@ pub(super) fn forgotten(mut service: Service) -> Service {
     service
 }
 
-/// Whether nodes balance connections to a service, and so can count them.
+/// Returns whether nodes balance connections to a service, and so can count them. The proxies' connections bypass that.
 fn is_balanced(state: &State, spec: &ServiceSpec) -> bool {
-    let has_vip = |network: &Network| network.spec.kind.has_vips() && spec.endpoint_mode == EndpointMode::Vip;
+    let has_vip = |network: &Network| {
+        !network.spec.ingress && network.spec.kind.has_vips() && spec.endpoint_mode == EndpointMode::Vip
+    };
     spec.publishes_ingress() || networks::present_networks_of(state, spec).any(has_vip)
 }

@@ -43,6 +43,9 @@ pub enum ConnectionError {
     /// It is for the traffic of published ports only.
     #[error("network `{0}` is the ingress network and cannot be connected to: publish a port instead")]
     Ingress(String),
+    /// The task is an edge proxy, which must not reach services' own networks.
+    #[error("cannot connect task `{0}`: an edge proxy reaches services only through their routes")]
+    EdgeProxy(String),
     /// It is on a link of the nodes.
     #[error(
         "network `{0}` is a macvlan network, which a running container cannot join: connect the task's \
@@ -127,6 +130,9 @@ pub fn connect(
     names: BTreeSet<Alias>,
 ) -> Result<Transaction, ConnectionError> {
     let named = || (task.name(), network.spec.name.to_string());
+    if task.spec.task.edge {
+        return Err(ConnectionError::EdgeProxy(task.name()));
+    }
     if network.spec.ingress {
         return Err(ConnectionError::Ingress(network.spec.name.to_string()));
     }

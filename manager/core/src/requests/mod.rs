@@ -7,6 +7,7 @@
 mod aliases;
 pub mod attachment;
 mod autoscale;
+pub mod cluster;
 pub mod connection;
 pub mod container;
 pub mod data;
@@ -24,6 +25,7 @@ mod policy;
 mod ports;
 pub mod registry_login;
 mod reservations;
+mod route;
 pub mod service;
 pub mod stack;
 mod stack_kept;

@@ -2,10 +2,10 @@
 
 use super::service::ServiceError;
 use crate::{
-    payloads,
+    payloads, routes,
     state::{Expect, ObjectId, State},
 };
-use proto::model::{NetworkId, PayloadId, ServiceSpec, Stack, TaskNetwork, stack::stack_of};
+use proto::model::{NetworkId, Payload, ServiceSpec, Stack, TaskNetwork, stack::stack_of};
 use std::collections::BTreeSet;
 
 /// Says what is on its way out. It goes once nothing uses it, and a stack that is being removed goes after it.
@@ -42,8 +42,7 @@ pub(super) fn check(
 pub(super) fn rests_on(state: &State, before: Option<&ServiceSpec>, spec: &ServiceSpec) -> Vec<Expect> {
     let new_networks = spec.task.attachments.iter().filter(|it| !was_in(before, it.network));
     let networks = new_networks.filter_map(|it| state.network(it.network)).map(|it| &it.spec.labels);
-    let new_payloads = spec.task.container.payloads().filter(|(_, used)| !had(before, used.payload));
-    let payloads = new_payloads.filter_map(|(_, used)| state.payload(used.payload)).map(|it| &it.spec.labels);
+    let payloads = gained_payloads(state, before, spec).into_iter().map(|it| &it.spec.labels);
     let names: BTreeSet<&str> = networks.chain(payloads).filter_map(|labels| stack_of(labels)).collect();
     let stacks = state.stacks().filter(|stack| names.contains(stack.spec.name.as_str()));
     stacks.map(|stack| Expect { object: ObjectId::Stack(stack.id), version: stack.version }).collect()
@@ -53,8 +52,15 @@ fn was_in(before: Option<&ServiceSpec>, network: NetworkId) -> bool {
     before.is_some_and(|before| before.task.attachments.iter().any(|it| it.network == network))
 }
 
-fn had(before: Option<&ServiceSpec>, payload: PayloadId) -> bool {
-    before.is_some_and(|before| payloads::uses(before, payload))
+/// Returns the secrets and configs that the tasks or routes of `spec` use, and those of `before` did not.
+fn gained_payloads<'a>(
+    state: &'a State,
+    before: Option<&ServiceSpec>,
+    spec: &'a ServiceSpec,
+) -> Vec<&'a Payload> {
+    let of_tasks = payloads::of(spec).filter_map(|id| state.payload(id));
+    let all = of_tasks.chain(routes::secrets_of(state, spec)).map(|payload| &**payload);
+    all.filter(|payload| !before.is_some_and(|before| payloads::is_used_by(before, payload))).collect()
 }
 
 /// Refuses networks that are gone, and the one that services use without naming it.
@@ -95,14 +101,22 @@ fn check_staying(
     for attachment in spec.task.attachments.iter().filter(|it| !was_in(before, it.network)) {
         leaving_network(state, attachment.network, is_own)?;
     }
-    for (kind, used) in spec.task.container.payloads().filter(|(_, used)| !had(before, used.payload)) {
-        let goes = |stack: &&Stack| !is_own(stack) && stack.leaving_payloads.contains(&used.payload);
-        if let Some(stack) = state.stacks().map(AsRef::as_ref).find(goes) {
-            let (name, stack) = (used.name.to_string(), stack.spec.name.to_string());
-            return Err(Leaving { kind: kind.to_string(), name, stack }.into());
-        }
+    for payload in gained_payloads(state, before, spec) {
+        leaving_payload(state, payload, is_own)?;
     }
     Ok(())
+}
+
+/// Rejects a secret or config that is being removed with or from a stack.
+pub(super) fn leaving_payload(
+    state: &State,
+    payload: &Payload,
+    is_own: impl Fn(&Stack) -> bool,
+) -> Result<(), Leaving> {
+    let goes = |stack: &&Stack| !is_own(stack) && stack.leaving_payloads.contains(&payload.id);
+    let Some(stack) = state.stacks().map(AsRef::as_ref).find(goes) else { return Ok(()) };
+    let (kind, name) = (payload.spec.kind.to_string(), payload.spec.name.to_string());
+    Err(Leaving { kind, name, stack: stack.spec.name.to_string() })
 }
 
 /// Refuses a network that goes with a stack, or with a part of one.

@@ -6,7 +6,9 @@ use crate::{
     networks,
     state::{Change, Expect, IpamOwner, ObjectId, State, Transaction},
 };
-use proto::model::{AttachedContainer, Network, NetworkId, NetworkSpec, ParentLink, Task, Timestamp};
+use proto::model::{
+    AttachedContainer, EncryptionStage, Network, NetworkId, NetworkSpec, ParentLink, Task, Timestamp,
+};
 
 /// Says why a network can't be made or removed as asked.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -36,6 +38,18 @@ pub enum NetworkError {
         /// The network that is on it.
         name: String,
     },
+    /// The network asks for encryption, and the cluster's is off.
+    #[error(
+        "--opt encrypted: encryption is a setting of the whole cluster, and it is off: turn it on with `shoal \
+         swarm update --encrypt`"
+    )]
+    NotEncrypted,
+    /// The network asks for encryption, and the cluster is still switching to it.
+    #[error(
+        "--opt encrypted: the cluster has not finished turning encryption on: see `shoal status`, and try again \
+         when it is on"
+    )]
+    NotEncryptedYet,
     /// It can't have addresses.
     #[error(transparent)]
     Addresses(#[from] IpamError),
@@ -124,9 +138,21 @@ pub fn create(
         return Err(NetworkError::ParentTaken { parent: parent.clone(), name: other.spec.name.to_string() });
     }
     node_support::check_names(state, [&spec.name], [])?;
+    let mut expect = vec![Expect { object: ObjectId::Network(id), version: 0 }];
+    if spec.encrypted {
+        expect.push(expect_encryption(state)?);
+    }
     let network = ipam::new_network(state, id, spec, now)?;
-    let expect = vec![Expect { object: ObjectId::Network(id), version: 0 }];
     Ok(Transaction { expect, changes: vec![Change::PutNetwork(Box::new(network))] })
+}
+
+/// Checks that traffic is encrypted, and returns the expectation that it still is.
+fn expect_encryption(state: &State) -> Result<Expect, NetworkError> {
+    let cluster = state.cluster().ok_or(NetworkError::NotEncrypted)?;
+    match cluster.encryption.ok_or(NetworkError::NotEncrypted)?.stage {
+        EncryptionStage::On => Ok(Expect { object: ObjectId::Cluster, version: cluster.version }),
+        EncryptionStage::Connecting | EncryptionStage::LoweringMtu => Err(NetworkError::NotEncryptedYet),
+    }
 }
 
 /// Removes a network that nothing uses.
@@ -183,7 +209,7 @@ fn is_connected(task: &Task, network: NetworkId) -> bool {
 mod tests {
     use super::*;
     use crate::testing::{TestHarness, macvlan_in, network_in, network_spec, node, service};
-    use proto::model::NetworkKind;
+    use proto::model::{Encryption, NetworkKind};
 
     const NEW: NetworkId = NetworkId::from_bits(99);
 
@@ -193,6 +219,25 @@ mod tests {
         harness.add_network(network_spec("front"));
         let taken = create(&harness.state, NEW, network_spec("front"), harness.now);
         assert_eq!(taken, Err(NetworkError::NameTaken("front".into())));
+    }
+
+    #[test]
+    fn an_encrypted_network_needs_encryption_to_be_on() {
+        let mut harness = TestHarness::new();
+        let created = |harness: &TestHarness| {
+            create(&harness.state, NEW, NetworkSpec { encrypted: true, ..network_spec("front") }, harness.now)
+        };
+        let at = |stage| {
+            Change::SetEncryption(Some(Encryption { stage, port: 51820, mtu: None, since: Timestamp(0) }))
+        };
+        assert_eq!(created(&harness), Err(NetworkError::NotEncrypted));
+        harness.change(at(EncryptionStage::Connecting));
+        assert_eq!(created(&harness), Err(NetworkError::NotEncryptedYet));
+        harness.change(at(EncryptionStage::On));
+        let late = created(&harness).unwrap();
+        assert!(harness.state.clone().apply(&late).is_ok());
+        harness.change(Change::SetEncryption(None));
+        assert!(harness.state.apply(&late).is_err());
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 use super::node_support::{self, NeedsUpgrade};
 use crate::{
-    payloads,
+    payloads, routes,
     state::{Change, Expect, ObjectId, State, Transaction},
     updater,
 };
@@ -46,6 +46,16 @@ pub enum PayloadError {
         services: Vec<String>,
         /// Whether one of them only had it before its last update.
         may_go_back: bool,
+    },
+    /// The cluster's settings use the secret.
+    #[error(
+        "secret `{name}` is in use by the cluster's settings: change `shoal swarm update {option}` first"
+    )]
+    InSettings {
+        /// Its name.
+        name: String,
+        /// The option that names it.
+        option: &'static str,
     },
     /// The version given is not the present one.
     #[error(
@@ -215,11 +225,14 @@ pub(super) fn with_editions(spec: &ServiceSpec, editions: &BTreeMap<PayloadId, u
 
 /// Removes a secret or config that nothing uses.
 pub fn remove(state: &State, payload: &Payload) -> Result<Transaction, PayloadError> {
+    if let Some(option) = routes::setting_that_uses(state, payload) {
+        return Err(PayloadError::InSettings { name: payload.spec.name.to_string(), option });
+    }
     let users: Vec<_> = payloads::users(state, payload.id).collect();
     if users.is_empty() {
         return Ok(Transaction::of(vec![Change::DeletePayload(payload.id)]));
     }
-    let may_go_back = users.iter().any(|service| !payloads::uses(&service.spec, payload.id));
+    let may_go_back = users.iter().any(|service| !payloads::is_used_by(&service.spec, payload));
     let services = users.iter().map(|service| service.spec.name.to_string()).collect();
     let (kind, name) = (payload.spec.kind, payload.spec.name.to_string());
     Err(PayloadError::InUse { kind, name, services, may_go_back })

@@ -9,6 +9,7 @@ use super::{
     policy::{self, NotAllowed},
     ports,
     reservations::{self, BeyondLimit},
+    route::{self, Claims},
     volume_passwords,
 };
 use crate::{
@@ -18,11 +19,13 @@ use crate::{
         ports::{Clash, NoPortLeft, PortNumber},
     },
     orchestrator::budget::{self, Stuck},
+    routes::{self, RouteError},
     state::{Change, Expect, ObjectId, State, Transaction},
     updater::{self, ControlError, GoBack, RollbackError},
 };
 use proto::model::{
-    MinAvailable, NetworkId, PayloadKind, PublishedPort, Service, ServiceId, ServiceSpec, Timestamp,
+    MinAvailable, NetworkId, PayloadKind, Problems, PublishedPort, Service, ServiceId, ServiceSpec,
+    Timestamp, cluster::IngressUnsupported, edge::EDGE_SERVICE,
 };
 use std::mem::discriminant;
 
@@ -91,6 +94,30 @@ pub enum ServiceError {
          NAME`, or publish with mode=host"
     )]
     NoIngress,
+    /// The cluster's feature level is too low for routes.
+    #[error("--route: {0}")]
+    RoutesUnsupported(#[from] IngressUnsupported),
+    /// The proxies would have no network to the tasks.
+    #[error(
+        "--route: the cluster has no ingress network: create one with `shoal network create --ingress NAME`"
+    )]
+    NoIngressForRoutes,
+    /// A route, port or name conflicts with the cluster's routes.
+    #[error(transparent)]
+    Route(#[from] RouteError),
+    /// Options act on routed requests, and the service gets none.
+    #[error(transparent)]
+    NeedsRoute(Problems),
+    /// The request would change or remove the edge service.
+    #[error(
+        "cannot change or remove service `{EDGE_SERVICE}`: the cluster runs it while there are routes; select its \
+         nodes with `shoal swarm update --edge-constraint`, or replace its proxies with `shoal service update \
+         --force {EDGE_SERVICE}`"
+    )]
+    EdgeService,
+    /// A user's spec asks for edge proxies.
+    #[error("cannot set `edge`: only the cluster creates edge proxies; add a route with --route instead")]
+    EdgeTask,
     /// A name is another's.
     #[error("--network: {0}")]
     Alias(#[from] AliasError),
@@ -233,9 +260,21 @@ pub fn create(
     spec: ServiceSpec,
     now: Timestamp,
 ) -> Result<Transaction, ServiceError> {
+    create_with(state, id, spec, Claims::Checked, now)
+}
+
+/// Creates a service, alone or as a part of a stack.
+pub(super) fn create_with(
+    state: &State,
+    id: ServiceId,
+    spec: ServiceSpec,
+    claims: Claims,
+    now: Timestamp,
+) -> Result<Transaction, ServiceError> {
     if state.service_named(&spec.name).is_some() {
         return Err(ServiceError::NameTaken(spec.name.to_string()));
     }
+    let spec = route::resolved(state, spec)?;
     let spec = autoscale::settled(state, None, spec)?;
     check_budget(&spec)?;
     reservations::check(None, &spec)?;
@@ -247,6 +286,7 @@ pub fn create(
     aliases::check(state, &spec.name, &spec.task.attachments)?;
     let rests_on = needs::rests_on(state, None, &spec);
     let new = cron::updated(None, updater::new_service(id, spec, now), now);
+    claims.check(state, None, &new)?;
     Ok(put(0, ports::claim(state, None, new)?).resting_on(rests_on))
 }
 
@@ -261,27 +301,31 @@ pub fn update(
     spec: ServiceSpec,
     now: Timestamp,
 ) -> Result<Transaction, ServiceError> {
-    update_to(state, service, version, autoscale::with_present_number(service, spec), now)
+    update_to(state, service, version, autoscale::with_present_number(service, spec), Claims::Checked, now)
 }
 
-/// The same, with the number of tasks that the spec has in any case.
+/// Updates a service to a spec, including its replica count.
 pub(super) fn update_to(
     state: &State,
     service: &Service,
     version: u64,
     spec: ServiceSpec,
+    claims: Claims,
     now: Timestamp,
 ) -> Result<Transaction, ServiceError> {
     let name = || service.spec.name.to_string();
     check_present(service)?;
     check_version(service, version)?;
+    if service.spec.task.edge {
+        return Ok(put(service.version, route::with_new_proxies(service, spec, now)?));
+    }
     if spec.name != service.spec.name {
         return Err(ServiceError::Rename(name()));
     }
     if discriminant(&spec.mode) != discriminant(&service.spec.mode) {
         return Err(ServiceError::ModeChange(name()));
     }
-    let spec = cron::resumed(&service.spec, spec);
+    let spec = cron::resumed(&service.spec, route::resolved(state, spec)?);
     let mut spec = autoscale::settled(state, Some(service), spec)?;
     volume_passwords::keep(&service.spec, &mut spec);
     check_budget(&spec)?;
@@ -299,6 +343,7 @@ pub(super) fn update_to(
     let rests_on = needs::rests_on(state, Some(&service.spec), &spec);
     let updated = cron::updated(Some(service), updater::begin_update(service, spec, now), now);
     let updated = autoscale::forgotten(updated);
+    claims.check(state, Some(service), &updated)?;
     Ok(put(service.version, ports::claim(state, Some(service), updated)?).resting_on(rests_on))
 }
 
@@ -310,7 +355,9 @@ pub fn rollback(
     now: Timestamp,
 ) -> Result<Transaction, ServiceError> {
     check_present(service)?;
-    let restored = updater::begin_rollback(service, back, now)?;
+    check_not_edge(service)?;
+    let restored = route::translated_again(state, updater::begin_rollback(service, back, now)?, now)?;
+    routes::check_request(state, Some(service), &restored)?;
     come_back(state, service, cron::updated(Some(service), restored, now))
 }
 
@@ -335,11 +382,16 @@ pub fn control(
     now: Timestamp,
 ) -> Result<Transaction, ServiceError> {
     check_present(service)?;
+    check_not_edge(service)?;
     match control {
         Control::Pause => Ok(put(service.version, updater::pause(service, now)?)),
         Control::Resume => Ok(put(service.version, updater::resume(service, now)?)),
         Control::Promote => Ok(put(service.version, updater::promote(service)?)),
-        Control::Cancel => come_back(state, service, updater::cancel(service, now)?),
+        Control::Cancel => {
+            let restored = updater::cancel(service, now)?;
+            routes::check_cancel(state, service, &restored)?;
+            come_back(state, service, restored)
+        }
     }
 }
 
@@ -365,8 +417,13 @@ pub fn remove(service: &Service, now: Timestamp) -> Transaction {
     put(service.version, Service { removing: true, rollout: None, updated_at: now, ..service.clone() })
 }
 
-/// What is written is the whole service, so nothing at all may have changed meanwhile.
-fn put(version: u64, service: Service) -> Transaction {
+/// Rejects a user's request to change or remove the edge service.
+pub fn check_not_edge(service: &Service) -> Result<(), ServiceError> {
+    if service.spec.task.edge { Err(ServiceError::EdgeService) } else { Ok(()) }
+}
+
+/// Writes the whole service, and so expects that nothing of it has changed meanwhile.
+pub(super) fn put(version: u64, service: Service) -> Transaction {
     let expect = vec![Expect { object: ObjectId::Service(service.id), version }];
     Transaction { expect, changes: vec![Change::PutService(Box::new(service))] }
 }

@@ -1,12 +1,13 @@
 //! Making and removing stacks: everything of one in one change, or nothing.
 
 use super::{
-    network, node_support,
+    autoscale, network, node_support,
+    route::Claims,
     service::{self, ServiceError},
     stack_kept, stack_payloads,
 };
 use crate::{
-    stacks,
+    routes, stacks,
     state::{Change, Expect, ObjectId, State, Transaction},
 };
 use proto::model::{
@@ -134,6 +135,11 @@ pub fn apply(
         changes: Vec::new(),
         problems,
         now,
+        members: known
+            .into_iter()
+            .flat_map(|stack| stacks::services_of(state, stack))
+            .map(|it| it.id)
+            .collect(),
     };
     let mut spec = spec;
     for network in &spec.networks {
@@ -165,6 +171,7 @@ pub fn apply(
         leaving_payloads = work.leaving_payloads(stack, &spec, prune);
     }
     work.follow(&spec, &renewed);
+    work.check_claims(state, &spec);
     waiting.retain(|id| !gone.contains(id));
     let id = known.map_or(ids.stack, |stack| stack.id);
     let stack = Stack {
@@ -289,14 +296,26 @@ pub(super) struct Work {
     changes: Vec<StackChange>,
     pub(super) problems: Problems,
     pub(super) now: Timestamp,
+    /// The stack's services before the deployment.
+    members: Vec<ServiceId>,
 }
 
 impl Work {
-    /// Adds a part, or notes why it is refused.
+    /// Adds a part, or the reason why it is rejected.
     pub(super) fn take<E: std::fmt::Display>(&mut self, part: Result<Transaction, E>, field: &str) -> bool {
-        let Some(part) = self.problems.take(field, part) else { return false };
-        // What was asked for on a state applies to it; if not, the reason is said too.
+        let Some(mut part) = self.problems.take(field, part) else { return false };
+        // The state checks routes against all services that are not expected. A later part may still change the stack's own, so
+        // those are left to `check_claims`.
+        let own_expects = part.expect.len();
+        let has_routes =
+            |change: &Change| matches!(change, Change::PutService(it) if !it.spec.routes.is_empty());
+        if part.changes.iter().any(has_routes) {
+            let members = self.members.iter().map(|&id| ObjectId::Service(id));
+            part.expect
+                .extend(members.map(|object| Expect { object, version: self.scratch.version_of(object) }));
+        }
         let applied = self.scratch.apply(&part);
+        part.expect.truncate(own_expects);
         if self.problems.take(field, applied).is_none() {
             return false;
         }
@@ -350,8 +369,9 @@ impl Work {
         let field = format!("service {}", spec.name);
         let Some(present) = self.scratch.service_named(&spec.name).cloned() else {
             let id = *ids.services.get(&spec.name)?;
-            let made = service::create(&self.scratch, id, spec.clone(), self.now);
-            let object = StackObject::Service { before: None, after: Some(Arc::new(spec.clone())) };
+            let made = service::create_with(&self.scratch, id, spec.clone(), Claims::Deferred, self.now);
+            let after = routes::with_label_routes(&self.scratch, spec.clone());
+            let object = StackObject::Service { before: None, after: Some(Arc::new(after)) };
             return self.take(made, &field).then(|| {
                 self.note(&spec.name, Action::Create, object);
                 id
@@ -362,7 +382,8 @@ impl Work {
              existing one");
             return None;
         }
-        let mut spec = stack_kept::kept(asked, former, &present.spec);
+        let mut spec =
+            routes::with_label_routes(&self.scratch, stack_kept::kept(asked, former, &present.spec));
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update;
         // Docker has it that asking again resumes.
@@ -378,8 +399,9 @@ impl Work {
         let updated = match stack_payloads::job_with_contents(&present, &spec, self.now) {
             Some(followed) => Ok(followed),
             None => {
-                let update = if asked.keep_scale { service::update } else { service::update_to };
-                update(&self.scratch, &present, present.version, spec, self.now)
+                let spec =
+                    if asked.keep_scale { autoscale::with_present_number(&present, spec) } else { spec };
+                service::update_to(&self.scratch, &present, present.version, spec, Claims::Deferred, self.now)
             }
         };
         if let Err(ServiceError::ScaledByLoad { min, max, .. }) = updated {
@@ -394,6 +416,18 @@ impl Work {
             self.note(&name, Action::Update, object);
         }
         None
+    }
+
+    /// Checks the routes of the changed services against the result of the whole deployment, so that routes can move between them.
+    fn check_claims(&mut self, before: &State, spec: &StackSpec) {
+        for one in &spec.services {
+            let Some(service) = self.scratch.service_named(&one.spec.name) else { continue };
+            let known = before.service(service.id).map(|known| &**known);
+            if known.is_none_or(|known| known.spec_version != service.spec_version) {
+                let checked = routes::check_request(&self.scratch, known, service);
+                self.problems.take(&format!("service {}", one.spec.name), checked);
+            }
+        }
     }
 
     /// Removes the services that a stack no longer names.
@@ -451,6 +485,7 @@ fn differing(one: &NetworkSpec, other: &NetworkSpec) -> Vec<&'static str> {
         ("ipam", one.ipv4_pool != other.ipv4_pool || one.ipv6_pool != other.ipv6_pool),
         ("its MTU", one.mtu != other.mtu),
         ("driver", one.kind != other.kind),
+        ("encrypted", one.encrypted != other.encrypted),
     ]
     .into_iter()
     .filter_map(|(name, differs)| differs.then_some(name))

@@ -5,7 +5,7 @@ use super::{
     stack::{Action, NewIds, StackObject, Work, note_others},
 };
 use crate::{
-    payloads, stacks,
+    payloads, routes, stacks,
     state::{State, Transaction},
 };
 use proto::model::{
@@ -130,7 +130,7 @@ impl Work {
             let is_it =
                 |other: &PayloadSpec| (other.kind, &other.name) == (payload.spec.kind, &payload.spec.name);
             spec.payloads.iter().any(is_it)
-                || spec.services.iter().any(|one| payloads::uses(&one.spec, payload.id))
+                || spec.services.iter().any(|one| payloads::is_used_by(&one.spec, payload))
         };
         let goes = |payload: &&Arc<Payload>| {
             !is_wanted(payload) && (prune || stack.leaving_payloads.contains(&payload.id))
@@ -151,9 +151,14 @@ impl Work {
     }
 }
 
-/// Notes who uses a secret or config that is to go, and does not go with it.
+/// Adds a problem if a secret or config that is removed with a stack is in use outside of it.
 pub(super) fn check_leaving(state: &State, stack: &Name, payload: &Payload, problems: &mut Problems) {
     let field = format!("{} {}", payload.spec.kind, payload.spec.name);
+    if let Some(option) = routes::setting_that_uses(state, payload) {
+        let message =
+            format!("it is in use by the cluster's settings: change `shoal swarm update {option}` first");
+        problems.add(field.as_str(), message);
+    }
     note_others(stack.as_str(), payloads::users(state, payload.id), field, problems);
 }
 

@@ -64,6 +64,8 @@ pub(super) fn reads_alike(
         | Unfit::Paused
         | Unfit::Disconnected
         | Unfit::Data(_)
+        | Unfit::Outdated
+        | Unfit::NoTunnelKey
         | Unfit::Platform
         | Unfit::Runtime(_)
         | Unfit::VolumePlugin(_)
@@ -144,6 +146,8 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
             let (has, its) = (one_or_more("has an address", "have addresses"), one_or_more("its", "their"));
             format!("{has} in the subnet of network {network}: change {its} address, or the network's subnet")
         }
+        Unfit::Outdated => format!("too old for routes: upgrade {}", one_or_more("it", "them")),
+        Unfit::NoTunnelKey => format!("{} no WireGuard key registered", one_or_more("has", "have")),
         Unfit::Platform => {
             let wanted: Vec<String> = need.spec.task.platforms.iter().map(ToString::to_string).collect();
             format!("not {}", wanted.join(" or "))

@@ -60,6 +60,10 @@ pub(super) enum Unfit<'a> {
     Data(&'a str),
     /// Its disks or its memory are nearly full.
     Pressure,
+    /// Its feature level is too low for routes.
+    Outdated,
+    /// It cannot take part in encrypted overlay networks.
+    NoTunnelKey,
     Platform,
     Runtime(&'a str),
     VolumePlugin(&'a str),
@@ -147,6 +151,8 @@ pub(super) fn reasons<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Vec<Unfit
     let of_node = state(room, need)
         .into_iter()
         .chain(data(room, need))
+        .chain(outdated(room, need))
+        .chain(tunnel_key(room, need))
         .chain(platform(room, need))
         .chain(runtime(room, need))
         .chain(volume_plugin(room, need))
@@ -166,6 +172,8 @@ pub(super) fn check_node<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Result
     let unmet = || placement::first_unmet(room.node, &need.spec.task.constraints).map(Unfit::Constraint);
     state(room, need)
         .or_else(|| data(room, need))
+        .or_else(|| outdated(room, need))
+        .or_else(|| tunnel_key(room, need))
         .or_else(|| platform(room, need))
         .or_else(|| runtime(room, need))
         .or_else(|| volume_plugin(room, need))
@@ -206,6 +214,8 @@ fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
     match (room.node.status.state, room.node.spec.availability) {
         (NodeState::Down, _) => Some(Unfit::Down),
         (NodeState::Unknown, _) => Some(Unfit::Unregistered),
+        // The orchestrator has chosen a proxy's node, whatever its availability.
+        (NodeState::Ready, _) if need.spec.task.edge => (!room.is_connected).then_some(Unfit::Disconnected),
         (NodeState::Ready, Availability::Drain) => Some(Unfit::Drained),
         (NodeState::Ready, Availability::Pause) => Some(Unfit::Paused),
         (NodeState::Ready, Availability::Active) if !room.is_connected => Some(Unfit::Disconnected),
@@ -230,6 +240,15 @@ fn hidden<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     Some(Unfit::Hidden(network.spec.name.as_str()))
 }
 
+fn outdated<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
+    placement::needs_upgrade(room.node, need.spec).then_some(Unfit::Outdated)
+}
+
+fn tunnel_key<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
+    let is_in_overlay = || need.networks.iter().any(|network| network.spec.kind.has_routers());
+    (room.lacks_key && is_in_overlay()).then_some(Unfit::NoTunnelKey)
+}
+
 fn platform<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
     (!placement::has_platform(room.node, &need.spec.task)).then_some(Unfit::Platform)
 }
@@ -243,7 +262,8 @@ fn volume_plugin<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'
 }
 
 fn tainted<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
-    taints::forbidding(room.node, &need.spec.task).next().map(|_| Unfit::Tainted)
+    let is_forbidden = taints::forbidding(room.node, &need.spec.task).next().is_some();
+    (is_forbidden && !need.spec.task.edge).then_some(Unfit::Tainted)
 }
 
 fn generic<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {

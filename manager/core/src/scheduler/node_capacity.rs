@@ -2,6 +2,7 @@
 
 use super::filter::Need;
 use crate::{
+    encryption,
     liveness::Liveness,
     orchestrator::slots::is_live,
     state::{Load, State},
@@ -25,6 +26,8 @@ pub(super) struct NodeCapacity<'a> {
     total: Reservations,
     /// Whether it has a session with the leader.
     pub is_connected: bool,
+    /// Whether the cluster encrypts its data path and the node has no registered key.
+    pub lacks_key: bool,
     /// What no task has reserved.
     pub free: Reservations,
     /// The share of its processors and memory that is free, in thousandths of both together.
@@ -58,6 +61,7 @@ impl<'a> NodeCapacity<'a> {
             id: node.id,
             total: total.unwrap_or_default(),
             is_connected: liveness.is_connected(node.id),
+            lacks_key: encryption::lacks_key(state, node),
             free: Reservations::default(),
             free_permille: 0,
             own: 0,

@@ -106,8 +106,12 @@ struct News<'a> {
 }
 
 impl<'a> News<'a> {
-    /// `None` if there are other nodes.
+    /// Returns `None` if nodes were added or removed, or the stage of encryption changed.
     fn since(last: &'a Look, state: &'a State, liveness: &Liveness) -> Option<Self> {
+        let stage = |state: &State| Some(state.cluster()?.encryption?.stage);
+        if stage(&last.state) != stage(state) {
+            return None;
+        }
         let mut nodes: BTreeSet<NodeId> = BTreeSet::new();
         for (was, is) in state.nodes_since(&last.state) {
             nodes.insert(was.and(is)?.id);

@@ -38,7 +38,7 @@ pub fn decide(state: &State) -> Decision {
             stack.leaving.iter().copied().partition(|&id| is_unused(state, id));
         let there = gone.into_iter().filter(|&id| state.network(id).is_some());
         let mut changes: Vec<Change> = there.map(Change::DeleteNetwork).collect();
-        let is_needed = |id: &PayloadId| payloads::users(state, *id).next().is_some();
+        let is_needed = |id: &PayloadId| payloads::is_in_use(state, *id);
         let (leaving_payloads, gone): (BTreeSet<PayloadId>, BTreeSet<PayloadId>) =
             stack.leaving_payloads.iter().copied().partition(is_needed);
         let there = gone.iter().filter(|&&id| state.payload(id).is_some());

@@ -5,8 +5,8 @@ use proto::model::{
     EndpointMode, ImageUpdates, JobConfig, JoinTokens, ManagerStatus, Mount, MountKind, NetworkAttachment,
     NetworkId, Node, NodeDescription, NodeId, NodeSpec, NodeState, NodeStatus, Payload, PayloadUse,
     PlacementStrategy, PortProtocol, Preemption, Priority, PublishedPort, RestartPolicy, Role, RolloutConfig,
-    RolloutOrder, RootCa, Schedule, ServiceId, ServiceMode, ServiceSpec, SlotKey, Task, TaskId, TaskSpec,
-    TaskStatus, Timestamp, cluster::FEATURE_LEVEL, parse_device_choices, parse_generic_resources,
+    RolloutOrder, RootCa, Route, Schedule, ServiceId, ServiceMode, ServiceSpec, SlotKey, Task, TaskId,
+    TaskSpec, TaskStatus, Timestamp, cluster::FEATURE_LEVEL, parse_device_choices, parse_generic_resources,
     payload::PAYLOAD_MODE, stack::STACK_LABEL,
 };
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
@@ -32,6 +32,7 @@ pub fn cluster() -> Cluster {
         lock: Default::default(),
         grants: Default::default(),
         registry_logins: Default::default(),
+        encryption: None,
     }
 }
 
@@ -71,6 +72,7 @@ pub fn node(number: u32) -> NodeBuilder {
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        tunnel: None,
     })
 }
 
@@ -160,7 +162,15 @@ pub fn service(name: &str) -> ServiceBuilder {
         autoscale: None,
         image_updates: None,
         stays: false,
+        routes: Vec::new(),
     })
+}
+
+/// Returns a route of `HOST[/PATH]` to a port, with default options.
+pub fn route(address: &str, port: u16) -> Route {
+    let (host, path) = address.split_once('/').unwrap_or((address, ""));
+    let port = NonZeroU16::new(port).expect("tests use valid ports");
+    Route { path: format!("/{path}"), ..Route::new(host.parse().expect("tests use valid hosts"), port) }
 }
 
 /// Makes a service spec.
@@ -416,6 +426,17 @@ impl ServiceBuilder {
     pub fn chosen_port(mut self, target: u16) -> Self {
         self = self.ingress_port(target);
         self.0.ports.last_mut().expect("one was just added").published = None;
+        self
+    }
+
+    /// Adds a route of `HOST[/PATH]` to a port.
+    pub fn route(self, address: &str, port: u16) -> Self {
+        self.routed(route(address, port))
+    }
+
+    /// Adds a route.
+    pub fn routed(mut self, route: Route) -> Self {
+        self.0.routes.push(route);
         self
     }
 

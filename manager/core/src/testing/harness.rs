@@ -14,6 +14,7 @@ use crate::{
         service::{self as service_requests, Control, ServiceError},
         stack::{self as stack_requests, Action, NewIds},
     },
+    routes,
     state::{Change, State, Transaction},
     updater::GoBack,
 };
@@ -361,6 +362,11 @@ impl TestHarness {
     /// A service that is there.
     pub fn service(&self, id: ServiceId) -> Arc<Service> {
         find::service(&self.state, &id.to_string()).expect("the service is there").clone()
+    }
+
+    /// Returns the ID of the edge service, which must exist.
+    pub fn edge(&self) -> ServiceId {
+        routes::edge_service(&self.state).expect("the edge service exists").id
     }
 
     /// Updates a service.

@@ -9,7 +9,7 @@ mod stack;
 mod stages;
 
 pub use agents::{BROKEN_IMAGE, BROKEN_ON_FIRST_IMAGE, MISSING_IMAGE, MISSING_ON_FIRST_IMAGE};
-pub use build::{NodeBuilder, ServiceBuilder, cluster, node, service, task};
+pub use build::{NodeBuilder, ServiceBuilder, cluster, node, route, service, task};
 pub use harness::TestHarness;
 pub use networks::{macvlan_in, network, network_in, network_spec};
 pub use stack::{StackBuilder, stack};

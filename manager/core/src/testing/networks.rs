@@ -17,6 +17,7 @@ pub fn network_spec(name: &str) -> NetworkSpec {
         ipv6_pool: None,
         mtu: None,
         kind: NetworkKind::Overlay,
+        encrypted: false,
     }
 }
 

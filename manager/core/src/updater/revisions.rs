@@ -151,7 +151,9 @@ fn restored(
     now: Timestamp,
 ) -> Service {
     let mut spec = as_large(&target.spec, &service.spec);
-    if with_replicas {
+    // Without a route there are no requests to scale by, and nodes reject a spec that asks for it.
+    let loses_requests = !spec.is_routed() && spec.autoscale.as_ref().is_some_and(|by| by.follows_requests());
+    if with_replicas || loses_requests {
         (spec.mode, spec.autoscale) = (target.spec.mode, target.spec.autoscale.clone());
     }
     // The same one is held once.

@@ -48,8 +48,14 @@ fn entry(
     let short = || id.to_string()[..SHORT_ID].parse::<Name>().expect("letters and digits are a name");
     let is_there = state.node(*node).is_some_and(|node| node.status.state != NodeState::Down);
     let state = if is_there { EndpointState::Serving } else { EndpointState::Idle };
-    let endpoint =
-        NetworkEndpoint { slot: SlotKey::Replica(1), number: *number, node: *node, state, hostname: None };
+    let endpoint = NetworkEndpoint {
+        slot: SlotKey::Replica(1),
+        number: *number,
+        node: *node,
+        state,
+        hostname: None,
+        task_version: None,
+    };
     NetworkService {
         id: Table::service_of(id),
         name: if is_free(name.as_str()) { name.clone() } else { short() },
@@ -59,6 +65,8 @@ fn entry(
         endpoints: [(id, endpoint)].into(),
         by_hand: BTreeMap::new(),
         holds: false,
+        route_ports: BTreeSet::new(),
+        edge: false,
     }
 }
 

@@ -47,6 +47,12 @@ impl News {
         now.tasks_since(before)
             .flat_map(|(was, is)| was.into_iter().chain(is))
             .for_each(|task| news.add(task));
+        // A service's routes decide which of its tasks are backends.
+        for id in news.services.clone() {
+            if [before, now].iter().filter_map(|state| state.service(id)).any(|it| it.spec.is_routed()) {
+                now.tasks_of(id).for_each(|task| news.add(task));
+            }
+        }
         for node in news.nodes.clone() {
             now.tasks_on(node).for_each(|task| news.add(task));
         }

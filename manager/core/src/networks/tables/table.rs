@@ -4,6 +4,7 @@ use super::{containers, news::Affected};
 use crate::{
     networks::{data_path, holds_in, ports, uses},
     orchestrator::slots::holds_node,
+    routes,
     state::{Map, State},
 };
 use proto::model::{
@@ -215,6 +216,7 @@ fn entry(
     let attachment = service.spec.task.attachments.iter().find(|it| it.network == network.id);
     // Elsewhere they are what the service's name tells of its ports.
     let is_told = |port: &PublishedPort| !network.spec.ingress || port.mode == PortMode::Ingress;
+    let route_ports = if network.spec.ingress { service.spec.route_ports() } else { BTreeSet::new() };
     NetworkService {
         id: service.id,
         name: service.spec.name.clone(),
@@ -224,6 +226,8 @@ fn entry(
         holds: service.spec.idle().is_some() && holds(network, &endpoints),
         endpoints,
         by_hand,
+        route_ports: route_ports.into_iter().map(u16::from).collect(),
+        edge: network.spec.ingress && service.spec.task.edge,
     }
 }
 
@@ -242,6 +246,7 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     }
     let is_there = state.node(node).is_some_and(|node| node.status.state != NodeState::Down);
     let described = state.node(node).and_then(|node| node.description.as_ref());
+    let task_version = (network.spec.ingress && routes::is_backend(state, task)).then_some(task.task_version);
     let state = match task.desired {
         _ if task.status.state != TaskState::Running || !is_there => EndpointState::Idle,
         DesiredState::Ready | DesiredState::Running if task.status.is_ready() => EndpointState::Serving,
@@ -249,7 +254,7 @@ fn endpoint(state: &State, network: &Network, task: &Task) -> Option<NetworkEndp
     };
     // Names are not resolved in the ingress network.
     let hostname = described.filter(|_| !network.spec.ingress).and_then(|node| hostname(task, node));
-    Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname })
+    Some(NetworkEndpoint { slot: task.slot, number, node, state, hostname, task_version })
 }
 
 /// Returns the host name that a task's service sets, expanded as the task's node expands it.
@@ -269,10 +274,10 @@ fn draining(service: &NetworkService) -> impl Iterator<Item = (TaskId, NodeId)> 
 }
 
 fn is_same_but_for_endpoints(was: &NetworkService, is: &NetworkService) -> bool {
-    let rest = |it: &NetworkService| (it.vip, it.holds);
+    let rest = |it: &NetworkService| (it.vip, it.holds, it.edge);
     rest(was) == rest(is)
         && (&was.name, &was.aliases, &was.ports) == (&is.name, &is.aliases, &is.ports)
-        && was.by_hand == is.by_hand
+        && (&was.by_hand, &was.route_ports) == (&is.by_hand, &is.route_ports)
 }
 
 fn changed_endpoints(was: &NetworkService, is: &NetworkService) -> EndpointsUpdate {

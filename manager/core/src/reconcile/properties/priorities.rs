@@ -30,7 +30,9 @@ pub(super) fn check_converged(state: &State) -> Result<(), TestCaseError> {
     // Addresses and data bind tasks to nodes as well, which is looked at elsewhere.
     let is_free = |task: &&std::sync::Arc<Task>| {
         let spec = &task.spec;
-        spec.task.attachments.is_empty() && !spec.publishes_ingress() && spec.task.container.mounts.is_empty()
+        spec.task.attachments.is_empty()
+            && !spec.uses_ingress_network()
+            && spec.task.container.mounts.is_empty()
     };
     let lacks_room = |task: &&std::sync::Arc<Task>| task.status.message.starts_with("no ");
     for task in state.tasks_unplaced().filter(waits).filter(is_free).filter(lacks_room) {

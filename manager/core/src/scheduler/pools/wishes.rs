@@ -22,6 +22,8 @@ pub(super) struct Wishes<'a> {
     generic: &'a BTreeMap<String, u64>,
     devices: &'a DeviceChoices,
     ports: Vec<PortNumber>,
+    is_routed: bool,
+    is_edge: bool,
     pub traits: Vec<Trait<'a>>,
 }
 
@@ -42,6 +44,8 @@ impl<'a> Wishes<'a> {
             generic: &spec.generic,
             devices: &spec.rules.devices,
             ports: host_ports(need.spec).collect(),
+            is_routed: need.spec.is_routed(),
+            is_edge: spec.edge,
             traits,
         }
     }

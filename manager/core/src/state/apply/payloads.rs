@@ -69,7 +69,7 @@ impl State {
     }
 
     pub(super) fn delete_payload(&mut self, id: PayloadId) -> Result<Event, Refusal> {
-        if payloads::users(self, id).next().is_some() || self.is_in_edge_settings(id) {
+        if payloads::is_in_use(self, id) {
             return Err(Refusal::InUse(ObjectId::Payload(id)));
         }
         if let Some(payload) = self.payloads.get(&id).cloned() {
@@ -80,15 +80,6 @@ impl State {
             self.touch_sites_for(payload.spec.kind);
         }
         Ok(deleted(ObjectId::Payload(id)))
-    }
-
-    /// Returns whether it is the secret of the registry's certificate or of the external account.
-    fn is_in_edge_settings(&self, id: PayloadId) -> bool {
-        let (Some(cluster), Some(payload)) = (self.cluster(), self.payload(id)) else { return false };
-        let edge = &cluster.spec.edge;
-        let of_registry = edge.registry.iter().flat_map(|site| site.tls.secrets());
-        let mut names = of_registry.chain(edge.acme.external_account.iter().map(|account| &account.secret));
-        payload.spec.kind == PayloadKind::Secret && names.any(|name| *name == payload.spec.name)
     }
 
     /// Records that a secret changed, which a site may read.

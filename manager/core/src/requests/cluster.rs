@@ -1,0 +1,118 @@
+//! Updates of the cluster's settings, with their effects on routes and on the data path.
+
+use super::{
+    needs::{self, Leaving},
+    ports, route,
+    service::{self, ServiceError},
+};
+use crate::{
+    encryption::{self, DataPathError},
+    networks,
+    routes::{self, RouteError},
+    state::{Refusal, State, Transaction},
+    updater,
+};
+use proto::model::{
+    Cluster, PayloadKind, Service, ServiceSpec, Timestamp,
+    cluster::{IngressUnsupported, check_ingress_level},
+};
+
+/// Error for settings that cannot be applied.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum SettingsError {
+    /// The cluster's feature level is too low.
+    #[error("a setting for routes {0}")]
+    Unsupported(#[from] IngressUnsupported),
+    /// A setting conflicts with routes, secrets or published ports.
+    #[error(transparent)]
+    Route(#[from] RouteError),
+    /// A secret is being removed.
+    #[error(transparent)]
+    Leaving(#[from] Leaving),
+    /// The proxies could not publish their ports.
+    #[error(
+        "--registry-host: the cluster has no ingress network: create one with `shoal network create --ingress \
+         NAME`"
+    )]
+    NoIngress,
+    /// All proxies would stop.
+    #[error(
+        "--edge-constraint: no node that supports routes meets the constraints, so all sites would go down: \
+         label or upgrade a node first"
+    )]
+    NoProxyNode,
+    /// A service cannot gain or lose the routes of its labels.
+    #[error("--traefik-labels: cannot update service `{service}`: {reason}")]
+    Labels {
+        /// The service's name.
+        service: String,
+        /// The reason, with the next step.
+        reason: String,
+    },
+    /// The data path settings cannot be applied.
+    #[error(transparent)]
+    DataPath(#[from] DataPathError),
+    /// The state rejects the change, as it does if the given version is out of date.
+    #[error(transparent)]
+    Refused(#[from] Refusal),
+}
+
+/// Replaces the cluster with `changed`, whose version is the one that the user last saw. A change of the translation of Traefik's
+/// labels updates the affected services in the same transaction.
+pub fn update(state: &State, changed: Cluster, now: Timestamp) -> Result<Transaction, SettingsError> {
+    check_edge(state, &changed)?;
+    let changes_labels = changed.spec.edge.traefik_labels != routes::translates_labels(state);
+    let mut transaction = Transaction::of_cluster(encryption::apply_settings(state, changed, now)?, now);
+    if !changes_labels {
+        return Ok(transaction);
+    }
+    let mut scratch = state.clone();
+    scratch.apply(&transaction)?;
+    for service in state.services().filter(|service| !service.removing) {
+        let part = translate(&scratch, service, now).map_err(|error| SettingsError::Labels {
+            service: service.spec.name.to_string(),
+            reason: error.to_string(),
+        })?;
+        if let Some(part) = part {
+            scratch.apply(&part)?;
+            transaction.expect.extend(part.expect);
+            transaction.changes.extend(part.changes);
+        }
+    }
+    Ok(transaction)
+}
+
+fn check_edge(state: &State, changed: &Cluster) -> Result<(), SettingsError> {
+    let new = &changed.spec.edge;
+    let Some(old) = state.cluster().map(|it| &it.spec.edge).filter(|old| *old != new) else { return Ok(()) };
+    check_ingress_level(changed.feature_level)?;
+    routes::check_cluster_put(state, changed, &[])?;
+    for (_, name) in routes::of_settings(new) {
+        if let Some(secret) = state.payload_named(PayloadKind::Secret, name) {
+            needs::leaving_payload(state, secret, |_| false)?;
+        }
+    }
+    if new.registry.is_some() && networks::ingress(state).is_none() {
+        return Err(SettingsError::NoIngress);
+    }
+    // Without sites, the nodes may join or be labelled later.
+    if new.constraints != old.constraints && state.has_sites() && !routes::has_eligible_node(state, new) {
+        return Err(SettingsError::NoProxyNode);
+    }
+    Ok(())
+}
+
+/// Returns the update that gives a service the routes that its labels call for in `state`; `None` if it has them.
+fn translate(state: &State, service: &Service, now: Timestamp) -> Result<Option<Transaction>, ServiceError> {
+    let spec = routes::with_label_routes(state, ServiceSpec::clone(&service.spec));
+    if spec == *service.spec {
+        return Ok(None);
+    }
+    let updated = updater::begin_side_update(service, route::resolved(state, spec)?, now);
+    routes::check_request(state, Some(service), &updated)?;
+    Ok(Some(service::put(service.version, ports::claim(state, Some(service), updated)?)))
+}
+
+#[cfg(test)]
+#[path = "cluster_tests.rs"]
+mod tests;

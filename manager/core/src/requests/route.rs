@@ -1,0 +1,79 @@
+//! The part of service requests that concerns routes and the edge service.
+
+use super::service::ServiceError;
+use crate::{networks, routes, state::State, updater};
+use proto::{
+    convert::check_request_options,
+    model::{Service, ServiceSpec, Timestamp, cluster::check_ingress_level},
+};
+use std::sync::Arc;
+
+/// Whether a request checks a service's routes against those of other services.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Claims {
+    /// It does.
+    Checked,
+    /// The service is a part of a stack, which checks them once all its services are changed.
+    Deferred,
+}
+
+impl Claims {
+    /// Checks the change of a service, unless that is deferred.
+    pub fn check(
+        self,
+        state: &State,
+        before: Option<&Service>,
+        service: &Service,
+    ) -> Result<(), ServiceError> {
+        match self {
+            Claims::Checked => Ok(routes::check_request(state, before, service)?),
+            Claims::Deferred => Ok(()),
+        }
+    }
+}
+
+/// Adds the routes of Traefik's labels to a user's spec, and checks that the cluster can serve it.
+pub(super) fn resolved(state: &State, spec: ServiceSpec) -> Result<ServiceSpec, ServiceError> {
+    if spec.task.edge {
+        return Err(ServiceError::EdgeTask);
+    }
+    let spec = routes::with_label_routes(state, spec);
+    if !spec.routes.is_empty() {
+        check_ingress_level(state.cluster().map_or(0, |cluster| cluster.feature_level))?;
+        // A redirect needs it too, for the proxies' own ports.
+        if networks::ingress(state).is_none() {
+            return Err(ServiceError::NoIngressForRoutes);
+        }
+    }
+    // All other fields of the routes' feature level need a route, so they cannot be stored below it either.
+    check_request_options(&spec).map_err(ServiceError::NeedsRoute)?;
+    Ok(spec)
+}
+
+/// Checks a restored spec, and translates its labels again, because the cluster's setting may have changed since.
+pub(super) fn translated_again(
+    state: &State,
+    restored: Service,
+    now: Timestamp,
+) -> Result<Service, ServiceError> {
+    let spec = resolved(state, ServiceSpec::clone(&restored.spec))?;
+    Ok(if spec == *restored.spec {
+        restored
+    } else if spec.needs_new_tasks(&restored.spec) {
+        // Tasks of the restored version have the wrong networks.
+        updater::begin_update(&restored, spec, now)
+    } else {
+        Service { spec: Arc::new(spec), ..restored }
+    })
+}
+
+/// Returns the edge service after an update, which may change only `force_update`.
+pub(super) fn with_new_proxies(
+    edge: &Service,
+    spec: ServiceSpec,
+    now: Timestamp,
+) -> Result<Service, ServiceError> {
+    let mut allowed = ServiceSpec::clone(&edge.spec);
+    allowed.task.force_update = spec.task.force_update;
+    if spec == allowed { Ok(updater::begin_update(edge, spec, now)) } else { Err(ServiceError::EdgeService) }
+}

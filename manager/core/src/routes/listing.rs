@@ -1,0 +1,108 @@
+//! The list of routes that users see.
+
+use super::{
+    edge_service, is_backend,
+    sites::{registry_route, routes_on},
+    translates_labels,
+};
+use crate::{
+    authz, certificates, networks,
+    orchestrator::{budget::serves, slots::is_live},
+    state::{ObjectId, State},
+};
+use proto::{
+    model::{Route, RouteTls, Service, ServiceId, SlotKey, Task, Timestamp, User, stack::stack_of},
+    traefik, wire,
+};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// Lists the routes that a user may see; `None` is root. `now` is the wall clock, against which certificates are judged.
+pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> wire::ListRoutesResponse {
+    let sees = |object| user.is_none_or(|user| authz::is_own(user, state, object));
+    let listed = |route: &Route| wire::ListedRoute {
+        route: Some(route.into()),
+        certificate: certificates::status(state, &route.host, now).filter(|_| route.tls != RouteTls::Off),
+        ..Default::default()
+    };
+    let mut routes = Vec::new();
+    let mut skipped = Vec::new();
+    let mut ready: BTreeMap<ServiceId, u32> = BTreeMap::new();
+    for host in state.route_hosts() {
+        let on_host = routes_on(state, host);
+        for (service, route) in on_host.served.into_iter().filter(|(it, _)| sees(ObjectId::Service(it.id))) {
+            routes.push(wire::ListedRoute {
+                service_id: service.id.to_string(),
+                service: service.spec.name.to_string(),
+                stack: stack_of(&service.spec.labels).unwrap_or_default().to_owned(),
+                ready_tasks: *ready.entry(service.id).or_insert_with(|| ready_tasks(state, service)),
+                idle: service.spec.idle().is_some() && service.replicas() == Some(0),
+                ..listed(route)
+            });
+        }
+        for ((service, route), winner) in on_host.shadowed {
+            if sees(ObjectId::Service(service.id)) {
+                let reason = format!(
+                    "it conflicts with a route of service `{}` since a rollback: remove one of the two",
+                    winner.spec.name
+                );
+                skipped.push(skipped_router(service, route.address(), reason));
+            }
+        }
+    }
+    if let Some(route) = registry_route(state).filter(|_| sees(ObjectId::Cluster)) {
+        let is_before = |it: &wire::ListedRoute| {
+            it.route.as_ref().is_some_and(|it| it.host.as_str() < route.host.as_str())
+        };
+        routes.insert(routes.partition_point(is_before), listed(&route));
+    }
+    if translates_labels(state) {
+        for service in state.services().filter(|it| !it.removing && sees(ObjectId::Service(it.id))) {
+            skipped.extend(skipped_labels(service));
+        }
+    }
+    wire::ListRoutesResponse {
+        routes,
+        skipped,
+        proxies_running: count_proxies(state, |task| serves(state, task)),
+        proxies_desired: count_proxies(state, |task| !task.node.is_some_and(|node| state.is_away(node))),
+    }
+}
+
+fn ready_tasks(state: &State, service: &Service) -> u32 {
+    let ingress = networks::ingress(state).map(|network| network.id);
+    let is_linked = |task: &Task| task.addresses.iter().any(|address| Some(address.network) == ingress);
+    let is_ready =
+        |task: &Task| is_live(task) && serves(state, task) && is_linked(task) && is_backend(state, task);
+    state.tasks_of(service.id).filter(|task| is_ready(task)).map(|_| 1).sum()
+}
+
+/// Counts the nodes that have a live proxy with a property.
+fn count_proxies(state: &State, counts: impl Fn(&Task) -> bool) -> u32 {
+    let tasks = edge_service(state).into_iter().flat_map(|service| state.tasks_of(service.id));
+    let slots: BTreeSet<SlotKey> =
+        tasks.filter(|task| is_live(task) && counts(task)).map(|task| task.slot).collect();
+    u32::try_from(slots.len()).unwrap_or(u32::MAX)
+}
+
+/// Returns the routers in a service's labels that are not served.
+fn skipped_labels(service: &Service) -> Vec<wire::SkippedRouter> {
+    let translation = traefik::translate(&service.spec);
+    // An automatic rollback can restore a spec from before the translation was turned on.
+    let untranslated = translation.routes.iter().filter(|route| !service.spec.routes.contains(route));
+    let untranslated: BTreeSet<&String> =
+        untranslated.filter_map(|route| route.traefik_router.as_ref()).collect();
+    let stale = untranslated.into_iter().map(|router| {
+        skipped_router(
+            service,
+            router.clone(),
+            "its labels are not translated yet: update the service".to_owned(),
+        )
+    });
+    let invalid =
+        translation.skipped.iter().map(|it| skipped_router(service, it.router.clone(), it.reason.clone()));
+    invalid.chain(stale).collect()
+}
+
+fn skipped_router(service: &Service, router: String, reason: String) -> wire::SkippedRouter {
+    wire::SkippedRouter { service: service.spec.name.to_string(), router, reason }
+}

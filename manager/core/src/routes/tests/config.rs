@@ -1,0 +1,83 @@
+//! The derived configuration of the proxies.
+
+use super::{harness, serve_registry};
+use crate::{
+    certificates::testing::issued_record,
+    routes::{EdgeConfig, EdgeDelta},
+    state::Change,
+    testing::{TestHarness, route, service},
+};
+use proto::{
+    model::{BasicAuth, Roll, Route, RouteTarget, RouteTls},
+    testing::HTPASSWD_LINE,
+};
+
+/// Advances a configuration, checks it against one that is derived from scratch, and returns the delta.
+fn advance(config: &mut EdgeConfig, harness: &TestHarness) -> EdgeDelta {
+    let next = config.next(&harness.state);
+    for other in [EdgeConfig::default().next(&harness.state), config.detached().next(&harness.state)] {
+        assert!(next.sites().eq(other.sites()) && next.services().eq(other.services()));
+    }
+    let delta = next.since(config);
+    assert_eq!(next.version() == config.version(), delta == EdgeDelta::default());
+    *config = next;
+    delta
+}
+
+fn hosts(delta: &EdgeDelta) -> Vec<String> {
+    let put = delta.put_sites.iter().map(|site| format!("+{}", site.host));
+    put.chain(delta.remove_sites.iter().map(|host| format!("-{host}"))).collect()
+}
+
+#[test]
+fn a_delta_has_only_the_hosts_and_services_that_changed() {
+    let (mut harness, mut config) = (harness(), EdgeConfig::default());
+    harness.create(service("db"));
+    assert_eq!((advance(&mut config, &harness), config.version()), (EdgeDelta::default(), 0));
+    let web = harness.create(service("web").route("a.test", 80).route("b.test", 80));
+    let wiki = harness.create(service("wiki").route("wiki.test", 80));
+    let delta = advance(&mut config, &harness);
+    assert_eq!(hosts(&delta), ["+a.test", "+b.test", "+wiki.test"]);
+    assert_eq!(delta.put_services.len(), 2);
+    harness.settle();
+    harness.scale(wiki, 3);
+    assert_eq!(advance(&mut config, &harness), EdgeDelta::default());
+    harness.update(web, |spec| spec.routes[1] = route("c.test", 80));
+    assert_eq!(hosts(&advance(&mut config, &harness)), ["+c.test", "-b.test"]);
+    harness.remove(wiki);
+    harness.settle();
+    assert_eq!(advance(&mut config, &harness).remove_services, [wiki]);
+    harness.remove(web);
+    assert_eq!(hosts(&advance(&mut config, &harness)), ["-a.test", "-c.test"]);
+}
+
+#[test]
+fn a_site_follows_its_certificate_and_its_secrets() {
+    let (mut harness, mut config) = (harness(), EdgeConfig::default());
+    let users = harness.add_secret("users", HTPASSWD_LINE);
+    let basic_auth = Some(BasicAuth { users: Vec::new(), secret: Some("users".parse().unwrap()) });
+    let guarded = Route { basic_auth, ..route("admin.test", 80) };
+    harness.create(service("web").route("shop.example", 80).routed(guarded));
+    advance(&mut config, &harness);
+
+    harness.change(Change::PutCertificate(Box::new(issued_record("shop.example", harness.now))));
+    let delta = advance(&mut config, &harness);
+    assert_eq!(hosts(&delta), ["+shop.example"]);
+    assert!(delta.put_sites[0].certificate.is_some());
+
+    let line = HTPASSWD_LINE.replace("admin", "eve");
+    harness.update_payload(users, &line, Roll::Restart);
+    let delta = advance(&mut config, &harness);
+    assert_eq!(hosts(&delta), ["+admin.test"]);
+    assert_eq!(delta.put_sites[0].routes[0].route.basic_auth.as_ref().unwrap().users, [line]);
+}
+
+#[test]
+fn the_settings_add_the_registry_and_the_options() {
+    let (mut harness, mut config) = (harness(), EdgeConfig::default());
+    serve_registry(&mut harness, "images.test", RouteTls::Internal);
+    assert_eq!(advance(&mut config, &harness).put_sites[0].routes[0].target, RouteTarget::Registry);
+    harness.edit_cluster(|it| it.spec.edge.options.trusted_proxies = vec!["192.0.2.0/24".parse().unwrap()]);
+    let next = config.next(&harness.state);
+    assert_eq!((next.version(), next.options().trusted_proxies.len()), (harness.state.version(), 1));
+}
