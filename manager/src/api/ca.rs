@@ -12,6 +12,7 @@ use manager_core::{
         join_tokens::{Admission, admit},
         renewal,
     },
+    encryption,
     requests::node,
     state::{Change, Refusal, State},
 };
@@ -111,6 +112,7 @@ impl CaService {
             replaces: None,
             taint_ages: Default::default(),
             renewable_from: None,
+            tunnel: None,
         })
     }
 }
@@ -130,6 +132,8 @@ impl ca_server::Ca for CaService {
         loop {
             let cluster = self.cluster()?;
             let Admission { role, mut transaction } = admission(&cluster, &request.token, self.clock.now())?;
+            encryption::check_node(&cluster, request.feature_level)
+                .map_err(|error| Status::failed_precondition(error.to_string()))?;
             node::check_addresses(&self.store.snapshot(), addrs.iter().copied()).map_err(of_node)?;
             let node = self.newcomer(&request, role, &caller)?;
             let id = node.id;

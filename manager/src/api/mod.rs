@@ -5,6 +5,7 @@ pub mod container_proxy;
 pub(crate) mod control;
 pub mod event_log;
 pub(crate) mod images;
+pub(crate) mod ingress;
 pub(crate) mod pending_root;
 pub(crate) mod trust;
 pub(crate) mod users;

@@ -2,12 +2,15 @@
 
 use crate::consensus::{author::Author, store::ProposeError};
 use manager_core::{
+    certificates::CertificateError,
     cluster::{membership::MembershipError, root_rotation::RootRotationError, signers::SignersError},
     requests::{
-        attachment::AttachmentError, connection::ConnectionError, container::ContainerError, find::FindError,
-        grant::GrantError, network::NetworkError, node::NodeError, payload::PayloadError,
-        person::PersonError, registry_login::SharedLoginError, service::ServiceError,
+        attachment::AttachmentError, cluster::SettingsError, connection::ConnectionError,
+        container::ContainerError, find::FindError, grant::GrantError, network::NetworkError,
+        node::NodeError, payload::PayloadError, person::PersonError, registry_login::SharedLoginError,
+        service::ServiceError,
     },
+    routes::RouteError,
     state::Refusal,
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};
@@ -24,9 +27,9 @@ pub fn of_propose(error: ProposeError) -> Status {
         ),
         ProposeError::Refused(Refusal::NameTaken(_) | Refusal::Exists(_)) => Status::already_exists(text),
         ProposeError::Refused(Refusal::NotFound(_)) => Status::not_found(text),
-        ProposeError::Refused(Refusal::InUse(_) | Refusal::PortTaken { .. } | Refusal::Catalog(_)) => {
-            Status::failed_precondition(text)
-        }
+        ProposeError::Refused(
+            Refusal::InUse(_) | Refusal::PortTaken { .. } | Refusal::Catalog(_) | Refusal::Route(_),
+        ) => Status::failed_precondition(text),
         ProposeError::Refused(
             Refusal::NetworkClash(_)
             | Refusal::NumberTaken { .. }
@@ -75,9 +78,28 @@ pub fn of_service(error: ServiceError) -> Status {
         ServiceError::NameTaken(_) => Status::already_exists(error.to_string()),
         ServiceError::OutOfSequence { .. } => Status::aborted(error.to_string()),
         ServiceError::BeyondLimit(_)
+        | ServiceError::EdgeTask
+        | ServiceError::NeedsRoute(_)
+        | ServiceError::Route(RouteError::SecretNotFound(_))
         | ServiceError::IngressAttached(_)
         | ServiceError::NetworkGone(_)
         | ServiceError::PayloadGone { .. } => Status::invalid_argument(error.to_string()),
+        _ => Status::failed_precondition(error.to_string()),
+    }
+}
+
+/// Returns the status for settings of the cluster that cannot be applied.
+pub fn of_settings(error: SettingsError) -> Status {
+    match error {
+        SettingsError::Refused(refusal) => of_propose(refusal.into()),
+        _ => Status::failed_precondition(error.to_string()),
+    }
+}
+
+/// Returns the status for a certificate that cannot be renewed or removed.
+pub fn of_certificate(error: CertificateError) -> Status {
+    match error {
+        CertificateError::NotFound(_) => Status::not_found(error.to_string()),
         _ => Status::failed_precondition(error.to_string()),
     }
 }
@@ -100,6 +122,7 @@ pub fn of_payload(error: PayloadError) -> Status {
         PayloadError::NameTaken { .. } => Status::already_exists(error.to_string()),
         PayloadError::OutOfSequence { .. } => Status::aborted(error.to_string()),
         PayloadError::InUse { .. }
+        | PayloadError::InSettings { .. }
         | PayloadError::Fixed { .. }
         | PayloadError::NeedsUpgrade(_)
         | PayloadError::NoCluster => Status::failed_precondition(error.to_string()),

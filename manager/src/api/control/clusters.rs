@@ -4,12 +4,15 @@ use super::ControlService;
 use crate::{
     api::pending_root,
     clock::new_secret,
+    consensus::store::ProposeError,
+    dispatcher::Hub,
     recovery::autolock::UnlockKey,
-    rpc::status::{of_problems, of_propose, of_signers},
+    rpc::status::{of_problems, of_propose, of_settings, of_signers},
 };
 use manager_core::{
     cluster::{autolock, root_rotation, signers},
-    state::{Change, Expect, ObjectId, State, Transaction},
+    requests,
+    state::{ObjectId, Refusal, State, Transaction},
 };
 use pki::{JoinToken, imported_root::settle_roots};
 use proto::{
@@ -28,7 +31,7 @@ use tracing::info;
 
 impl ControlService {
     pub(super) async fn get_cluster(&self, _: Request<GetClusterRequest>) -> Result<wire::Cluster, Status> {
-        described(&self.state().await?)
+        described(&self.state().await?, &self.hub)
     }
 
     pub(super) async fn update_cluster(
@@ -49,9 +52,25 @@ impl ControlService {
             let with_them = Cluster { spec: spec.clone(), ..Cluster::clone(&cluster) };
             pending_root::try_out(&with_them, &self.credentials).await?;
         }
-        let changed = autolock::with_settings(&cluster, spec, UnlockKey::new_secret);
-        self.put_cluster(version, changed).await?;
-        described(&self.store.snapshot())
+        if let Some(pem) = &spec.edge.acme.ca_pem
+            && spec.edge.acme.ca_pem != cluster.spec.edge.acme.ca_pem
+        {
+            acme::check_ca_pem(pem)
+                .map_err(|error| Status::invalid_argument(format!("--acme-ca: {error}")))?;
+        }
+        let changed = Cluster { version, ..autolock::with_settings(&cluster, spec, UnlockKey::new_secret) };
+        loop {
+            let state = self.state().await?;
+            let transaction =
+                requests::cluster::update(&state, changed.clone(), self.clock.now()).map_err(of_settings)?;
+            self.check_route_secrets(&state, &transaction)?;
+            match self.store.propose(transaction).await {
+                Ok(_) => return described(&self.store.snapshot(), &self.hub),
+                // A service whose labels are translated has changed meanwhile.
+                Err(ProposeError::Refused(Refusal::Stale { object: ObjectId::Service(_), .. })) => {}
+                Err(error) => return Err(of_propose(error)),
+            }
+        }
     }
 
     pub(super) async fn get_join_tokens(
@@ -74,19 +93,9 @@ impl ControlService {
                 return Err(Status::invalid_argument("the token to rotate is required: worker or manager"));
             }
         }
-        self.put_cluster(cluster.version, changed).await?;
+        self.store.propose(Transaction::of_cluster(changed, self.clock.now())).await.map_err(of_propose)?;
         info!("join token rotated");
         self.tokens(&self.store.snapshot())
-    }
-
-    async fn put_cluster(&self, version: u64, mut cluster: Cluster) -> Result<(), Status> {
-        cluster.updated_at = self.clock.now();
-        let transaction = Transaction {
-            expect: vec![Expect { object: ObjectId::Cluster, version }],
-            changes: vec![Change::PutCluster(Box::new(cluster))],
-        };
-        self.store.propose(transaction).await.map_err(of_propose)?;
-        Ok(())
     }
 
     /// The tokens, and where to use them.
@@ -101,11 +110,12 @@ impl ControlService {
     }
 }
 
-/// The cluster as people see it, and how far a rotation of its root certificate is.
-fn described(state: &State) -> Result<wire::Cluster, Status> {
+/// Returns the cluster as users see it, with the progress of a root rotation and of encryption.
+fn described(state: &State, hub: &Hub) -> Result<wire::Cluster, Status> {
     let cluster = cluster_of(state)?;
     let mut described = wire::Cluster::from(&*cluster);
     described.root_identifier = pki::key_id(&cluster.root_ca.cert_pem);
+    described.encryption = hub.encryption_status(state);
     if let (Some(rotation), Some(progress)) = (&mut described.root_rotation, root_rotation::progress(state)) {
         rotation.renewed = u32::try_from(progress.renewed).unwrap_or(u32::MAX);
         (rotation.waiting, rotation.down) = (progress.waiting, progress.down);

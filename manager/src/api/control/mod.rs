@@ -14,6 +14,7 @@ mod passwords;
 mod payload_uses;
 mod payloads;
 mod registry_logins;
+mod route_secrets;
 mod service;
 mod services;
 mod stack_payloads;
@@ -21,4 +22,5 @@ mod stacks;
 mod tasks;
 mod watch;
 
+pub(super) use passwords::shown;
 pub use service::{ControlDeps, ControlService};

@@ -50,19 +50,19 @@ impl ControlService {
     }
 }
 
-/// Adds the networks that the node does not know of although it should, and says which it should not have any more; its
-/// own network has no id.
+/// Adds the networks that a node lacks, and marks those that it should not have. Findings without an ID, which are about its own
+/// network and its WireGuard device, are distinguished by name.
 fn compared(state: &State, found: Vec<NetworkFinding>, expected: &[NetworkId]) -> Vec<NetworkFinding> {
-    let mut all: BTreeMap<String, NetworkFinding> =
-        found.into_iter().map(|finding| (finding.network_id.clone(), finding)).collect();
+    let key =
+        |it: &NetworkFinding| (it.network_id.clone(), it.network_id.is_empty().then(|| it.name.clone()));
+    let mut all: BTreeMap<(String, Option<String>), NetworkFinding> =
+        found.into_iter().map(|finding| (key(&finding), finding)).collect();
     let is_expected = |id: &str| id.is_empty() || expected.iter().any(|expected| expected.to_string() == id);
-    for (_, finding) in
-        all.iter_mut().filter(|(id, finding)| !is_expected(id) && finding.differences.is_empty())
-    {
+    for finding in all.values_mut().filter(|it| !is_expected(&it.network_id) && it.differences.is_empty()) {
         finding.differences.push("the node has left the network but has not torn it down yet".to_owned());
     }
     for &id in expected {
-        all.entry(id.to_string()).or_insert_with(|| NetworkFinding {
+        all.entry((id.to_string(), None)).or_insert_with(|| NetworkFinding {
             network_id: id.to_string(),
             name: state.network(id).map(|network| network.spec.name.to_string()).unwrap_or_default(),
             differences: vec!["the network is missing on the node".to_owned()],
@@ -82,8 +82,10 @@ mod tests {
         let mut harness = TestHarness::new();
         let [front, back] = ["front", "back"].map(|name| harness.add_network(network_spec(name)));
         let told = |id: &str| NetworkFinding { network_id: id.to_owned(), ..NetworkFinding::default() };
-        let found = vec![told(""), told(&back.to_string())];
+        let found =
+            vec![told(""), NetworkFinding { name: "wireguard".into(), ..told("") }, told(&back.to_string())];
         let compared = compared(&harness.state, found, &[front]);
+        assert_eq!(compared.len(), 4);
         let said = |id: &str| {
             let of_id = compared.iter().find(|finding| finding.network_id == id);
             of_id.map(|finding| finding.differences.join("; ")).unwrap_or_default()

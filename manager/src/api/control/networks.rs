@@ -9,7 +9,7 @@ use crate::{
 use manager_core::{
     ipam, networks,
     requests::{find, network},
-    state::{Refusal, State},
+    state::{ObjectId, Refusal, State},
 };
 use proto::{
     model::{Network, NetworkSpec, Service},
@@ -39,9 +39,10 @@ impl ControlService {
                 network::create(&state, id, spec.clone(), self.clock.now()).map_err(of_network)?;
             match self.store.propose(transaction).await {
                 Ok(_) => break,
-                // Another network was made at the same moment: this one gets other addresses, or the
-                // request is refused in words.
-                Err(ProposeError::Refused(Refusal::NetworkClash(_))) => {}
+                // Another network or the cluster's settings came first: check the request again.
+                Err(ProposeError::Refused(
+                    Refusal::NetworkClash(_) | Refusal::Stale { object: ObjectId::Cluster, .. },
+                )) => {}
                 Err(error) => return Err(of_propose(error)),
             }
         }

@@ -1,24 +1,40 @@
-//! Passwords of volumes: of people only admins are told them, in whatever answer a service's spec comes.
+//! Redaction of credentials in responses. Only admins see the passwords of volumes, and viewers do not see the password hashes of
+//! routes. Operators do, because they send them back in updates.
 
 use proto::{
     model::{User, UserRole, mount_passwords::shown_value},
     wire::{self, ServiceSpec},
 };
 
-/// What people are answered.
-pub(super) trait RedactPasswords {
+/// A response that may contain credentials.
+pub(in crate::api) trait RedactPasswords {
     /// The specs of services in it.
     fn specs(&mut self) -> Vec<&mut ServiceSpec> {
         Vec::new()
     }
+
+    /// Returns the routes in it.
+    fn routes(&mut self) -> Vec<&mut wire::Route> {
+        let lists = self.specs().into_iter().filter_map(|spec| spec.routes.as_mut());
+        lists.flat_map(|routes| &mut routes.list).collect()
+    }
 }
 
-/// An answer as the caller may read it; `None` is root or a manager.
-pub(super) fn shown<T: RedactPasswords>(mut answer: T, caller: Option<&User>) -> T {
+/// Returns a response as the caller may read it; `None` is root or a manager.
+pub(in crate::api) fn shown<T: RedactPasswords>(mut answer: T, caller: Option<&User>) -> T {
     if caller.is_some_and(|person| person.level < UserRole::Admin) {
         answer.specs().into_iter().for_each(hide_passwords);
     }
+    if caller.is_some_and(|person| person.level < UserRole::Operator) {
+        answer.routes().into_iter().for_each(hide_hashes);
+    }
     answer
+}
+
+fn hide_hashes(route: &mut wire::Route) {
+    for line in route.basic_auth.iter_mut().flat_map(|auth| &mut auth.users) {
+        *line = format!("{}:***", line.split_once(':').map_or("", |(user, _)| user));
+    }
 }
 
 fn hide_passwords(spec: &mut ServiceSpec) {
@@ -47,6 +63,12 @@ macro_rules! of_parts {
 impl RedactPasswords for ServiceSpec {
     fn specs(&mut self) -> Vec<&mut ServiceSpec> {
         vec![self]
+    }
+}
+
+impl RedactPasswords for wire::ListRoutesResponse {
+    fn routes(&mut self) -> Vec<&mut wire::Route> {
+        self.routes.iter_mut().filter_map(|listed| listed.route.as_mut()).collect()
     }
 }
 
@@ -98,8 +120,40 @@ of_others! {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use manager_core::testing::{TestHarness, service};
-    use proto::model::{MountKind, PersonId, Timestamp, TokenDigest, VolumeDevice, VolumeOptions};
+    use manager_core::{
+        routes,
+        testing::{TestHarness, route, service},
+    };
+    use proto::{
+        model::{BasicAuth, MountKind, PersonId, Route, Timestamp, TokenDigest, VolumeDevice, VolumeOptions},
+        testing::HTPASSWD_LINE,
+    };
+
+    fn person(level: UserRole) -> User {
+        User {
+            id: PersonId::from_bits(1),
+            name: "eve".parse().unwrap(),
+            level,
+            stacks: Default::default(),
+            token: TokenDigest([7; 32]),
+            created_at: Timestamp(0),
+        }
+    }
+
+    #[test]
+    fn viewers_do_not_see_the_password_hashes_of_routes() {
+        let basic_auth = Some(BasicAuth { users: vec![HTPASSWD_LINE.to_owned()], secret: None });
+        let mut harness = TestHarness::new();
+        let web = harness.create(service("web").routed(Route { basic_auth, ..route("shop.test", 80) }));
+        for (level, expected) in [(UserRole::Viewer, "admin:***"), (UserRole::Operator, HTPASSWD_LINE)] {
+            let caller = person(level);
+            let mut inspected = shown(wire::Service::from(&*harness.service(web)), Some(&caller));
+            let mut listed = shown(routes::list(&harness.state, None, harness.now), Some(&caller));
+            for found in [inspected.routes(), listed.routes()] {
+                assert_eq!(found[0].basic_auth.as_ref().unwrap().users, [expected]);
+            }
+        }
+    }
 
     #[test]
     fn of_people_only_admins_are_told_the_password_of_a_share() {
@@ -110,14 +164,6 @@ mod tests {
         let web =
             harness.create(service("web").mount(MountKind::Volume { name: Some("nas".into()), options }));
         harness.update_image(web, "other:1");
-        let person = |level| User {
-            id: PersonId::from_bits(1),
-            name: "eve".parse().unwrap(),
-            level,
-            stacks: Default::default(),
-            token: TokenDigest([7; 32]),
-            created_at: Timestamp(0),
-        };
         let told = |caller: Option<&User>| {
             let services = vec![wire::Service::from(&*harness.service(web))];
             let answer = shown(wire::ListServicesResponse { services }, caller);

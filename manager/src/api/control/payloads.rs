@@ -98,6 +98,7 @@ impl ControlService {
             let edit = payload::Edit { content, spec: spec.clone(), version };
             let edit = if only_if_changed { edit.changing(found) } else { edit };
             let made = payload::update(state, found, edit, self.clock.now()).map_err(of_payload)?;
+            self.check_route_secrets(state, &made.0)?;
             Ok::<_, Status>((found.clone(), made))
         };
         // As for services, only to refuse it or to find nothing to do takes a state that is up to date.

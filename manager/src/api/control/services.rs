@@ -42,13 +42,14 @@ impl ControlService {
         let id = new_id();
         loop {
             let state = self.state().await?;
-            let mut spec = checked(&state, wanted.clone())?;
+            let mut spec = checked(&state, wanted.clone(), None)?;
             note_volumes(&mut spec, None, self.person());
             let login = login_of(&spec, registry_login.as_ref());
             let image = spec.task.container.image.clone();
             let created = service::create(&state, id, spec, self.clock.now());
             let mut transaction = created.map_err(of_service)?;
             registry_login::give(&state, &mut transaction, &login);
+            self.check_route_secrets(&state, &transaction)?;
             drop(state);
             self.publish_images([image].into()).await?;
             match self.store.propose(transaction).await {
@@ -93,12 +94,13 @@ impl ControlService {
         self.publish_images(image.into_iter().collect()).await?;
         let id = self
             .change_service(&name, |state, found| {
-                let mut spec = checked(state, spec.clone())?;
+                let mut spec = checked(state, spec.clone(), Some(&*found.spec))?;
                 note_volumes(&mut spec, Some(&found.spec), self.person());
                 let login = login_of(&spec, registry_login.as_ref());
                 let updated = service::update(state, found, version, spec, self.clock.now());
                 let mut transaction = updated.map_err(of_service)?;
                 registry_login::give(state, &mut transaction, &login);
+                self.check_route_secrets(state, &transaction)?;
                 Ok(transaction)
             })
             .await?;
@@ -117,7 +119,8 @@ impl ControlService {
             if version > 0 {
                 service::check_version(found, version).map_err(of_service)?;
             }
-            service::rollback(state, found, back, self.clock.now()).map_err(of_service)
+            let transaction = service::rollback(state, found, back, self.clock.now()).map_err(of_service)?;
+            self.check_route_secrets(state, &transaction).map(|()| transaction)
         };
         let id = self.change_service(&name, roll_back).await?;
         info!(service = %id, "service rolled back");
@@ -178,7 +181,12 @@ impl ControlService {
         request: Request<RemoveServiceRequest>,
     ) -> Result<RemoveServiceResponse, Status> {
         let name = request.into_inner().service;
-        let id = self.change_service(&name, |_, found| Ok(service::remove(found, self.clock.now()))).await?;
+        let remove = |_: &State, found: &Service| {
+            service::check_not_edge(found)
+                .map(|()| service::remove(found, self.clock.now()))
+                .map_err(of_service)
+        };
+        let id = self.change_service(&name, remove).await?;
         info!(service = %id, "service removed");
         Ok(RemoveServiceResponse { id: id.to_string() })
     }
@@ -234,9 +242,14 @@ fn login_of(spec: &ServiceSpec, login: Option<&wire::RegistryLogin>) -> BTreeMap
     login.map(|login| (spec.name.clone(), login.clone().into())).into_iter().collect()
 }
 
-/// What a user asks for, with the networks, secrets and configs that are named found.
-fn checked(state: &State, spec: Option<wire::ServiceSpec>) -> Result<ServiceSpec, Status> {
+/// Validates a user's spec, and resolves its networks, secrets and configs. Absent routes are those of the `present` spec.
+fn checked(
+    state: &State,
+    spec: Option<wire::ServiceSpec>,
+    present: Option<&ServiceSpec>,
+) -> Result<ServiceSpec, Status> {
     let mut spec = spec.ok_or_else(|| Status::invalid_argument("the request has no service"))?;
+    spec.resolve_routes(present);
     let mut problems = Problems::default();
     addresses::find_networks(state, &mut spec, &mut problems);
     payload_uses::find(state, &mut spec, &mut problems);

@@ -62,6 +62,7 @@ impl ControlService {
             let applied = stack::apply(&state, spec, contents, prune, &ids, self.clock.now());
             let mut applied = applied.map_err(of_refusals)?;
             registry_login::give(&state, &mut applied.transaction, &logins);
+            self.check_route_secrets(&state, &applied.transaction)?;
             let changes = applied.changes.iter().map(wire_change).collect();
             if dry_run {
                 if let Some(author) = self.store.author() {
@@ -199,6 +200,8 @@ fn checked(
         new.get(&name).filter(|_| state.network_named(&name).is_none()).copied()
     };
     for service in wanted.services.iter_mut().filter_map(|service| service.spec.as_mut()) {
+        let present = service.name.parse::<Name>().ok().and_then(|name| state.service_named(&name));
+        service.resolve_routes(present.map(|present| &*present.spec));
         let mut found = Problems::default();
         addresses::find_networks_or(state, &to_be_made, service, &mut found);
         stack_payloads::find(state, payloads, service, &mut found);

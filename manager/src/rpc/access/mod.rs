@@ -9,6 +9,7 @@ mod control;
 mod dispatcher;
 mod distribution;
 mod images;
+mod ingress;
 mod lock;
 mod people;
 mod raft;
@@ -34,6 +35,7 @@ const RULES: &[&[Rule]] = &[
     builds::RULES,
     lock::RULES,
     trust::RULES,
+    ingress::RULES,
 ];
 
 /// All rules.
