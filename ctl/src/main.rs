@@ -1,5 +1,5 @@
-//! `shoal`: one program for people, for the node's daemon and for the shims of its containers. A link to it named
-//! `dockerd` or `docker` stands in for docker's program of that name.
+//! `shoal`: one binary for the CLI, the daemon, container shims, edge proxies and userspace WireGuard. A link to it named
+//! `dockerd` or `docker` replaces Docker's binary of that name.
 
 use std::{env, path::Path, process::ExitCode};
 
@@ -20,9 +20,10 @@ static SETTINGS: &u8 = &b"narenas:2,dirty_decay_ms:2000,thp:never\0"[0];
 fn main() -> ExitCode {
     let mut args = env::args_os();
     let called = args.next().unwrap_or_default();
-    // A shim must stay a process of one thread, so nothing else is begun before it.
+    // A shim and the WireGuard process must start with one thread, so they are dispatched first.
     match args.next() {
-        Some(command) if command == "shim" => return worker_runtime::shim::main(args),
+        Some(command) if command == "shim" => return worker_runtime::shim::main_with_edge(args, edge::main),
+        Some(command) if command == worker_wireguard::COMMAND => return worker_wireguard::main(args),
         Some(command) if command == builder::fetch::HELPER_COMMAND => return builder::fetch::helper_main(),
         _ => {}
     }
