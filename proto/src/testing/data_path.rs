@@ -1,11 +1,12 @@
-//! Generators of the data path's settings, devices and reports.
+//! Generators of the data path's settings, configuration and reports.
 
 use super::id;
 use crate::model::{
-    DataPathSpec, EncryptionStage, NodeTunnel, TunnelDevice, TunnelKey, TunnelReport,
-    data_path::TUNNEL_INDEX_MAX,
+    DataPath, DataPathSpec, EncryptionStage, NodeId, NodeTunnel, TunnelConfig, TunnelDevice, TunnelKey,
+    TunnelPeer, TunnelReport, data_path::TUNNEL_INDEX_MAX,
 };
 use proptest::{collection, option, prelude::*, sample::select};
+use std::net::IpAddr;
 
 /// Generates valid settings.
 pub fn data_path_spec() -> impl Strategy<Value = DataPathSpec> {
@@ -17,6 +18,20 @@ pub fn data_path_spec() -> impl Strategy<Value = DataPathSpec> {
             key_epoch,
         },
     )
+}
+
+/// Generates a node's configuration. Its peers come from a small set, so that two values often share some.
+pub fn data_path() -> impl Strategy<Value = DataPath> {
+    let peers = collection::btree_map(1..6u8, 0..2u8, 0..5).prop_map(|peers| {
+        let peer = |(index, epoch): (u8, u8)| {
+            let (key, addr) = (TunnelKey([index * 2 + epoch; 32]), IpAddr::from([192u8, 0, 2, index]));
+            (NodeId::from_bits(index.into()), TunnelPeer { index: index.into(), key, addr })
+        };
+        peers.into_iter().map(peer).collect()
+    });
+    let config = (stage(), port(), option::of(mtu()), any::<u64>(), peers)
+        .prop_map(|(stage, port, mtu, key_epoch, peers)| TunnelConfig { stage, port, mtu, key_epoch, peers });
+    (port(), option::weighted(0.8, config)).prop_map(|(port, encryption)| DataPath { port, encryption })
 }
 
 /// Generates a registered device.

@@ -22,7 +22,7 @@ mod text;
 pub use cluster::{cluster_spec, node, node_description, node_spec, node_status};
 pub use container::container_spec;
 pub use damage::{damaged, names_it, near};
-pub use data_path::{data_path_spec, node_tunnel, tunnel_report};
+pub use data_path::{data_path, data_path_spec, node_tunnel, tunnel_report};
 pub use generated::{assert_generated, markdown_text};
 pub use goals::Goals;
 pub use memory::{Counted, held_bytes, read_frugally};
