@@ -51,6 +51,9 @@ pub(crate) struct ShimConfig {
     /// See [`crate::ContainerStart::is_build`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_build: bool,
+    /// See [`crate::ContainerStart::is_edge`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_edge: bool,
     /// Whether the writable layer must survive a power failure.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_durable: bool,

@@ -185,6 +185,7 @@ impl Execution {
             runtime: None,
             users: node.users.clone(),
             is_build: true,
+            is_edge: false,
             persistence: Persistence::SingleRun,
         };
         let streams = StartStreams { stdin: Stdin::None, listeners: vec![pipes] };

@@ -4,6 +4,7 @@ use super::{Runtime, RuntimeError};
 use crate::{
     attach::StartStreams,
     container_dir::ContainerDir,
+    fork_server::ForkServer,
     protocol::{OciRuntime, ShimConfig},
     recovery::{Recovery, State},
     root_layout::{RootLayout, has_read_only_root},
@@ -57,6 +58,9 @@ pub struct ContainerStart {
     /// Whether it runs a step of an image build. Its upper directory is then a complete layer without mount points, it may have
     /// no lower directories, and it is killed when its listeners close their pipes.
     pub is_build: bool,
+    /// Whether it runs the edge proxy of the shim's own binary instead of the spec's program. Its root is then empty, and it must
+    /// have no `runtime`.
+    pub is_edge: bool,
     /// How long its writable layer and logs last.
     pub persistence: Persistence,
 }
@@ -225,12 +229,16 @@ impl Runtime {
             users,
             is_filtered: filter.is_some(),
             is_build: start.is_build,
+            is_edge: start.is_edge,
             is_durable: start.persistence == Persistence::Durable,
             is_complete_diff,
         };
         let _starting = self.starting.read().unwrap_or_else(PoisonError::into_inner);
         spawn::lay_out(dir, &self.memory(start.task), &spec, filter.as_ref(), &start.labels, &config)?;
-        spawn::run_shim(&self.shims, dir, streams.listeners)
+        // A proxy does not exec. Forked from the shared server, it would have the address layout and the stack canary that any
+        // container with an init can read, and would keep them after a crash.
+        let own_server = start.is_edge.then(|| ForkServer::new(self.config.shim_program.clone()));
+        spawn::run_shim(own_server.as_ref().unwrap_or(&self.shims), dir, streams.listeners)
     }
 
     fn runtime_called(&self, name: &str) -> Result<OciRuntime, StartError> {

@@ -5,6 +5,7 @@ use super::{
     attach_clients::AttachClients,
     begin::Beginning,
     cgroup_view, dev,
+    edge::{EdgeMain, Proxy},
     executor::ProgramExecutor,
     oci_runtime::Commands,
     outputs::Output,
@@ -44,7 +45,8 @@ pub(super) struct Streams {
 }
 
 /// Creates and starts a container. The error is in words for the user.
-pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
+pub(super) fn create(assignment: &Assignment, edge: Option<EdgeMain>) -> Result<Created, String> {
+    let proxy = assignment.config.is_edge.then(|| Proxy::prepare(edge, &assignment.config.id)).transpose()?;
     let audience = match assignment.config.is_heard {
         true => AttachClients::at_start()
             .map_err(|error| format!("cannot receive the container's attach streams: {error}"))?,
@@ -67,7 +69,7 @@ pub(super) fn create(assignment: &Assignment) -> Result<Created, String> {
     };
     let streams = Streams { stdin: container_stdin, stdout: container_stdout, stderr: container_stderr };
     let pid = match Commands::of(&assignment.config, &assignment.container) {
-        None => with_libcontainer(assignment, streams, terminal.as_ref())?,
+        None => with_libcontainer(assignment, streams, terminal.as_ref(), proxy)?,
         Some(runtime) => {
             let created = runtime.create(streams, &mut stderr, terminal.is_some());
             let pid = created.map_err(|error| compact_chain(&error))?;
@@ -87,6 +89,7 @@ fn with_libcontainer(
     assignment: &Assignment,
     Streams { stdin, stdout, stderr }: Streams,
     terminal: Option<&Terminal>,
+    proxy: Option<Proxy>,
 ) -> Result<Pid, String> {
     let Assignment { container, config, spec, cgroups, cgroup } = assignment;
     let resources = spec.linux().as_ref().and_then(|linux| linux.resources().as_ref());
@@ -96,7 +99,10 @@ fn with_libcontainer(
     let rootfs = rootfs.map_err(|error| format!("cannot find the container's root: {error}"))?;
     let entry = cgroups.make(cgroup, resources).map_err(|error| compact_chain(&error))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
-    let executor = ProgramExecutor::default().with_init(config.init).with_filter(config.filter(container)?);
+    let executor = ProgramExecutor::default()
+        .with_init(config.init)
+        .with_proxy(proxy)
+        .with_filter(config.filter(container)?);
     Beginning {
         spec: cgroup_view::show(assignment, owner)?,
         rootfs: Some(rootfs),

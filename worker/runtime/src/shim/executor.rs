@@ -1,6 +1,6 @@
 //! The last steps in the container before its program runs: finding the program, and exec.
 
-use super::{explain, init, os, users::Beside};
+use super::{edge::Proxy, explain, init, os, users::Beside};
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 use nix::{
     errno::Errno,
@@ -21,6 +21,7 @@ use std::{
 #[derive(Clone, Default)]
 pub(super) struct ProgramExecutor {
     has_init: bool,
+    proxy: Option<Proxy>,
     beside: Option<Rc<Beside>>,
     /// What libcontainer was not told of: see [`crate::seccomp_cache`].
     filter: Option<Rc<[u8]>>,
@@ -30,6 +31,11 @@ impl ProgramExecutor {
     /// Whether the program is begun by an init, which stays its parent.
     pub fn with_init(self, has_init: bool) -> Self {
         Self { has_init, ..self }
+    }
+
+    /// Runs the edge proxy instead of the spec's program.
+    pub fn with_proxy(self, proxy: Option<Proxy>) -> Self {
+        Self { proxy, ..self }
     }
 
     /// Has the program take its place among the users of a container by itself.
@@ -65,6 +71,9 @@ impl ProgramExecutor {
 impl Executor for ProgramExecutor {
     /// Called when everything but the exec is done, as the container's user.
     fn validate(&self, spec: &Spec) -> Result<(), ExecutorValidationError> {
+        if self.proxy.is_some() {
+            return Ok(());
+        }
         let found = process(spec).and_then(|process| find(process).map(drop));
         found.map_err(ExecutorValidationError::ArgValidationError)
     }
@@ -75,6 +84,10 @@ impl Executor for ProgramExecutor {
     }
 
     fn exec(&self, spec: &Spec) -> Result<(), ExecutorError> {
+        if let Some(proxy) = self.proxy {
+            let Err(reason) = proxy.enter(spec, self.filter.as_deref());
+            return Err(ExecutorError::Other(reason));
+        }
         size_terminal(spec);
         let begin = || {
             let begun = if self.has_init { init::stay() } else { Ok(()) };

@@ -19,12 +19,19 @@ use std::{
 /// What libcontainer has said of errors in this process.
 static SAID: Mutex<Vec<u8>> = Mutex::new(Vec::new());
 
-/// Writes it down.
+/// The limit of [`SAID`] in bytes. The edge proxy does not exec, so its libraries keep logging there.
+const SAID_BYTES_MAX: usize = 64 << 10;
+
+/// Appends to [`SAID`] until it is full.
 struct Said;
 
 impl Write for Said {
     fn write(&mut self, text: &[u8]) -> io::Result<usize> {
-        SAID.lock().unwrap_or_else(PoisonError::into_inner).write(text)
+        let mut said = SAID.lock().unwrap_or_else(PoisonError::into_inner);
+        if said.len() < SAID_BYTES_MAX {
+            said.extend_from_slice(text);
+        }
+        Ok(text.len())
     }
 
     fn flush(&mut self) -> io::Result<()> {

@@ -20,6 +20,7 @@ mod channels;
 mod clients;
 mod create;
 mod dev;
+mod edge;
 mod exec;
 mod exec_start;
 mod executor;
@@ -42,6 +43,7 @@ mod terminal;
 pub(crate) mod users;
 mod workdir;
 
+pub use edge::EdgeMain;
 pub(crate) use explain::exit_code;
 
 use crate::{
@@ -87,8 +89,16 @@ const AGAIN: Duration = Duration::from_secs(1);
 /// There are no arguments but, from the process itself, the word `sealed`. What becomes of a start is written to standard
 /// output as a line of JSON.
 pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
-    let args: Vec<OsString> = args.into_iter().collect();
-    let failed = match &args[..] {
+    dispatch(&args.into_iter().collect::<Vec<_>>(), None)
+}
+
+/// Runs [`main`] in a binary that can also start [edge proxies](crate::ContainerStart::is_edge).
+pub fn main_with_edge(args: impl IntoIterator<Item = OsString>, edge: EdgeMain) -> ExitCode {
+    dispatch(&args.into_iter().collect::<Vec<_>>(), Some(edge))
+}
+
+fn dispatch(args: &[OsString], edge: Option<EdgeMain>) -> ExitCode {
+    let failed = match args {
         [word, joined @ ..] if word == NAMESPACES => {
             match users::stay_in_namespaces(joined.first().map(Path::new)) {
                 Ok(()) => return ExitCode::SUCCESS,
@@ -100,7 +110,9 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
             os::run_sealed(&[SUBCOMMAND.as_ref(), SEALED.as_ref()])
         ),
         [sealed] if sealed == SEALED => match forks::serve() {
-            Ok(Some((Errand::Supervise, container, cgroups))) => return supervise_in(&container, cgroups),
+            Ok(Some((Errand::Supervise, container, cgroups))) => {
+                return supervise_in(&container, cgroups, edge);
+            }
             Ok(Some((Errand::Exec, container, cgroups))) => return exec::main(&container, &cgroups),
             // The daemon has ended.
             Ok(None) => return ExitCode::SUCCESS,
@@ -112,8 +124,8 @@ pub fn main(args: impl IntoIterator<Item = OsString>) -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn supervise_in(container: &ContainerDir, cgroups: Hierarchies) -> ExitCode {
-    match run(container, cgroups) {
+fn supervise_in(container: &ContainerDir, cgroups: Hierarchies, edge: Option<EdgeMain>) -> ExitCode {
+    match run(container, cgroups, edge) {
         Ok(()) => ExitCode::SUCCESS,
         Err(problem) => {
             eprintln!("{problem}");
@@ -133,24 +145,25 @@ struct Assignment {
 
 /// Runs the container from beginning to end. An error is for the shim's own log: it means that the record could not be
 /// written, and that the container was removed meanwhile.
-fn run(container: &ContainerDir, cgroups: Hierarchies) -> Result<(), String> {
+fn run(container: &ContainerDir, cgroups: Hierarchies, edge: Option<EdgeMain>) -> Result<(), String> {
     os::adopt_orphans().map_err(|error| format!("cannot become a child subreaper: {error}"))?;
     // With the folder as working directory no path to the socket is too long.
     env::set_current_dir(container.path())
         .map_err(|error| format!("cannot enter the container directory: {error}"))?;
     let listener = announce(container)?;
     let mut is_build = false;
-    let Leavings { outcome, problems, oom_kills, mut clients, audience } = match start(container, cgroups) {
-        Ok((assignment, created)) => {
-            tell_daemon(&Event::Started { pid: created.pid.as_raw().unsigned_abs() });
-            os::stand_back_from_oom();
-            is_build = assignment.config.is_build;
-            supervise::run(assignment, created, listener)
-        }
-        Err(reason) => {
-            Leavings { clients: Clients::new(listener), ..Leavings::none(Outcome::NotStarted { reason }) }
-        }
-    };
+    let Leavings { outcome, problems, oom_kills, mut clients, audience } =
+        match start(container, cgroups, edge) {
+            Ok((assignment, created)) => {
+                tell_daemon(&Event::Started { pid: created.pid.as_raw().unsigned_abs() });
+                os::stand_back_from_oom();
+                is_build = assignment.config.is_build;
+                supervise::run(assignment, created, listener)
+            }
+            Err(reason) => {
+                Leavings { clients: Clients::new(listener), ..Leavings::none(Outcome::NotStarted { reason }) }
+            }
+        };
     let record = ExitRecord { at: finish::now(), outcome, problems, oom_kills };
     let path = container.exit_record();
     let written = record.write(&path);
@@ -192,10 +205,14 @@ fn announce(container: &ContainerDir) -> Result<UnixListener, String> {
     Ok(listener)
 }
 
-fn start(container: &ContainerDir, cgroups: Hierarchies) -> Result<(Assignment, create::Created), String> {
+fn start(
+    container: &ContainerDir,
+    cgroups: Hierarchies,
+    edge: Option<EdgeMain>,
+) -> Result<(Assignment, create::Created), String> {
     let mut assignment = Assignment::read(container, cgroups)?;
     prepare::root(&mut assignment)?;
-    match create::create(&assignment) {
+    match create::create(&assignment, edge) {
         Ok(created) => Ok((assignment, created)),
         Err(reason) => {
             finish::sweep(&assignment).into_iter().for_each(|problem| eprintln!("{problem}"));

@@ -243,7 +243,7 @@ pub(super) fn forget_arguments(name: &CStr) {
         return;
     }
     // SAFETY: `show_arguments` put them there, or the kernel when the program began, writable, and nobody reads them any
-    // more: the process has one thread, which does nothing but `init::serve`.
+    // more: the process has one thread, and goes on as an init or as the edge proxy.
     unsafe {
         std::ptr::write_bytes(begin as *mut u8, 0, end - begin);
         std::ptr::copy_nonoverlapping(name.as_ptr(), begin as *mut u8, name.len());

@@ -1,7 +1,7 @@
 //! Makes a container's root, and looks for what would make its creation fail without a word.
 
 use super::{
-    Assignment, build_root, dev,
+    Assignment, build_root, dev, edge,
     mounts::{self, of_runtimes},
     stage,
     users::{self, Users},
@@ -31,7 +31,9 @@ pub(super) fn root(assignment: &mut Assignment) -> Result<(), String> {
     private_mounts::enter().map_err(|error| compact_chain(&error))?;
     let owner = config.users.as_ref().map(UserNamespace::root).transpose()?;
     build_root::stage_layers(&config.staged, users.as_ref(), owner)?;
-    let mut layers = overlay::open_layers(&config.lower_dirs).map_err(|error| compact_chain(&error))?;
+    let empty = config.is_edge.then(|| edge::empty_layer(container)).transpose()?;
+    let lower_dirs = if empty.is_some() { empty.as_slice() } else { config.lower_dirs.as_slice() };
+    let mut layers = overlay::open_layers(lower_dirs).map_err(|error| compact_chain(&error))?;
     if let Some(users) = &users {
         layers = users.enter(container, layers)?;
     }

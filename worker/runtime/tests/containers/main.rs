@@ -6,6 +6,7 @@ mod cgroup_versions;
 mod confinement;
 mod default_devices;
 mod defaults;
+mod edge;
 mod escapes;
 mod exec;
 mod generated_files;

@@ -120,7 +120,7 @@ impl Node {
         self.describe_in(request, &NetworkNamespace::Isolated)
     }
 
-    fn describe_in(&self, request: &Request, network: &NetworkNamespace) -> ContainerStart {
+    pub fn describe_in(&self, request: &Request, network: &NetworkNamespace) -> ContainerStart {
         let (user, groups) = (request.container.user.as_deref(), &request.container.groups);
         let identity = identify(&self.layers(), user, groups).unwrap();
         let input = SpecInput {
@@ -151,6 +151,7 @@ impl Node {
             runtime: self.config.runtimes.keys().next().cloned(),
             users: request.users.clone(),
             is_build: false,
+            is_edge: false,
             persistence: request.persistence,
         }
     }
