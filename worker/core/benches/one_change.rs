@@ -42,6 +42,7 @@ fn service(index: u32, serving: bool) -> NetworkService {
         node: Id::from_bits(u128::from(index % 100)),
         state: if serving || task > 0 { EndpointState::Serving } else { EndpointState::Idle },
         hostname: None,
+        task_version: None,
     };
     let id = |task| Id::from_bits(u128::from(1 + index * TASKS + task));
     NetworkService {
@@ -53,6 +54,8 @@ fn service(index: u32, serving: bool) -> NetworkService {
         endpoints: (0..TASKS).map(|task| (id(task), endpoint(task))).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: Default::default(),
+        edge: false,
     }
 }
 

@@ -83,14 +83,19 @@ impl Connection {
     }
 }
 
-/// Counts the connections in use that others made to a port that is listened on, among all TCP sockets of a network
-/// namespace. Those of the machine with itself do not count.
-pub fn in_use(sockets: &[Connection]) -> usize {
+/// Counts the inbound connections that are in use, among all TCP sockets of a network namespace. Those over loopback do not count.
+///
+/// Every open connection from one of the edge `proxies` counts. They close the idle ones of a draining task, so a silent one has a
+/// stream or an HTTP/2 request in flight.
+pub fn in_use(sockets: &[Connection], proxies: &BTreeSet<IpAddr>) -> usize {
     let listening: BTreeSet<u16> =
         sockets.iter().filter(|socket| socket.state == LISTEN).map(|socket| socket.port).collect();
     let from_others = |socket: &Connection| !socket.peer.to_canonical().is_loopback();
+    let is_used = |socket: &Connection| {
+        socket.is_in_use() || (socket.state == ESTABLISHED && proxies.contains(&socket.peer.to_canonical()))
+    };
     let counts =
-        |socket: &&Connection| socket.is_in_use() && from_others(socket) && listening.contains(&socket.port);
+        |socket: &&Connection| is_used(socket) && from_others(socket) && listening.contains(&socket.port);
     sockets.iter().filter(counts).count()
 }
 
@@ -139,7 +144,14 @@ mod tests {
     }
 
     fn count(connection: Connection) -> usize {
-        in_use(&[LISTENER, connection])
+        in_use(&[LISTENER, connection], &BTreeSet::new())
+    }
+
+    #[test]
+    fn a_silent_connection_of_a_proxy_is_in_use_until_it_is_closed() {
+        let silent = spoken(5000, 8000);
+        let count = |connection| in_use(&[LISTENER, connection], &BTreeSet::from([silent.peer]));
+        assert_eq!([count(silent), count(Connection { state: 6, ..silent })], [1, 0]);
     }
 
     #[test]

@@ -10,6 +10,7 @@
 //! * [`connections`]: which connections of a container are in use.
 //! * [`disk`]: when images make room, and when a node takes no new tasks.
 //! * [`dns`]: what a container's name server answers.
+//! * [`edge`]: the rules of the edge proxy, and of the node that runs it.
 //! * [`etc_files`]: the texts of the files that a container is given.
 //! * [`growth`]: how fast a total grows, such as the processor time that a task has used.
 //! * [`idleness`]: for how long nobody has been connected to a container.
@@ -39,6 +40,7 @@ pub mod cdi;
 pub mod connections;
 pub mod disk;
 pub mod dns;
+pub mod edge;
 pub mod etc_files;
 pub mod growth;
 pub mod health;

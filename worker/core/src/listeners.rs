@@ -38,10 +38,19 @@ pub fn longest_patience(ports: &[PublishedPort]) -> Duration {
     ports.iter().map(patience).max().unwrap_or(LISTENING_PATIENCE)
 }
 
-/// Whether a container is to listen before its task counts as running: on the ports that its service publishes, or somewhere if
-/// clients may have had it start, who wait.
+/// Returns whether a container must listen before its task counts as running: on its [`awaited_ports`], or on any port if
+/// clients may be waiting for it to wake.
 pub fn are_awaited(spec: &ServiceSpec) -> bool {
-    !spec.ports.is_empty() || spec.idle().is_some()
+    !spec.ports.is_empty() || spec.is_routed() || spec.idle().is_some()
+}
+
+/// Returns the published ports of a service, followed by the other ports to which its routes forward.
+pub fn awaited_ports(spec: &ServiceSpec) -> Vec<PublishedPort> {
+    let is_published =
+        |target| spec.ports.iter().any(|port| (port.protocol, port.target) == (PortProtocol::Tcp, target));
+    let routed = spec.route_ports().into_iter().filter(|&target| !is_published(target));
+    let routed = routed.map(|target| PublishedPort::ingress(PortProtocol::Tcp, target, target));
+    spec.ports.iter().copied().chain(routed).collect()
 }
 
 /// A socket that waits for peers.

@@ -32,12 +32,17 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
         ("--secret", !container.secrets.is_empty(), "secrets"),
         ("--config", !container.configs.is_empty(), "configs"),
         ("--generic-resource", !spec.task.generic.is_empty(), "generic resources"),
+        ("--route", !spec.routes.is_empty(), "routes"),
     ];
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
         let why = format!(
             "{what} are only supported for services: use `shoal service create` or `shoal job run` instead"
         );
         problems.add(option, why);
+    }
+    if spec.task.edge {
+        problems
+            .add("edge", "cannot create an edge proxy: the cluster runs them while a service has a route");
     }
     problems.finish(())
 }

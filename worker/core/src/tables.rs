@@ -138,6 +138,11 @@ impl Tables {
         })
     }
 
+    /// Returns the table of the ingress network, if this node is in it.
+    pub fn ingress(&self) -> Option<&Arc<NetworkTable>> {
+        self.0.values().find(|table| table.info.ingress)
+    }
+
     /// What is known of a network.
     pub fn get(&self, id: NetworkId) -> Option<&Arc<NetworkTable>> {
         self.0.get(&id)

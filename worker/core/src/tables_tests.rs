@@ -99,6 +99,7 @@ fn service(number: u128, serving: bool) -> NetworkService {
         node: Id::from_bits(7),
         state,
         hostname: None,
+        task_version: None,
     };
     NetworkService {
         id: Id::from_bits(number),
@@ -109,6 +110,8 @@ fn service(number: u128, serving: bool) -> NetworkService {
         endpoints: [(Id::from_bits(1), endpoint)].into(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: Default::default(),
+        edge: false,
     }
 }
 

@@ -18,7 +18,7 @@ impl TaskMachine {
     }
 
     pub(super) fn await_listening(&mut self, pid: u32, now: Now) -> Action {
-        let patience = listeners::longest_patience(&self.task.spec.ports);
+        let patience = listeners::longest_patience(&listeners::awaited_ports(&self.task.spec));
         self.work = Work::Awaiting { pid, until: now.elapsed.saturating_add(patience) };
         self.task.status.message = self.unheard().into();
         Action::AwaitListening(Box::new(self.task.clone()))
@@ -26,7 +26,7 @@ impl TaskMachine {
 
     /// Says what a container that was started is waited for to do.
     pub(super) fn unheard(&self) -> String {
-        let ports = &self.task.spec.ports;
+        let ports = listeners::awaited_ports(&self.task.spec);
         let ports: Vec<_> = ports.iter().map(|port| format!("{}/{}", port.target, port.protocol)).collect();
         let ports = if ports.is_empty() { "any port".to_owned() } else { ports.join(" and ") };
         format!("the container is not listening on {ports} yet")

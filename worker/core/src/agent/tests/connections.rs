@@ -66,6 +66,20 @@ fn a_task_that_clients_may_wait_for_runs_when_it_listens_somewhere() {
 }
 
 #[test]
+fn a_routed_task_runs_when_it_listens_on_the_ports_of_its_routes() {
+    let mut task = served(DesiredState::Running);
+    let spec = Arc::make_mut(&mut task.spec);
+    spec.ports.clear();
+    let action = proto::model::RouteAction::Forward(8000.try_into().unwrap());
+    spec.routes = vec![proto::model::Route { action, ..proto::testing::sample(proto::testing::route()) }];
+    let mut agent = agent_with(vec![task]);
+    agent.handle(step(1, Outcome::Prepared), at(10));
+    let started = Outcome::Started { pid: 99, has_probes: false };
+    assert!(matches!(done(agent.handle(step(1, started), at(20)))[..], [Action::AwaitListening(_)]));
+    assert!(status(&agent, 1).message.contains("is not listening on 8000/tcp yet"));
+}
+
+#[test]
 fn a_port_for_datagrams_that_nobody_binds_is_waited_for_a_second_only_and_beside_others_no_longer() {
     let ports = |protocols: &[PortProtocol]| -> Vec<_> {
         let port = 53.try_into().unwrap();

@@ -31,6 +31,7 @@ pub(super) fn task(number: u8, desired: DesiredState) -> Task {
         autoscale: None,
         image_updates: None,
         stays: false,
+        routes: Vec::new(),
         name: "web".parse().unwrap(),
         labels: BTreeMap::new(),
         mode: ServiceMode::Replicated { replicas: 1 },
