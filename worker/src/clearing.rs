@@ -5,6 +5,7 @@ use crate::{
     blocking::blocking,
     build,
     executor::{secret_files::SecretFiles, task_files::TaskFiles},
+    proxies,
     storage::volumes::Volumes,
     task_store,
     worker::WorkerError,
@@ -122,6 +123,7 @@ async fn remove_containers(
     let run_dir = network.run_dir.clone();
     blocking(move || {
         build::remove_files(&run_dir);
+        log_failure(proxies::remove_directory(&run_dir));
         log_failure(payloads.keep(&kept));
         log_failure(volumes.plugins().keep(&kept));
     })

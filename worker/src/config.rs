@@ -1,12 +1,14 @@
 //! What a worker is told, and what it is given.
 
 use crate::{
+    data_path::TunnelKeyStore,
     session::{Jitter, connect::Connector},
     standalone::OwnEvents,
 };
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};
 use storage::sealed::DataKey;
+use tokio::{net::UnixStream, sync::mpsc};
 use worker_core::{disk::DiskMarks, etc_files::DnsDefaults, user_map::UserMap};
 use worker_images::{ImageStore, Mirror};
 use worker_network::NetworkConfig;
@@ -67,6 +69,9 @@ impl DaemonSockets {
 /// Frees about this many bytes of a cache in the data directory, and returns how many it freed.
 pub type CacheReclaimer = Arc<dyn Fn(u64) -> futures::future::BoxFuture<'static, u64> + Send + Sync>;
 
+/// Takes the connections that edge proxies open to the built-in registry.
+pub type RegistryConnections = mpsc::Sender<UnixStream>;
+
 /// What a worker shares with the rest of the daemon.
 pub struct Facilities {
     /// The images of the host.
@@ -79,6 +84,10 @@ pub struct Facilities {
     pub events: OwnEvents,
     /// Connects to the managers; `None` outside a cluster, where the worker has no sessions.
     pub connector: Option<Arc<dyn Connector>>,
+    /// Stores the node's WireGuard key.
+    pub tunnel_keys: Arc<dyn TunnelKeyStore>,
+    /// The built-in registry. Without it, the proxies' connections to it are closed.
+    pub registry: Option<RegistryConnections>,
     /// Random numbers for the back-off.
     pub jitter: Jitter,
 }

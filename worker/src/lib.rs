@@ -19,6 +19,8 @@
 //! | `build` | the containers of image builds |
 //! | `standalone` | containers that belong to no service, and those of plugins |
 //! | `executor` | the steps of each task, and its devices, secrets and files |
+//! | `proxies` | the control and registry sockets of the edge proxies, and their request metrics |
+//! | `data_path` | the stored data path and WireGuard key |
 //! | `network` | cluster networks, DNS servers, published ports |
 //! | `storage` | volumes, volume plugins, disk pressure |
 //! | [`ledger`] | the task store, which survives a restart; `recover` matches it with the running containers |
@@ -36,11 +38,13 @@ mod clearing;
 mod clock;
 mod config;
 mod containers;
+mod data_path;
 mod driver;
 mod executor;
 pub mod ledger;
 mod logs;
 mod network;
+mod proxies;
 mod recover;
 mod session;
 mod standalone;
@@ -54,8 +58,9 @@ pub use build::{
     BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildRunError, BuildRunner, BuildSettings,
 };
 pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_state};
-pub use config::{CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
+pub use config::{CacheReclaimer, DaemonSockets, Facilities, RegistryConnections, WorkerConfig};
 pub use containers::{ContainerFiles, ContainerFilesError, Containers};
+pub use data_path::{KeyStoreError, TunnelKeyStore};
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
 pub use network::host_routes::surrounded;
@@ -77,6 +82,7 @@ pub use worker::{Handle, Worker, WorkerError};
 pub use worker_core::{
     disk::DiskMarks,
     dns::Nameserver,
+    edge::traffic::{Counts as RequestCounts, RequestSeries, SeriesKey},
     etc_files::DnsDefaults,
     own_task::{FindError, is_own},
     plugin,
@@ -84,7 +90,7 @@ pub use worker_core::{
     user_map::Remapping,
     volumes::{needs_volume, uses_volume},
 };
-pub use worker_network::NetworkConfig;
+pub use worker_network::{NetworkConfig, NodeKey, PrivateKey, check_encryption};
 pub use worker_runtime::{Stdin, socket_mounts::refresh as refresh_socket_mounts};
 
 #[cfg(test)]

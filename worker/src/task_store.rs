@@ -78,12 +78,14 @@ pub(crate) fn open(data_dir: &Path, key: &DataKey) -> Result<(Ledger, StoreClose
     Ok((Ledger::open_in(data_dir.to_owned(), disk, reopen)?, closer))
 }
 
-/// Removes the service tasks, network tables and ingress ports of a cluster. Idempotent. Blocking.
+/// Removes the service tasks, network tables, data path and ingress ports of a cluster. Idempotent. Blocking.
 pub(crate) fn remove_cluster_rows(ledger: &Ledger) -> Result<(), LedgerError> {
     let standalone = ledger.own()?;
     let tasks = ledger.tasks()?.into_iter().filter(|task| !standalone.contains_key(&task.id));
     ledger.apply(&tasks.map(|task| LedgerChange::Remove(task.id)).collect::<Vec<_>>())?;
     ledger.forget_networks()?;
+    // After the tables, which must never be applied without their data path.
+    ledger.forget_data_path()?;
     ledger.keep_answered_ports(None)
 }
 

@@ -7,6 +7,7 @@ use crate::{
     clock::Clock,
     config::{Facilities, WorkerConfig},
     containers::Containers,
+    data_path::DataPathStore,
     driver::{Driver, Ended},
     executor::{Executor, Node, apparmor, networks_of, remove, reopen_name_server, task_files::TaskFiles},
     ledger::LedgerError,
@@ -19,7 +20,7 @@ use crate::{
 use futures::future::{BoxFuture, join_all};
 use proto::{
     error_chain::Chain,
-    model::{NodeId, Task, TaskId, id::IdError},
+    model::{NodeId, ServiceId, Task, TaskId, id::IdError},
 };
 use std::{collections::BTreeSet, sync::Arc, time::Duration};
 use storage::{disk::DiskError, sealed::SealError};
@@ -32,10 +33,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::warn;
 use worker_core::{
     agent::{Action, Agent},
+    edge::traffic::RequestSeries,
     network::{NameError, NodeShort},
     own_events::OwnLives,
 };
-use worker_network::{Network, NetworkError, Opened};
+use worker_network::{Network, NetworkConfig, NetworkError, Opened};
 use worker_runtime::{Running, Runtime, RuntimeConfig, RuntimeError};
 
 /// Messages between the parts of a worker that may wait.
@@ -99,6 +101,7 @@ pub struct Worker {
     config: WorkerConfig,
     facilities: Facilities,
     node: Arc<Node>,
+    data_path: Arc<DataPathStore>,
     agent: Agent,
     first: Vec<Action>,
     lives: OwnLives,
@@ -156,6 +159,17 @@ impl Handle {
         self.node.ledger.tasks()
     }
 
+    /// Returns the request metrics of the node's edge proxies.
+    pub fn request_series(&self) -> Vec<RequestSeries> {
+        self.node.proxies.series()
+    }
+
+    /// Returns the name of a service in the ingress network.
+    pub fn ingress_service_name(&self, id: ServiceId) -> Option<String> {
+        let ingress = self.node.networks.applied_ingress()?;
+        ingress.services.get(&id).map(|service| service.name.to_string())
+    }
+
     /// What people are to know of the node: its disk is full.
     pub fn warning(&self) -> Option<String> {
         self.node.ledger.check_durable().err().map(|error| error.to_string())
@@ -206,16 +220,18 @@ impl Worker {
         };
         let (data_dir, data_key) = (config.data_dir.clone(), config.data_key.clone());
         let is_standalone = facilities.connector.is_none();
-        let (ledger, store, runtime, recovered) = blocking(move || -> Result<_, WorkerError> {
+        let tunnel_keys = facilities.tunnel_keys.clone();
+        let (ledger, store, data_path, runtime, recovered) = blocking(move || -> Result<_, WorkerError> {
             let (ledger, store) = task_store::open(&data_dir, &data_key)?;
             if is_standalone {
                 // A full disk may have kept the node from doing this when it left its cluster.
                 task_store::remove_cluster_rows(&ledger)?;
             }
+            let data_path = Arc::new(DataPathStore::open(ledger.clone(), tunnel_keys)?);
             let runtime = Runtime::open(runtime_config)?;
             let files = TaskFiles::new(&data_dir);
             let recovered = recover(&ledger, &runtime, &files).map_err(WorkerError::Recover)?;
-            Ok((ledger, store, runtime, recovered))
+            Ok((ledger, store, data_path, runtime, recovered))
         })
         .await?;
         match blocking(apparmor::load_at_start).await {
@@ -226,7 +242,8 @@ impl Worker {
             Err(error) => warn!(error = %Chain(&error), "cannot start containers with AppArmor"),
         }
         let Recovered { tasks, own, found, running, adopted, networks, strays } = recovered;
-        let opened = Network::open(config.network.clone(), adopted).await.map_err(WorkerError::Network)?;
+        let network_config = NetworkConfig { data_path: data_path.config(), ..config.network.clone() };
+        let opened = Network::open(network_config, adopted).await.map_err(WorkerError::Network)?;
         let Opened { network, lost } = opened;
         if !lost.is_empty() {
             warn!(tasks = ?lost, "running containers have lost their network");
@@ -293,6 +310,7 @@ impl Worker {
             config,
             facilities,
             node,
+            data_path,
             agent,
             first,
             lives,
@@ -348,6 +366,7 @@ impl Worker {
                 payloads: self.node.payloads.clone(),
                 registry_logins: self.node.registry_logins.clone(),
                 uplink: self.uplink,
+                data_path: self.data_path,
             };
             keeping.spawn(sessions.run(stop_sessions.clone()));
         }
@@ -366,6 +385,16 @@ impl Worker {
         following.spawn(async move { node.network.keep(stopped.cancelled()).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.follow_node_access(stopped.cancelled()).await });
+        let (node, stopped) = (self.node.clone(), stop_following.clone());
+        following.spawn(async move { node.network.follow_data_path(stopped.cancelled()).await });
+        let (node, stopped) = (self.node.clone(), stop_following.clone());
+        let registry = self.facilities.registry;
+        following.spawn(async move {
+            let serving = async {
+                tokio::join!(node.proxies.follow(&node.networks), node.proxies.clone().serve(registry))
+            };
+            stopped.run_until_cancelled(serving).await;
+        });
         let build_cache = self.facilities.build_cache;
         let (disks, stopped) = (self.node.disks.clone(), stop_following.clone());
         following

@@ -35,6 +35,11 @@ pub enum ContainerFilesError {
     /// The task has no container.
     #[error("container {0} has no file system: start it first")]
     NoRoot(TaskId),
+    /// The container has no image.
+    #[error(
+        "container {0} is an edge proxy, which has no files or programs: see `shoal service logs shoal-edge`"
+    )]
+    Proxy(TaskId),
     /// The container's files may be incomplete.
     #[error("container {0} is being removed")]
     Removed(TaskId),
@@ -63,6 +68,9 @@ impl Containers {
         let (node, board, name) = (self.0.node.clone(), self.0.board.clone(), name.to_owned());
         blocking(move || -> Result<ContainerFiles, ContainerFilesError> {
             let mut task = find(&node.ledger.tasks().map_err(other)?, &name)?.clone();
+            if task.spec.task.edge {
+                return Err(ContainerFilesError::Proxy(task.id));
+            }
             let reader = board.reader(task.id);
             let layers =
                 node.runtime.layers(task.id).map_err(other)?.ok_or(ContainerFilesError::NoRoot(task.id))?;

@@ -174,6 +174,13 @@ impl Containers {
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
         let task: TaskId = task.parse().map_err(|error| refusal(format!("{error}")))?;
+        let needs_root = matches!(
+            action,
+            Some(Action::Exec(_) | Action::Look(_) | Action::CopyOut(_) | Action::CopyIn(_))
+        );
+        if needs_root && self.0.node.proxies.contains(task) {
+            return Err(refusal(ContainerFilesError::Proxy(task).to_string()));
+        }
         match action {
             Some(Action::Exec(wanted)) => {
                 let program = self.start(task, wanted).await?;

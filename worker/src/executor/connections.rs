@@ -6,12 +6,13 @@ use proto::{
     error_chain::Chain,
     model::{PublishedPort, Task},
 };
-use std::{path::Path, time::Duration};
+use std::{collections::BTreeSet, net::IpAddr, path::Path, time::Duration};
 use tokio::time::{Instant, sleep};
 use tracing::{debug, warn};
 use worker_core::{
     connections,
-    listeners::{longest_patience, open_connections, patience},
+    edge::backends::proxy_addresses,
+    listeners::{awaited_ports, longest_patience, open_connections, patience},
     network::{Opening, PortKey},
 };
 use worker_network::{Namespace, tcp_sockets};
@@ -26,8 +27,8 @@ const LATE: Duration = Duration::from_millis(200);
 /// let go.
 const QUIET: Duration = Duration::from_millis(100);
 
-/// Waits until a task's container listens on the ports that its service publishes, on each as long as it may take, or on any
-/// port if it publishes none. One without a network of its own is not waited for.
+/// Waits until a task's container listens on its published and routed ports, or on any port if it has none. Each port has a
+/// timeout. A container without its own network namespace is not waited for.
 pub(super) async fn until_listening(node: &Node, task: &Task) {
     if let Err(error) = listening(node, task).await {
         warn!(task = %task.id, error = %Chain(&error), "cannot check whether the container is listening");
@@ -40,6 +41,10 @@ pub(super) async fn until_drained(node: &Node, task: &Task) {
     if !node.networks.is_served_besides(task) {
         return;
     }
+    // A proxy closes its connections by itself, and only after its stop signal.
+    if task.spec.task.edge {
+        return sleep(QUIET).await;
+    }
     if let Err(error) = drained(node, task).await {
         warn!(task = %task.id, error = %Chain(&error), "cannot check the container's connections");
     }
@@ -51,11 +56,11 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
         let key = PortKey { protocol: port.protocol.into(), port: port.target };
         Opening { key, host_ip: None }
     };
-    let begun = Instant::now();
+    let (ports, begun) = (awaited_ports(&task.spec), Instant::now());
     loop {
         let listeners = Listeners::of(&container).await?;
         let is_over = |port: &PublishedPort| begun.elapsed() >= patience(port);
-        let is_heard = match &task.spec.ports[..] {
+        let is_heard = match &ports[..] {
             [] => listeners.has_any_for_others() || begun.elapsed() >= longest_patience(&[]),
             ports => ports.iter().all(|port| listeners.on(target(port)).is_some() || is_over(port)),
         };
@@ -69,7 +74,9 @@ async fn listening(node: &Node, task: &Task) -> Result<(), PortError> {
 
 async fn drained(node: &Node, task: &Task) -> Result<(), PortError> {
     let Some(container) = namespace_of(node, task)? else { return Ok(()) };
-    let count = async || in_use(&container).await;
+    let proxies =
+        node.networks.applied_ingress().map(|ingress| proxy_addresses(&ingress)).unwrap_or_default();
+    let count = async || in_use(&container, &proxies).await;
     let mut pause = SOON;
     loop {
         if count().await? == 0 {
@@ -84,9 +91,9 @@ async fn drained(node: &Node, task: &Task) -> Result<(), PortError> {
 }
 
 /// How many connections are in use; where the kernel does not tell what was said in them, how many there are.
-async fn in_use(container: &Namespace) -> Result<usize, PortError> {
+async fn in_use(container: &Namespace, proxies: &BTreeSet<IpAddr>) -> Result<usize, PortError> {
     match tcp_sockets(container).await {
-        Ok(sockets) => Ok(connections::in_use(&sockets)),
+        Ok(sockets) => Ok(connections::in_use(&sockets, proxies)),
         Err(error) => {
             debug!(error = %Chain(&error), "cannot inspect sockets; counting all open connections as active");
             Ok(open_connections(&container.run(tcp_tables).await??))

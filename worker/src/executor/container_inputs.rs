@@ -9,16 +9,17 @@ use super::{
     secret_mounts::{self, SecretMountsError},
 };
 use crate::blocking::blocking;
-use proto::model::standalone::ContainerOptions;
+use proto::model::{BindOptions, standalone::ContainerOptions};
 use std::path::PathBuf;
 use worker_core::{
     cdi::{ContainerEdits, HeldDevice},
+    edge,
     health::Plan,
-    oci_spec::{self, HostDevice, Identity, ImageConfig, OfNode, ResolvedMount},
+    oci_spec::{self, HostDevice, Identity, ImageConfig, OfNode, ResolvedMount, ResolvedSource},
     own_task::is_own,
 };
 use worker_images::{HeldImage, Image, StoreError};
-use worker_runtime::{StagedMount, identify};
+use worker_runtime::{StagedMount, StagedOrigin, identify};
 
 /// The image that a container starts from.
 pub(super) enum ImageSource {
@@ -48,8 +49,12 @@ pub(super) struct ContainerInputs {
 }
 
 impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
-    /// Returns the image that a standalone container was created from, or else finds or pulls the task's image.
+    /// Returns the image that a standalone container was created from, or else finds or pulls the task's image. That of an
+    /// edge proxy is empty.
     pub(super) async fn image_source(&self) -> Result<ImageSource, PrepareError> {
+        if self.task.spec.task.edge {
+            return Ok(ImageSource::Pinned(Box::default()));
+        }
         if is_own(self.task) {
             if let Some(held) = self.held_image().await? {
                 return Ok(ImageSource::Pinned(Box::new(PinnedImage::new(held.hold, held.config))));
@@ -82,12 +87,15 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             Some(options) => (VolumeUse::Standalone, options.volume_driver.as_str()),
             None => (VolumeUse::ServiceTask, ""),
         };
-        let Resolved { mut mounts, staged } = self.mounts(&image, usage, driver).await?;
+        let Resolved { mut mounts, mut staged } = self.mounts(&image, usage, driver).await?;
         let (edits, devices, held) = self.devices(&identity).await?;
         of_node.devices.retain(|one| devices.iter().all(|described| described.path != one.path));
         of_node.devices.extend(devices);
         mounts.extend(oci_spec::cdi::mounts(&edits, &mounts));
         mounts.extend(self.payloads().await?);
+        if self.task.spec.task.edge {
+            mounts.push(self.proxy_sockets(&mut staged).await?);
+        }
         Ok(ContainerInputs {
             image_id: image.id,
             config: image.config,
@@ -129,11 +137,28 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     }
 
     async fn identity(&self, config: &ImageConfig, lower_dirs: &[PathBuf]) -> Result<Identity, PrepareError> {
+        if self.task.spec.task.edge {
+            return Ok(edge::identity());
+        }
         let container = &self.task.spec.task.container;
         let user = config.user_of(container).map(str::to_owned);
         let (groups, layers) = (container.groups.clone(), lower_dirs.to_vec());
         let found = blocking(move || identify(&layers, user.as_deref(), &groups)).await;
         found.map_err(|source| PrepareError::Identity { image: container.image.clone(), source })
+    }
+
+    /// Returns the mount through which an edge proxy reaches the daemon. It is staged like a bind mount, so that it is not
+    /// idmapped: the run directory is on tmpfs, where that needs Linux 6.3.
+    async fn proxy_sockets(&self, staged: &mut Vec<StagedMount>) -> Result<ResolvedMount, PrepareError> {
+        let proxies = self.node.proxies.clone();
+        let directory =
+            blocking(move || proxies.create_directory()).await.map_err(PrepareError::ProxySockets)?;
+        let path = self.node.runtime.dir(self.task.id).staged(staged.len());
+        let BindOptions { propagation, recursion, .. } = BindOptions::default();
+        let (at, origin) = (path.clone(), StagedOrigin::Path(directory));
+        staged.push(StagedMount { at, origin, subpath: None, propagation, is_containers: false });
+        let source = ResolvedSource::Bind { path, propagation, recursion };
+        Ok(ResolvedMount { target: edge::SOCKET_DIRECTORY.to_owned(), read_only: true, source })
     }
 
     /// Finds or creates the sources of the task's mounts.

@@ -68,6 +68,9 @@ impl Executor {
     /// Takes over a container that runs already.
     pub(crate) fn adopt(&mut self, task: Task, running: Running) {
         self.node.runs.begin(task.id, &running, running.is_paused());
+        if task.spec.task.edge {
+            self.node.proxies.add(task.id);
+        }
         self.begin(task.id, ContainerPhase::Running(running), Some(Box::new(task)));
     }
 

@@ -15,6 +15,7 @@ use crate::{
         host_dns::{HostDns, RESOLV_CONF},
         networks::Networks,
     },
+    proxies::Proxies,
     storage::{disks::Disks, volumes::Volumes},
 };
 use oci_spec::runtime::Capability;
@@ -38,6 +39,7 @@ pub(crate) struct Node {
     pub network: Network,
     pub networks: Arc<Networks>,
     pub name_servers: DnsServers,
+    pub proxies: Arc<Proxies>,
     pub runtime: Runtime,
     pub volumes: Volumes,
     pub bind_sources: BindSources,
@@ -92,6 +94,7 @@ impl Node {
                 &config.network.nft,
                 HostDns { path: RESOLV_CONF.into(), defaults: config.dns.clone() },
             ),
+            proxies: Arc::new(Proxies::new(&config.network.run_dir)),
             runtime,
             volumes: Volumes::new(&config.data_dir).with_events(events.clone()),
             bind_sources: BindSources::new(config.sockets.clone(), config.users.is_some()),

@@ -7,7 +7,7 @@ use worker_core::oci_spec::ImageConfig;
 use worker_images::{Hold, StoreError};
 
 /// An image that a container holds.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Default)]
 pub(crate) struct PinnedImage {
     /// Its ID, as `sha256:...`.
     pub id: String,

@@ -23,7 +23,7 @@ use crate::{
     ledger::{Holding, LedgerError},
     network::networks::NetworkFault,
 };
-use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, Task, TaskNetwork};
+use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork};
 use std::{
     future::Future,
     net::{Ipv4Addr, Ipv6Addr},
@@ -31,7 +31,7 @@ use std::{
 };
 use tokio_util::sync::CancellationToken;
 use worker_core::{
-    etc_files,
+    edge, etc_files,
     health::{ImageHealthError, Plan, image_health},
     network::{HostPort, endpoint::is_disconnected},
     oci_spec::{self, Architecture, NetworkNamespace, SpecError, SpecInput, links::LinkTarget},
@@ -89,6 +89,8 @@ pub(super) enum PrepareError {
     },
     #[error(transparent)]
     Mount(#[from] ResolveError),
+    #[error("cannot create the directory for the proxy's sockets in the daemon's run directory")]
+    ProxySockets(#[source] std::io::Error),
     #[error(transparent)]
     Port(#[from] PortError),
     #[error(transparent)]
@@ -157,9 +159,11 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     /// Does every step, with the task's templates filled in. What was taken until it fails is to be given back by the
     /// caller.
     pub(super) async fn run(self) -> Result<Prepared, PrepareError> {
-        let Some(spec) = templates::fill(self.task, &self.node.description)? else {
-            return self.carry_out().await;
+        let spec = match self.task.spec.task.edge {
+            true => Some(proxy_spec(&self.task.spec)),
+            false => templates::fill(self.task, &self.node.description)?,
         };
+        let Some(spec) = spec else { return self.carry_out().await };
         let task = Task { spec: Arc::new(spec), ..self.task.clone() };
         Preparation { task: &task, ..self }.carry_out().await
     }
@@ -177,8 +181,10 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
     }
 
     async fn carry_out(&self) -> Result<Prepared, PrepareError> {
-        // The managers may not have known yet when they chose the node. A standalone container was checked at its creation.
-        self.check_disk_pressure(is_own(self.task))?;
+        // The managers may not have known yet when they chose the node. A standalone container was checked at its creation,
+        // and a proxy needs no image.
+        let is_edge = self.task.spec.task.edge;
+        self.check_disk_pressure(is_own(self.task) || is_edge)?;
         let users = self.users()?;
         let standalone = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();
@@ -247,6 +253,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
             runtime: container.confinement.runtime.clone(),
             users,
             is_build: false,
+            is_edge,
             persistence: standalone.map_or(Persistence::SingleRun, |it| it.persistence),
         };
         let stdin = if container.stdin_open { Stdin::Kept } else { Stdin::None };
@@ -366,6 +373,14 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let domainname = standalone.map(|it| it.options.domainname.clone()).unwrap_or_default();
         Content { hostname, domainname, network, names, addresses, extra_hosts }
     }
+}
+
+/// Returns the spec with which an edge proxy runs.
+fn proxy_spec(assigned: &ServiceSpec) -> ServiceSpec {
+    let mut spec = assigned.clone();
+    spec.task.container = edge::container(&assigned.task.container);
+    spec.task.network = TaskNetwork::Node;
+    spec
 }
 
 /// Does two parts of a preparation, neither of which may be given up half-way. Once one has failed, the other waits for the

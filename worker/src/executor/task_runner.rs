@@ -235,6 +235,9 @@ impl TaskRunner {
         {
             return self.fail("cannot publish task's ports", &error).await;
         }
+        if start.is_edge {
+            self.node.proxies.add(self.id);
+        }
         let (node, standalone) = (self.node.clone(), self.standalone().cloned());
         let start_container = move || {
             let started = node.runtime.start_with(&start, streams);
@@ -336,6 +339,7 @@ impl TaskRunner {
     fn end_run(&mut self) {
         (self.place, self.probes, self.is_over) = (ContainerPhase::Empty, None, true);
         self.node.runs.end(self.id);
+        self.node.proxies.remove(self.id);
     }
 
     async fn ended(&mut self, ended: Result<ExitRecord, RuntimeError>) {

@@ -4,7 +4,7 @@
 //! current format if it is missing. Existing files never change.
 
 use crate::ledger::{AnsweredPorts, Holding, LEDGER_FORMAT, Ledger, OwnTask};
-use proto::model::{MacAddress, NetworkId, NetworkTable, NodeId, ServiceId, Task, TaskId};
+use proto::model::{DataPath, MacAddress, NetworkId, NetworkTable, NodeId, ServiceId, Task, TaskId};
 use proto::testing::StoredValue;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
@@ -24,7 +24,7 @@ use worker_core::{
 use worker_runtime::Stdin;
 
 /// The stored table names, spelled out so that renaming one fails the test.
-const TABLES: [&str; 9] = [
+const TABLES: [&str; 10] = [
     "ledger.format",
     "ledger.tasks",
     "ledger.holdings",
@@ -34,6 +34,7 @@ const TABLES: [&str; 9] = [
     "ledger.network-services",
     "ledger.ports-of-every-node",
     "ledger.local-networks",
+    "ledger.data-path",
 ];
 
 /// The number of tasks in a golden ledger; their ids count from 1.
@@ -50,6 +51,7 @@ struct Content {
     networks: Tables,
     ports: AnsweredPorts,
     local_networks: Vec<LocalNetwork>,
+    data_path: DataPath,
 }
 
 fn typed<T: DeserializeOwned>(value: Value) -> T {
@@ -116,6 +118,13 @@ fn local_network_sample() -> LocalNetwork {
     }))
 }
 
+fn data_path_sample() -> DataPath {
+    let peer = json!({"index": 7, "key": vec![9; 32], "addr": "192.0.2.2"});
+    let peers = json!({NodeId::from_bits(2).to_string(): peer});
+    let encryption = json!({"stage": "On", "port": 51820, "mtu": 1390, "key_epoch": 5, "peers": peers});
+    typed(json!({"port": 7789, "encryption": encryption}))
+}
+
 impl Content {
     fn sample(format: u32, tasks: Vec<Task>) -> Self {
         let (task, node) = (TaskId::from_bits(1), NodeId::from_bits(2));
@@ -145,7 +154,7 @@ impl Content {
         })));
         let peer = json!({"node": node, "data_path": "192.0.2.2", "lease": {"number": 2, "blocks": [1]}, "singles": [9]});
         table.peers.insert_mut(node, typed(peer));
-        let web = json!({
+        let mut web = json!({
             "id": service,
             "name": "web",
             "aliases": ["www"],
@@ -157,6 +166,11 @@ impl Content {
             "by_hand": {task.to_string(): ["debug"]},
             "holds": true,
         });
+        if format >= 3 {
+            web["route_ports"] = json!([8000]);
+            web["edge"] = json!(true);
+            web["endpoints"][task.to_string()]["task_version"] = json!(4);
+        }
         table.services.insert_mut(service, typed(web));
         let standalone = (1..).zip([Stdin::None, Stdin::Once, Stdin::Kept]);
         let standalone = standalone.map(|(id, stdin)| {
@@ -168,6 +182,7 @@ impl Content {
             holdings: [(task, holding)].into(),
             standalone: standalone.collect(),
             local_networks: (format >= 2).then(local_network_sample).into_iter().collect(),
+            data_path: if format >= 3 { data_path_sample() } else { DataPath::default() },
             networks: [table].into_iter().collect(),
             ports: typed(
                 json!({"network": network, "ports": [{"key": {"protocol": "tcp", "port": 8080}, "host_ip": host_ip}]}),
@@ -189,6 +204,7 @@ impl Content {
             holdings: ledger.holdings().unwrap(),
             standalone: ledger.own().unwrap(),
             local_networks: ledger.local_networks().unwrap(),
+            data_path: ledger.data_path().unwrap(),
             networks: ledger.networks().unwrap().unwrap(),
             ports: ledger.answered_ports().unwrap().unwrap(),
         }
@@ -209,6 +225,7 @@ impl Content {
             ledger.keep_networks(peers.chain(services).chain([Row::Network(id)]), &self.networks).unwrap();
         }
         ledger.keep_answered_ports(Some(&self.ports)).unwrap();
+        ledger.put_data_path(&DataPath::default(), &self.data_path).unwrap();
         TABLES.into_iter().map(|table| (table.to_owned(), raw_rows(&disk, table))).collect()
     }
 }

@@ -7,11 +7,13 @@
 //! ledger.holdings a task's id     -> what its container holds on the node, or has held
 //! ledger.own      a task's id     -> the options and the lifecycle record of a standalone container
 //! ledger.ports-of-every-node answered -> the published ports that the node answers for
+//! ledger.data-path: see [`data_path`]
 //! ledger.networks, ledger.network-peers, ledger.network-services, ledger.local-networks: see [`networks`]
 //! ```
 //!
 //! On a disk that is full it is kept in memory meanwhile: see [`patient_disk`].
 
+mod data_path;
 #[cfg(test)]
 mod golden_tests;
 mod networks;
@@ -31,7 +33,10 @@ use std::{
     collections::BTreeMap,
     ops::ControlFlow,
     path::PathBuf,
-    sync::{Arc, Mutex},
+    sync::{
+        Arc, Mutex,
+        atomic::{AtomicBool, Ordering},
+    },
 };
 use storage::disk::{Disk, DiskError, KeyRange, KeyValue, Op, Table};
 use worker_core::{
@@ -42,10 +47,13 @@ use worker_core::{
 
 /// The newest format of the ledger that this version reads.
 ///
+/// Format 3 adds the data path. An older version would ignore it, and send VXLAN in clear or to the wrong port. A ledger is marked
+/// as format 3 by the first write of a data path that is not the default.
+pub const LEDGER_FORMAT: u32 = 3;
 /// Format 2 adds the options of standalone containers. An older version would ignore them and start such a container with
 /// the wrong namespaces. A ledger is marked as format 2 by the first write of such a row or of a local network, so a node
 /// that runs only service tasks can still be downgraded.
-pub const LEDGER_FORMAT: u32 = 2;
+const STANDALONE_FORMAT: u32 = 2;
 /// The format of a new ledger.
 const INITIAL_FORMAT: u32 = 1;
 
@@ -116,8 +124,10 @@ pub enum LedgerError {
 
 /// Copies a whole ledger to another disk.
 pub(crate) fn copy_ledger(from: &dyn Disk, to: &dyn Disk) -> Result<(), DiskError> {
-    let tables =
-        [FORMAT, TASKS, HOLDINGS, own::OWN].into_iter().chain(networks::TABLES).chain([ports::PORTS]);
+    let tables = [FORMAT, TASKS, HOLDINGS, own::OWN]
+        .into_iter()
+        .chain(networks::TABLES)
+        .chain([ports::PORTS, data_path::DATA_PATH]);
     for table in tables {
         let mut ops = Vec::new();
         from.range(table, &KeyRange::all(), &mut |key, value| {
@@ -137,6 +147,8 @@ pub struct Ledger {
     coming: Arc<Mutex<BTreeMap<TaskId, OwnTask>>>,
     /// Held while the row of a standalone container is read and written back.
     updating: Arc<Mutex<()>>,
+    /// Whether it has [`LEDGER_FORMAT`]. Every write then ends with that mark, so that [`mark_format`] cannot lower it.
+    has_latest_format: Arc<AtomicBool>,
 }
 
 impl Ledger {
@@ -157,7 +169,12 @@ impl Ledger {
     }
 
     fn open_on(disk: PatientDisk) -> Result<Self, LedgerError> {
-        let ledger = Self { disk: Arc::new(disk), coming: Arc::default(), updating: Arc::default() };
+        let ledger = Self {
+            disk: Arc::new(disk),
+            coming: Arc::default(),
+            updating: Arc::default(),
+            has_latest_format: Arc::default(),
+        };
         match ledger.disk.get(FORMAT, FORMAT_KEY).map_err(LedgerError::Read)? {
             None => ledger.write(vec![Op::put(FORMAT, FORMAT_KEY, INITIAL_FORMAT.to_be_bytes())])?,
             Some(bytes) => {
@@ -167,6 +184,7 @@ impl Ledger {
                 if found > LEDGER_FORMAT {
                     return Err(LedgerError::Newer { found });
                 }
+                ledger.has_latest_format.store(found == LEDGER_FORMAT, Ordering::Relaxed);
             }
         }
         Ok(ledger)
@@ -243,7 +261,10 @@ impl Ledger {
         Ok(())
     }
 
-    fn write(&self, ops: Vec<Op>) -> Result<(), LedgerError> {
+    fn write(&self, mut ops: Vec<Op>) -> Result<(), LedgerError> {
+        if self.has_latest_format.load(Ordering::Relaxed) {
+            ops.push(Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes()));
+        }
         self.disk.batch(ops).map_err(LedgerError::Write)
     }
 
@@ -257,9 +278,9 @@ impl Ledger {
     }
 }
 
-/// Marks the ledger as [`LEDGER_FORMAT`].
+/// Marks the ledger as [`STANDALONE_FORMAT`].
 fn mark_format() -> Op {
-    Op::put(FORMAT, FORMAT_KEY, LEDGER_FORMAT.to_be_bytes())
+    Op::put(FORMAT, FORMAT_KEY, STANDALONE_FORMAT.to_be_bytes())
 }
 
 fn key(task: TaskId) -> Vec<u8> {

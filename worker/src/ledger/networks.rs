@@ -119,7 +119,7 @@ struct Unknown(NetworkId);
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, LEDGER_FORMAT};
+    use crate::ledger::{FORMAT, FORMAT_KEY, STANDALONE_FORMAT};
     use proto::model::{Id, Ipv4Pool, NetworkUpdate, NodeLease};
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
@@ -158,6 +158,8 @@ mod tests {
             endpoints: Default::default(),
             by_hand: Default::default(),
             holds: false,
+            route_ports: Default::default(),
+            edge: false,
         };
         NetworkUpdate {
             full: true,
@@ -216,7 +218,7 @@ mod tests {
         );
         let network: LocalNetwork = serde_json::from_str(&row).unwrap();
         open(&disk).put_local_network(&network).unwrap();
-        assert_eq!(disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap(), LEDGER_FORMAT.to_be_bytes());
+        assert_eq!(disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap(), STANDALONE_FORMAT.to_be_bytes());
         open(&disk).forget_networks().unwrap();
         assert_eq!(open(&disk).local_networks().unwrap(), [network]);
         open(&disk).remove_local_network(id).unwrap();

@@ -105,7 +105,7 @@ fn put(id: TaskId, own: &OwnTask) -> Vec<Op> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::ledger::{FORMAT, FORMAT_KEY, LEDGER_FORMAT};
+    use crate::ledger::{FORMAT, FORMAT_KEY, STANDALONE_FORMAT};
     use proto::testing;
     use std::sync::Arc;
     use storage::disk::{Disk, MemDisk};
@@ -123,7 +123,7 @@ mod tests {
         let format = || disk.get(FORMAT, FORMAT_KEY).unwrap().unwrap();
         assert_eq!(format(), 1u32.to_be_bytes());
         ledger.apply(&[LedgerChange::Put(Box::new(task))]).unwrap();
-        assert_eq!(format(), LEDGER_FORMAT.to_be_bytes());
+        assert_eq!(format(), STANDALONE_FORMAT.to_be_bytes());
         assert_eq!(open().own().unwrap(), BTreeMap::from([(id, own)]));
         ledger.update_own(id, |own| own.lifecycle.restart_count = 3).unwrap();
         assert_eq!(open().own_task(id).unwrap().unwrap().lifecycle.restart_count, 3);

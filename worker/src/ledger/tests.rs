@@ -84,8 +84,8 @@ fn a_copy_has_all_that_the_ledger_had() {
 #[test]
 fn a_ledger_of_a_newer_version_is_refused() {
     let disk = MemDisk::new();
-    disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 3u32.to_be_bytes())]).unwrap();
-    assert!(matches!(Ledger::open(Arc::new(disk)), Err(LedgerError::Newer { found: 3 })));
+    disk.batch(vec![Op::put(FORMAT, FORMAT_KEY, 4u32.to_be_bytes())]).unwrap();
+    assert!(matches!(Ledger::open(Arc::new(disk)), Err(LedgerError::Newer { found: 4 })));
 }
 
 #[test]

@@ -50,6 +50,7 @@ const GATHER: Duration = Duration::from_millis(200);
 pub(crate) struct Networks {
     known: watch::Sender<Known>,
     carried_out: watch::Sender<acknowledgement::Progress>,
+    applied_ingress: Mutex<Option<Arc<NetworkTable>>>,
     /// What is not in the ledger yet.
     unsaved: Mutex<BTreeSet<Row>>,
     states: NetworkStates,
@@ -87,6 +88,7 @@ impl Networks {
         Self {
             known: watch::Sender::new(Known::recovered(tables)),
             carried_out: watch::Sender::default(),
+            applied_ingress: Mutex::default(),
             unsaved: Mutex::default(),
             states: NetworkStates::default(),
             members: Members::default(),
@@ -161,6 +163,18 @@ impl Networks {
     /// How far the kernel is, now and whenever that changes.
     pub(crate) fn carried_out(&self) -> watch::Receiver<acknowledgement::Progress> {
         self.carried_out.subscribe()
+    }
+
+    /// Returns the ingress table that was last applied, also if that failed: stale backends would cost the proxies more than
+    /// unreachable ones. [`Self::carried_out`] changes with it.
+    pub(crate) fn applied_ingress(&self) -> Option<Arc<NetworkTable>> {
+        self.applied_ingress.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+
+    /// Returns whether the table differs from the previous one.
+    fn set_applied_ingress(&self, table: Option<&Arc<NetworkTable>>) -> bool {
+        let mut applied = self.applied_ingress.lock().unwrap_or_else(PoisonError::into_inner);
+        mem::replace(&mut *applied, table.cloned()).as_ref().map(Arc::as_ptr) != table.map(Arc::as_ptr)
     }
 
     /// Whether other tasks of a task's service get connections, or these are held, so that it need not get them.
@@ -239,7 +253,10 @@ impl Networks {
             let retry = self.carry_out(&wanted, kernel, stop).await;
             let lacking = self.states.lacking(wanted.tables());
             let progress = acknowledgement::Progress { edition: wanted.edition(), lacking };
-            self.carried_out.send_if_modified(|before| mem::replace(before, progress) != *before);
+            // The tables from the ledger have no edition of their own.
+            let has_new_ingress = self.set_applied_ingress(wanted.tables().ingress());
+            self.carried_out
+                .send_if_modified(|before| mem::replace(before, progress) != *before || has_new_ingress);
             tokio::select! {
                 // Fails only when the sender is gone, which `self` holds.
                 _ = known.changed() => {}

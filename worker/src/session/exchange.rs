@@ -1,6 +1,9 @@
 //! A session that is up: heartbeats and reports go out, wishes and demands come in.
 
-use super::{End, Incoming, SessionError, Sessions, convert, message, usage::Meter};
+use super::{
+    End, Incoming, SessionError, Sessions, convert, data_path::DataPathSession, edge::EdgeSession, message,
+    usage::Meter,
+};
 use crate::{
     board::Board,
     containers::Containers,
@@ -21,7 +24,7 @@ use std::{collections::BTreeSet, future::pending, sync::Arc, time::Duration};
 use tokio::{
     sync::{mpsc, watch},
     task::JoinSet,
-    time::{Instant, timeout},
+    time::{Instant, sleep_until, timeout},
 };
 use tokio_util::sync::CancellationToken;
 use tonic::{Streaming, transport::Channel};
@@ -56,6 +59,8 @@ pub(super) struct Exchange {
     payloads: Arc<SecretStore>,
     registry_logins: Arc<CredentialStore>,
     acknowledgement: Acknowledgement,
+    edge: EdgeSession,
+    data_path: DataPathSession,
 }
 
 impl Exchange {
@@ -91,15 +96,18 @@ impl Exchange {
             payloads: sessions.payloads.clone(),
             registry_logins: sessions.registry_logins.clone(),
             acknowledgement: Acknowledgement::default(),
+            edge: EdgeSession::new(sessions.node.proxies.clone()),
+            data_path: DataPathSession::new(sessions.node.clone(), sessions.data_path.clone()),
         }
     }
 
     /// Talks until one side ends it. Logs that are being sent end with it.
     pub(super) async fn run(&mut self, stop: &CancellationToken) -> Result<End, SessionError> {
         let mut heartbeat = ticks(self.heartbeat_period);
-        let mut carried_out = self.networks.carried_out();
+        let mut carried_out = self.node.proxies.carried_out();
         loop {
             self.acknowledgement.reached(&carried_out.borrow_and_update());
+            let retry_at = self.data_path.retry_at();
             tokio::select! {
                 // Cancel-safe: a message is taken from the stream only when this arm completes.
                 received = self.inbound.message() => match received.map_err(SessionError::Broken)? {
@@ -118,6 +126,10 @@ impl Exchange {
                 _ = carried_out.changed() => {}
                 // Cancel-safe: the word is taken only when there is a place for it.
                 () = send_word(&mut self.acknowledgement, &self.outbound) => {}
+                // Cancel-safe for the same reason, like the next one.
+                () = self.edge.send_next(&self.outbound) => {}
+                () = self.data_path.send_report(&self.outbound) => {}
+                () = sleep_until(retry_at.unwrap_or_else(Instant::now)), if retry_at.is_some() => self.data_path.apply().await?,
                 // Cancel-safe: services are taken only when this arm completes. If they can't be named now, clients try again.
                 awaited = self.containers.awaited() => {
                     let service_ids = awaited.iter().map(ToString::to_string).collect();
@@ -134,6 +146,9 @@ impl Exchange {
         let event = match message.kind {
             Some(Kind::Assignments(mut told)) => {
                 self.registry_logins.take(&mut told);
+                if told.full {
+                    self.edge.on_full_assignments();
+                }
                 let (mut networks, payloads, tasks) =
                     convert::assignments(told).map_err(SessionError::Malformed)?;
                 if Instant::now() < self.hold_until {
@@ -161,9 +176,12 @@ impl Exchange {
                 return Ok(());
             }
             Some(Kind::Usage(demand)) => {
+                self.edge.demand(&demand);
                 self.meter.ask(demand);
                 return Ok(());
             }
+            Some(Kind::Edge(update)) => return self.edge.update(update).map_err(SessionError::MissedEdge),
+            Some(Kind::DataPath(update)) => return self.data_path.update(update).await,
             Some(Kind::NetworkQuestion(question)) => {
                 self.answer(question);
                 return Ok(());

@@ -9,7 +9,9 @@
 
 pub(crate) mod connect;
 mod convert;
+mod data_path;
 pub(crate) mod description;
+mod edge;
 mod exchange;
 mod idle_tasks;
 pub(crate) mod network_checks;
@@ -19,7 +21,9 @@ mod usage;
 use crate::{
     board::Board,
     containers::Containers,
+    data_path::DataPathStore,
     executor::{Node, credentials::CredentialStore, secrets::SecretStore},
+    ledger::LedgerError,
     network::networks::Networks,
     standalone::{StandaloneContainers, uplink::Uplink},
 };
@@ -51,6 +55,7 @@ use tracing::{Instrument, debug, info, info_span, warn};
 use worker_core::{
     agent::{Event, Report},
     backoff::Backoff,
+    edge::configuration::NoFullUpdate,
     tables::UnknownNetwork,
 };
 
@@ -130,6 +135,10 @@ enum SessionError {
     Malformed(#[source] proto::convert::WireError),
     #[error("missed a message from the manager; starting a new session")]
     Missed(#[source] UnknownNetwork),
+    #[error("missed a message from the manager; starting a new session")]
+    MissedEdge(#[source] NoFullUpdate),
+    #[error("cannot persist the cluster's data path")]
+    Store(#[source] LedgerError),
 }
 
 /// Keeps this node in touch with the managers.
@@ -166,6 +175,8 @@ pub(crate) struct Sessions {
     pub registry_logins: Arc<CredentialStore>,
     /// Lets others ask the managers while there is a session.
     pub uplink: Uplink,
+    /// Persists the data path.
+    pub data_path: Arc<DataPathStore>,
 }
 
 impl Sessions {

@@ -4,6 +4,7 @@
 #![allow(clippy::unwrap_used, clippy::expect_used)]
 
 mod builds;
+mod edge;
 mod full_disk;
 mod image;
 mod manager;

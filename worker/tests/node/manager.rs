@@ -5,8 +5,8 @@ use proto::{
     model::{Role, Task, TaskId, TaskState, TaskStatus},
     wire::{
         AgentMessage, Assignments, AttachContainerRequest, AttachContainerResponse, ContainerInput,
-        DetachContainersRequest, DetachContainersResponse, LogDemand, LogLine, LogOptions, ManagerList,
-        ManagerMessage, ManagerPeer, NetworkFindings, NetworkQuestion, PublishLogsRequest,
+        DetachContainersRequest, DetachContainersResponse, EdgeUpdate, LogDemand, LogLine, LogOptions,
+        ManagerList, ManagerMessage, ManagerPeer, NetworkFindings, NetworkQuestion, PublishLogsRequest,
         PublishLogsResponse, Registered, ServedOutput, StatusAck, agent_message,
         dispatcher_server::{Dispatcher, DispatcherServer},
         manager_message,
@@ -39,6 +39,7 @@ struct Heard {
     registrations: usize,
     heartbeats: usize,
     carried_out: u64,
+    edge_version: Option<u64>,
     disk_pressure: String,
     goodbyes: usize,
     statuses: Vec<(TaskId, TaskStatus)>,
@@ -102,6 +103,17 @@ impl Manager {
         let sequence = self.look(|heard| heard.sequence + 2);
         self.send(manager_message::Kind::Assignments(Assignments { sequence, ..Assignments::default() }))
             .await;
+    }
+
+    /// Sends the proxies an empty configuration.
+    pub async fn configure_proxies(&self, version: u64) {
+        self.send(manager_message::Kind::Edge(EdgeUpdate { version, full: true, ..EdgeUpdate::default() }))
+            .await;
+    }
+
+    /// Returns the last configuration that the node has acknowledged.
+    pub fn edge_version(&self) -> Option<u64> {
+        self.look(|heard| heard.edge_version)
     }
 
     /// Demands the logs of a task.
@@ -306,8 +318,9 @@ async fn listen(heard: Arc<Mutex<Heard>>, mut inbound: Streaming<AgentMessage>, 
                 // The session may have been broken by the test.
                 let _ = outbound.send(answer(manager_message::Kind::Ack(ack))).await;
             }
+            Some(Kind::Edge(ack)) => heard.lock().unwrap().edge_version = Some(ack.version),
             // It is asked for nothing of the kind.
-            Some(Kind::Usage(_) | Kind::Awaited(_)) => {}
+            Some(Kind::Usage(_) | Kind::Awaited(_) | Kind::Tunnel(_)) => {}
             Some(Kind::NetworkFindings(findings)) => heard.lock().unwrap().findings.push(findings),
             Some(Kind::Goodbye(_)) => {
                 heard.lock().unwrap().goodbyes += 1;

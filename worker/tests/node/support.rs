@@ -25,7 +25,8 @@ use tokio::{
     time::{Instant, sleep},
 };
 use worker::{
-    DataKey, DiskMarks, Facilities, Handle, Worker, WorkerConfig, WorkerError, clear_machine, describe,
+    DataKey, DiskMarks, Facilities, Handle, KeyStoreError, NodeKey, TunnelKeyStore, Worker, WorkerConfig,
+    WorkerError, clear_machine, describe,
 };
 use worker_images::ImageStore;
 use worker_network::{Namespace, Network, NetworkConfig};
@@ -47,6 +48,19 @@ pub struct Daemon {
     pub handle: Handle,
     stop: Option<oneshot::Sender<()>>,
     running: JoinHandle<Result<(), WorkerError>>,
+}
+
+/// The key store of a node that never encrypts.
+struct NoKeys;
+
+impl TunnelKeyStore for NoKeys {
+    fn load(&self) -> Result<Option<NodeKey>, KeyStoreError> {
+        Ok(None)
+    }
+
+    fn save(&self, _: &NodeKey) -> Result<(), KeyStoreError> {
+        Err("this node has no key store".into())
+    }
 }
 
 impl Node {
@@ -94,6 +108,8 @@ impl Node {
                 build_cache: None,
                 events: Default::default(),
                 connector: Some(Arc::new(self.manager.clone())),
+                tunnel_keys: Arc::new(NoKeys),
+                registry: None,
                 jitter: Box::new(|| 0),
             };
             match Worker::open(self.config.clone(), facilities).await {
@@ -327,6 +343,7 @@ impl TaskBuilder {
             autoscale: None,
             image_updates: None,
             stays: false,
+            routes: Vec::new(),
             name: "web".parse().unwrap(),
             labels: BTreeMap::new(),
             mode: ServiceMode::Replicated { replicas: 1 },
