@@ -29,6 +29,7 @@ use std::{
 };
 use tokio::{
     net::TcpListener,
+    sync::mpsc,
     time::{Instant, timeout},
 };
 use tracing::{error, info, warn};
@@ -135,13 +136,16 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         .await
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
     let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
-    let node = Node::new(config.clone()).with_api_listeners(tcp_addresses(&docker_listeners, others));
+    let (registry_connections, from_proxies) = mpsc::channel(1);
+    let node = Node::new(config.clone())
+        .with_api_listeners(tcp_addresses(&docker_listeners, others))
+        .with_registry(registry_connections);
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
     let serving_registry =
-        registry_listener.map(|listener| tokio::spawn(registry::server::serve(listener, node.clone())));
+        tokio::spawn(registry::server::serve(registry_listener, from_proxies, node.clone()));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -168,7 +172,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     };
     drop(docker_link);
     resuming.abort();
-    for server in telling.into_iter().chain(serving_registry) {
+    for server in telling.into_iter().chain([serving_registry]) {
         server.abort();
     }
     node.stop().await;

@@ -144,7 +144,7 @@ fn of_container(error: ContainerFilesError) -> Status {
     match error {
         ContainerFilesError::NotFound(_) => Status::not_found(message),
         ContainerFilesError::Ambiguous(_) => Status::invalid_argument(message),
-        ContainerFilesError::NoRoot(_) | ContainerFilesError::Removed(_) => {
+        ContainerFilesError::NoRoot(_) | ContainerFilesError::Proxy(_) | ContainerFilesError::Removed(_) => {
             Status::failed_precondition(message)
         }
         ContainerFilesError::Other(_) => Status::internal(message),

@@ -3,7 +3,7 @@
 
 use pki::{Credentials, JoinToken, Material, material::MaterialError, request, token::TokenError, transport};
 use proto::{
-    model::{ClusterId, NodeId, Role},
+    model::{ClusterId, NodeId, Role, cluster::FEATURE_LEVEL},
     wire::{self, GetRootRequest, JoinRequest, RenewRequest, ca_client::CaClient},
 };
 use std::{net::IpAddr, time::Duration};
@@ -96,6 +96,7 @@ pub async fn join(addr: &str, token: &str, application: Application) -> Result<E
         availability: application.availability.into(),
         hostname: application.hostname,
         addresses: application.addresses.iter().map(ToString::to_string).collect(),
+        feature_level: FEATURE_LEVEL,
     };
     let manager = transport::channel_to_root(addr, &root_pem)?;
     let answer = within(addr, CaClient::new(manager).join(request)).await?;

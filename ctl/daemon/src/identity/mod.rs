@@ -6,6 +6,7 @@ pub(crate) mod cluster_generation;
 pub(crate) mod engine_id;
 pub(crate) mod enrol;
 pub(crate) mod sealed_pem;
+mod tunnel_key;
 
 use address_change::Given;
 use cluster_generation::ClusterGeneration;

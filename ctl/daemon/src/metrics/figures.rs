@@ -1,11 +1,15 @@
 //! A page of figures as it grows.
 
 use prometheus_client::{
-    encoding::prometheus_text::encode,
-    metrics::{counter::Counter, family::Family, gauge::Gauge},
+    encoding::{EncodeMetric, MetricEncoder, NoLabelSet, prometheus_text::encode},
+    metrics::{MetricType, TypedMetric, counter::Counter, family::Family, gauge::Gauge},
     registry::Registry,
 };
-use std::{collections::BTreeMap, sync::atomic::AtomicU64};
+use std::{
+    collections::BTreeMap,
+    fmt,
+    sync::{OnceLock, atomic::AtomicU64},
+};
 
 /// What tells the series of one name apart.
 pub type Labels = BTreeMap<String, String>;
@@ -13,6 +17,33 @@ pub type Labels = BTreeMap<String, String>;
 /// Figures that go up and down, and figures that only grow.
 type Gauges = Family<Vec<(String, String)>, Gauge<f64, AtomicU64>>;
 type Counters = Family<Vec<(String, String)>, Counter<f64, AtomicU64>>;
+type Histograms = Family<Vec<(String, String)>, Histogram>;
+
+/// A histogram that was counted elsewhere. That of the library takes only single observations.
+#[derive(Debug, Default)]
+struct Histogram(OnceLock<(Buckets, f64)>);
+
+/// The upper bound of each bucket with its own count, not the cumulative one.
+type Buckets = Vec<(f64, u64)>;
+
+impl TypedMetric for Histogram {
+    const TYPE: MetricType = MetricType::Histogram;
+}
+
+impl EncodeMetric for Histogram {
+    fn encode(&self, mut encoder: MetricEncoder) -> fmt::Result {
+        let Some((buckets, sum)) = self.0.get() else { return Ok(()) };
+        // The encoder adds the counts up without a check for overflow.
+        match buckets.iter().try_fold(0u64, |total, (_, count)| total.checked_add(*count)) {
+            Some(total) => encoder.encode_histogram::<NoLabelSet>(*sum, total, buckets, None),
+            None => Ok(()),
+        }
+    }
+
+    fn metric_type(&self) -> MetricType {
+        Self::TYPE
+    }
+}
 
 /// The figures that were told so far.
 #[derive(Default)]
@@ -20,6 +51,7 @@ pub struct Figures {
     registry: Registry,
     gauges: BTreeMap<&'static str, Gauges>,
     counters: BTreeMap<&'static str, Counters>,
+    histograms: BTreeMap<&'static str, Histograms>,
 }
 
 impl Figures {
@@ -43,6 +75,17 @@ impl Figures {
             family
         });
         family.get_or_create(&pairs(labels)).inc_by(value);
+    }
+
+    /// Adds a histogram with the sum of its observations.
+    pub fn histogram(&mut self, name: &'static str, help: &str, labels: &Labels, buckets: Buckets, sum: f64) {
+        let registry = &mut self.registry;
+        let family = self.histograms.entry(name).or_insert_with(|| {
+            let family = Histograms::default();
+            registry.register(name, help, family.clone());
+            family
+        });
+        family.get_or_create(&pairs(labels)).0.get_or_init(|| (buckets, sum));
     }
 
     /// The page, as version 0.0.4 of Prometheus' text format has it.

@@ -3,16 +3,19 @@
 //! Series have the names that people's dashboards know: docker's for the daemon and the cluster, cAdvisor's for containers
 //! and the machine.
 
+mod certificates;
 mod cluster;
 mod containers;
 mod figures;
 mod machine;
+mod requests;
 
 use crate::node::Node;
 use figures::Figures;
 use http::{Method, Request, Response, StatusCode, header::CONTENT_TYPE};
 use hyper::{body::Incoming, server::conn::http1, service::service_fn};
 use hyper_util::rt::TokioIo;
+use manager::clock::Clock;
 use std::{
     convert::Infallible,
     io,
@@ -127,10 +130,13 @@ async fn all(node: &Node) -> String {
         cluster::tell_node(&mut figures, &snapshot.membership);
         if let Some(manager) = &snapshot.manager {
             let leads = manager.leadership().my_term().is_some();
-            cluster::tell(&mut figures, &manager.store().snapshot(), leads);
+            let state = manager.store().snapshot();
+            cluster::tell(&mut figures, &state, leads);
+            certificates::collect(&mut figures, &manager_core::certificates::list(&state, Clock::wall()));
         }
     }
     if let Some(agent) = node.running_engine() {
+        requests::collect(&mut figures, &agent.request_series(), |id| agent.ingress_service_name(id));
         containers::tell(&mut figures, agent.containers()).await;
     }
     figures.text()

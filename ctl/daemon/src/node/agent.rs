@@ -4,7 +4,7 @@ use super::{Node, NodeError};
 use crate::{config::DaemonConfig, managers::Managers};
 use proto::{
     error_chain::full_chain,
-    model::{NodeId, Task, TaskId, TaskState},
+    model::{NodeId, ServiceId, Task, TaskId, TaskState},
 };
 use std::{
     collections::BTreeMap,
@@ -17,9 +17,9 @@ use tokio::{sync::Mutex, task::JoinHandle};
 use tokio_util::sync::CancellationToken;
 use tracing::{error, warn};
 use worker::{
-    BuildRunner, Connector, Containers, Facilities, Handle, NetworkConfig, RemapError, RunningPlugins,
-    StandaloneContainers, Worker, WorkerConfig, WorkerError, describe, ledger::LedgerError, own_network,
-    users_in,
+    BuildRunner, Connector, Containers, Facilities, Handle, NetworkConfig, RemapError, RequestSeries,
+    RunningPlugins, StandaloneContainers, Worker, WorkerConfig, WorkerError, describe, ledger::LedgerError,
+    own_network, users_in,
 };
 use worker_images::{Hold, ImageId, ImageStore, StoreError};
 
@@ -78,6 +78,7 @@ impl Agent {
         let users = users.transpose().map_err(AgentError::Users)?;
         let node_id = membership.as_ref().map_or(engine_id, |membership| membership.node);
         let mut network = network_config(config, node_id, engine_id);
+        network.wireguard_program.clone_from(&config.program);
         // On outside a cluster, as in Docker.
         network.node_access.enabled = membership.as_ref().is_none_or(|membership| membership.node_access);
         // Also closed on a worker, which serves blobs there.
@@ -108,6 +109,8 @@ impl Agent {
             build_cache: Some(node.build_cache.reclaimer()),
             events: node.events().clone(),
             connector: managers.map(|managers| Arc::new(managers) as Arc<dyn Connector>),
+            tunnel_keys: Arc::new(node.identity.clone()),
+            registry: node.registry_connections.clone(),
             jitter: Box::new(|| {
                 let mut bytes = [0; 4];
                 // Without randomness there is no jitter, and the back-off still backs off.
@@ -158,6 +161,16 @@ impl Agent {
     /// Whether a task's container is running.
     pub fn is_running(&self, task: TaskId) -> bool {
         self.handle.board().state(task) == Some(TaskState::Running)
+    }
+
+    /// Returns the request metrics of the node's edge proxies.
+    pub fn request_series(&self) -> Vec<RequestSeries> {
+        self.handle.request_series()
+    }
+
+    /// Returns the name of a service in the ingress network.
+    pub fn ingress_service_name(&self, id: ServiceId) -> Option<String> {
+        self.handle.ingress_service_name(id)
     }
 
     /// What people are to know of the node.

@@ -13,18 +13,21 @@ use manager::{
     new_join_tokens,
     recovery::{autolock::UnlockKey, backup::BackupKey},
 };
+use manager_core::encryption;
 use pki::{Authority, Credentials, Issue, JoinToken, Material, imported_root::settle_roots, signer};
 use proto::{
     convert::availability_or_active,
+    error_chain::full_chain,
     model::{
-        Availability, Backups, Cluster, ClusterSpec, JoinTokens, Lock, ManagerStatus, Node as NodeObject,
-        NodeDescription, NodeSpec, NodeState, NodeStatus, Problems, Role, RootCa, cluster::FEATURE_LEVEL,
+        Availability, Backups, Cluster, ClusterSpec, EdgeSpec, JoinTokens, Lock, ManagerStatus,
+        Node as NodeObject, NodeDescription, NodeSpec, NodeState, NodeStatus, Problems, Role, RootCa,
+        RouteTls, cluster::FEATURE_LEVEL,
     },
     wire::InitRequest,
 };
 use std::time::SystemTime;
 use tracing::info;
-use worker::{own_network, surrounded};
+use worker::{check_encryption, own_network, surrounded};
 
 /// What init answers.
 pub struct Initialized {
@@ -56,12 +59,19 @@ impl Node {
         if let Err(wrong) = settle_roots(&mut spec.external_cas, None) {
             problems.0.extend(wrong.0);
         }
+        check_edge(&spec.edge, &mut problems);
         let advertise = self.config.advertised(&request.advertise_addr);
         let given = [request.listen_addr.as_str(), advertise, &request.data_path_addr];
         let addresses = address::read(given, None, &mut problems);
         let availability =
             problems.take("--availability", availability_or_active("availability", request.availability));
         let (addresses, availability) = finish(addresses.zip(availability), problems)?;
+        if spec.data_path.encrypted {
+            let addr = addresses.data_path.unwrap_or(addresses.advertise.ip());
+            check_encryption(Some(addr))
+                .await
+                .map_err(|error| Problems::one("--encrypt", full_chain(&error)))?;
+        }
         let given = Given::new(given, &self.config.advertise_addr);
         let membership = Membership { node_access: spec.node_access, ..new_membership(addresses, given) };
         let listener = listen(&membership.listen_addr).await?;
@@ -107,6 +117,21 @@ impl Node {
         manager.bootstrap(cluster, node).await?;
         self.identity.save(membership, material)?;
         Ok(())
+    }
+}
+
+/// Checks the settings for routes against a cluster that has no secrets yet.
+fn check_edge(edge: &EdgeSpec, problems: &mut Problems) {
+    const NO_SECRETS: &str =
+        "a new cluster has no secrets: create the secret after init, then set this with `shoal swarm update`";
+    if edge.acme.external_account.is_some() {
+        problems.add("--acme-eab-secret", NO_SECRETS);
+    }
+    if edge.registry.as_ref().is_some_and(|site| matches!(site.tls, RouteTls::Secret { .. })) {
+        problems.add("--registry-tls", NO_SECRETS);
+    }
+    if let Some(pem) = &edge.acme.ca_pem {
+        problems.take("--acme-ca", acme::check_ca_pem(pem));
     }
 }
 
@@ -161,6 +186,7 @@ fn first_objects(
         version: 0,
         created_at: now,
         updated_at: now,
+        encryption: encryption::at_init(&spec.data_path, now),
         spec,
         root_ca,
         root_rotation: None,
@@ -205,6 +231,7 @@ pub(super) fn first_node(membership: &Membership, availability: Availability) ->
         replaces: None,
         taint_ages: Default::default(),
         renewable_from: None,
+        tunnel: None,
     }
 }
 
@@ -212,4 +239,31 @@ pub(super) fn tokens_of(cluster: &Cluster) -> (JoinToken, JoinToken) {
     let JoinTokens { worker, manager } = &cluster.join_tokens;
     let token = |secret: &str| JoinToken::new(&cluster.root_ca.cert_pem, secret);
     (token(worker), token(manager))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::identity::tests::membership;
+    use proto::model::{DataPathSpec, EncryptionStage, ExternalAccount};
+
+    #[test]
+    fn an_encrypted_cluster_starts_with_wireguard_on_its_data_path_port() {
+        let data_path = DataPathSpec { port: 7789, encrypted: true, ..DataPathSpec::default() };
+        let spec = ClusterSpec { data_path, ..ClusterSpec::default() };
+        let root_ca = Authority::create(SystemTime::now()).unwrap();
+        let (cluster, _) = first_objects(&membership(), spec, root_ca, Availability::Active);
+        assert_eq!(cluster.encryption.map(|it| (it.stage, it.port)), Some((EncryptionStage::On, 7789)));
+    }
+
+    #[test]
+    fn a_new_cluster_cannot_refer_to_a_secret_or_trust_an_invalid_ca() {
+        let (mut edge, mut problems) = (EdgeSpec::default(), Problems::default());
+        edge.acme.external_account =
+            Some(ExternalAccount { id: "id".to_owned(), secret: "eab".parse().unwrap() });
+        edge.acme.ca_pem = Some("not PEM".to_owned());
+        check_edge(&edge, &mut problems);
+        let text = problems.to_string();
+        assert!(text.contains("--acme-eab-secret") && text.contains("--acme-ca"), "{text}");
+    }
 }

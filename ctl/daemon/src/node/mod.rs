@@ -63,6 +63,7 @@ use tokio::{
 };
 use tonic::service::Routes;
 use tracing::{info, warn};
+use worker::RegistryConnections;
 
 /// How long the daemon, when it stops, waits for a change of the node's membership to end.
 const TURN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -78,6 +79,8 @@ pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
     /// The TCP addresses of the Docker API, the metrics endpoint and the registry.
     api_listeners: Arc<[SocketAddr]>,
+    /// Takes the edge proxies' connections to the registry.
+    registry_connections: Option<RegistryConnections>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,
     /// The node's builder and its cache.
@@ -169,6 +172,7 @@ impl Node {
             engine: Arc::new(Engine::new()),
             config: Arc::new(config),
             api_listeners: Arc::default(),
+            registry_connections: None,
             identity,
             vault,
             turn: Arc::default(),
@@ -180,6 +184,11 @@ impl Node {
     /// Sets the TCP addresses at which the daemon serves its APIs, which are closed to containers.
     pub(crate) fn with_api_listeners(self, addresses: Vec<SocketAddr>) -> Self {
         Self { api_listeners: addresses.into(), ..self }
+    }
+
+    /// Sets the registry that the node's edge proxies reach.
+    pub(crate) fn with_registry(self, connections: RegistryConnections) -> Self {
+        Self { registry_connections: Some(connections), ..self }
     }
 
     /// Rejoins the cluster that the data directory records. Outside a cluster, recovers the standalone containers.

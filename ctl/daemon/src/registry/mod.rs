@@ -5,6 +5,7 @@
 //! | --- | --- |
 //! | `route`, `range`, `paging`, `document` | parse and validate requests, without I/O |
 //! | `server` | the listener, TLS, and limits on connections |
+//! | `proxied` | connections from the node's edge proxies |
 //! | `auth` | Basic authentication |
 //! | `context` | a request's view of the catalog and of the replica store |
 //! | `pull`, `uploads`, `manifests`, `listing` | the endpoints |
@@ -19,6 +20,7 @@ mod error;
 mod listing;
 mod manifests;
 mod paging;
+mod proxied;
 mod pull;
 mod range;
 mod route;
@@ -42,6 +44,15 @@ use tokio::sync::Semaphore;
 /// The number of pushed manifests that are in memory at once.
 const MANIFESTS_IN_MEMORY_MAX: usize = 16;
 
+/// The entry point of a request. Both require the same authentication.
+#[derive(Clone, Copy)]
+enum Origin {
+    /// The registry's own port.
+    Port,
+    /// An edge proxy of this node.
+    Proxy,
+}
+
 /// The state that all connections share.
 struct Registry {
     node: Node,
@@ -61,16 +72,21 @@ impl Registry {
     }
 
     /// Serves one request.
-    async fn respond(&self, client: IpAddr, request: Request<Incoming>) -> Reply {
-        let mut response = self.dispatch(client, request).await.unwrap_or_else(ApiError::into_reply);
+    async fn respond(&self, origin: Origin, client: IpAddr, request: Request<Incoming>) -> Reply {
+        let mut response = self.dispatch(origin, client, request).await.unwrap_or_else(ApiError::into_reply);
         let version = HeaderValue::from_static("registry/2.0");
         response.headers_mut().insert("docker-distribution-api-version", version);
         response
     }
 
-    async fn dispatch(&self, client: IpAddr, request: Request<Incoming>) -> Result<Reply, ApiError> {
+    async fn dispatch(
+        &self,
+        origin: Origin,
+        client: IpAddr,
+        request: Request<Incoming>,
+    ) -> Result<Reply, ApiError> {
         let context = {
-            let (manager, node) = self.manager()?;
+            let (manager, node) = self.manager(origin)?;
             let credentials = auth::Credentials::of(request.headers())?;
             // Checked first against local state, so that guessing cannot load the leader.
             if credentials.user(&manager.store().snapshot()).is_err() {
@@ -133,13 +149,19 @@ impl Registry {
     }
 
     /// Returns this node's manager. The errors go to unauthenticated clients, so they have no details.
-    fn manager(&self) -> Result<(Arc<Manager>, NodeId), ApiError> {
+    fn manager(&self, origin: Origin) -> Result<(Arc<Manager>, NodeId), ApiError> {
         let not_ready =
             "this node is not ready: use another manager, or run `shoal info` on it for the cause";
         let message = match self.node.standing() {
-            Standing::Active(snapshot) if snapshot.membership.role == Role::Worker => {
-                "this node is not a manager: use the registry of a manager, or run `shoal node promote`"
-            }
+            Standing::Active(snapshot) if snapshot.membership.role == Role::Worker => match origin {
+                Origin::Port => {
+                    "this node is not a manager: use the registry of a manager, or run `shoal node promote`"
+                }
+                Origin::Proxy => {
+                    "this proxy runs on a worker, and only managers serve the registry: point the host's DNS records at \
+                     managers, or run `shoal swarm update --edge-constraint node.role==manager`"
+                }
+            },
             Standing::Active(snapshot) => match snapshot.manager {
                 Some(manager) => return Ok((manager, snapshot.membership.node)),
                 None => not_ready,

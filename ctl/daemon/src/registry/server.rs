@@ -1,8 +1,9 @@
 //! The registry's listener: TLS, and limits on the number and the idle time of connections.
 
 use super::{
-    Registry,
+    Origin, Registry,
     body::{STALL_TIMEOUT, discard},
+    proxied,
 };
 use crate::{
     config::registry::{RegistryConfig, RegistryTls},
@@ -30,7 +31,8 @@ use std::{
 };
 use tokio::{
     io::{AsyncRead, AsyncWrite},
-    net::{TcpListener, TcpStream},
+    net::{TcpListener, TcpStream, UnixStream},
+    sync::mpsc,
     task::JoinSet,
     time::{sleep, timeout},
 };
@@ -42,7 +44,7 @@ const CONNECTIONS_PER_CLIENT_MAX: usize = 128;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a connection may be idle or take to send the headers of a request.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(30);
-const HEADER_BYTES_MAX: usize = 32 << 10;
+pub(super) const HEADER_BYTES_MAX: usize = 32 << 10;
 /// How long input is discarded before a connection is closed.
 const LINGER: Duration = Duration::from_secs(2);
 /// The pause after `accept` fails, for example because there are too many open files.
@@ -113,10 +115,22 @@ fn acceptor(files: &RegistryTls) -> Result<TlsAcceptor, ListenError> {
     Ok(TlsAcceptor::from(Arc::new(config)))
 }
 
-/// Serves the registry. Dropping the future closes all connections and deletes the open uploads.
-pub(crate) async fn serve(listener: Listener, node: Node) {
+/// Serves the registry on its port, if it has one, and to the node's edge proxies. Dropping the future closes all connections and
+/// deletes the open uploads.
+pub(crate) async fn serve(
+    listener: Option<Listener>,
+    mut from_proxies: mpsc::Receiver<UnixStream>,
+    node: Node,
+) {
+    // An unused registry has no timer.
+    let first = if listener.is_none() { from_proxies.recv().await } else { None };
     let registry = Arc::new(Registry::new(node));
-    tokio::join!(accept(&listener, &registry), expire_uploads(&registry));
+    let port = async {
+        if let Some(listener) = &listener {
+            accept(listener, &registry).await;
+        }
+    };
+    tokio::join!(port, proxied::accept(first, from_proxies, &registry), expire_uploads(&registry));
 }
 
 async fn expire_uploads(registry: &Registry) {
@@ -181,14 +195,19 @@ impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
 async fn requests(mut stream: Box<dyn Stream>, client: IpAddr, registry: Arc<Registry>) -> io::Result<()> {
     let service = service_fn(move |request| {
         let registry = registry.clone();
-        async move { Ok::<_, Infallible>(registry.respond(client, request).await) }
+        async move { Ok::<_, Infallible>(registry.respond(Origin::Port, client, request).await) }
     });
     let mut builder = http1::Builder::new();
     builder.timer(TokioTimer::new()).header_read_timeout(IDLE_TIMEOUT).max_header_size(HEADER_BYTES_MAX);
     builder.serve_connection(TokioIo::new(&mut stream), service).await.map_err(io::Error::other)?;
-    // Closing with unread input resets the connection, and a client that is still sending would lose the error response.
-    let _ = timeout(LINGER, tokio::io::copy(&mut stream, &mut tokio::io::sink())).await;
+    linger(&mut stream).await;
     Ok(())
+}
+
+/// Discards input for a while. Closing with unread input resets the connection, and a client that is still sending would lose the
+/// error response.
+pub(super) async fn linger(stream: &mut (impl AsyncRead + Unpin)) {
+    let _ = timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
 #[cfg(test)]
@@ -203,7 +222,7 @@ mod tests {
         let node = Node::new(DaemonConfig { data_dir: dir.path().to_owned(), ..DaemonConfig::default() });
         let listener = bind(&RegistryConfig { addr: ([127, 0, 0, 1], 0).into(), tls: None }).await.unwrap();
         let addr = listener.tcp.local_addr().unwrap();
-        let server = tokio::spawn(serve(listener, node));
+        let server = tokio::spawn(serve(Some(listener), mpsc::channel(1).1, node));
         let mut clients = Vec::new();
         for _ in 0..=CONNECTIONS_PER_CLIENT_MAX {
             clients.push(TcpStream::connect(addr).await.unwrap());
