@@ -96,14 +96,19 @@ fetch_dockerd() {
   touch complete
 }
 
+# Installs micromamba if this release of Debian has it, and returns whether it is available.
+install_micromamba() {
+  if ! has micromamba && apt-cache show micromamba 2>/dev/null | grep '^Package:' >/dev/null; then install_packages micromamba; fi
+  has micromamba
+}
+
 # Installs a current Docker client, buildx and Compose from conda-forge; Debian 12 has no buildx. Without micromamba, which only some
 # releases of Debian have, their tests report that they did not run.
 fetch_docker_build_clients() {
   local dir
   dir=$(target_dir)/docker-build-clients
   [ ! -e "$dir/complete" ] || return 0
-  if ! has micromamba && apt-cache show micromamba 2>/dev/null | grep '^Package:' >/dev/null; then install_packages micromamba; fi
-  if ! has micromamba; then
+  if ! install_micromamba; then
     warn "micromamba is not installed, so the tests that build with Docker's clients do not run"
     return 0
   fi

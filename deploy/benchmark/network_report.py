@@ -37,6 +37,12 @@ def ways(kind, words):
     )
 
 
+def proxies(title, unit, name, goal=""):
+    """Returns the rows that compare a route with Caddy and with Traefik."""
+    return tuple(Row(f"{title}, compared with {peer}", unit, f"{name}: Shoal", f"{name}: {peer}", goal=goal)
+                 for peer in ("Caddy", "Traefik"))
+
+
 ROWS = (
     Row("node to node, one TCP connection", "Gbit/s", "bare"),
     Row("container to container over the overlay, beside node to node", "Gbit/s", "overlay", "bare", goal=">= 0.95"),
@@ -48,12 +54,19 @@ ROWS = (
     *(Row(f"a new task's server begins -> answers through the {way}", "ms", f"first: {way}", goal="<= 100")
       for way in ("service's address on another node", "published port of m1", "published port of w1",
                   "published port of w2")),
+    *proxies("HTTPS route: throughput", REQUESTS, "https requests", ">= 1.5"),
+    *proxies("HTTPS route: p99 latency", "ms", "https p99"),
+    *proxies("HTTPS route: the proxy's CPU time per request", "µs", "https CPU"),
+    *proxies("idle proxy: private memory", "MiB", "https idle memory", "< 10 MiB"),
+    *proxies("idle proxy after the load: private memory", "MiB", "https memory after load"),
+    Row("encrypted overlay, one TCP connection, compared with VXLAN over wireguard-go", "Gbit/s", "encrypted overlay",
+        "wireguard-go", goal=">= 0.9"),
 )
 
 
-def table(ours, swarm, loads, repository):
+def table(ours, swarm, loads, repository, versions):
     """The whole report in Markdown; `swarm` is None if Swarm was not measured."""
-    lines = [f"# Networks, {datetime.datetime.now():%Y-%m-%d %H:%M}", "", *facts(loads, repository), "",
+    lines = [f"# Networks, {datetime.datetime.now():%Y-%m-%d %H:%M}", "", *facts(loads, repository), *versions, "",
              "| medians | unit | Shoal | beside | ratio | goal |", "| --- | --- | ---: | ---: | ---: | ---: |"]
     for row in ROWS:
         own = ours.median(row.name)

@@ -9,7 +9,7 @@ from network_bed import joining
 
 # Not those of the cluster: 4789 is its port.
 VNI, PORT = "99", "4790"
-MTU = "1450"
+MTU = 1450
 ANSWER_PORT = "5201"
 
 
@@ -19,8 +19,11 @@ class Tunnel:
     ASKER, ANSWERER = "10.99.0.1", "10.99.0.2"
     ENDS = (("w1", "bare-asker", ASKER), ("w2", "bare-stream", ANSWERER))
 
-    def __init__(self, bed):
+    def __init__(self, bed, addresses=None, mtu=MTU):
+        """`addresses` has the tunnel's endpoint on each node; the default is the node's own address."""
         self.bed = bed
+        self.addresses = addresses or {node: bed.address(node) for node, _, _ in self.ENDS}
+        self.mtu = mtu
         self.begun = []
 
     def __enter__(self):
@@ -55,14 +58,14 @@ class Tunnel:
     def join(self, number, namespace):
         """Joins one namespace to its node by a link, a bridge and a tunnel to the other node."""
         (_, node, own), (other, _, _) = self.ENDS[number], self.ENDS[1 - number]
-        here, there = self.bed.address(self.ENDS[number][0]), self.bed.address(other)
+        here, there = self.addresses[self.ENDS[number][0]], self.addresses[other]
         wait(lambda: different(namespace), 5)
         for words in (
             "sysctl -qew net.bridge.bridge-nf-call-iptables=0",
-            f"ip link add hand-br mtu {MTU} type bridge",
-            f"ip link add hand-vx mtu {MTU} type vxlan id {VNI} local {here} remote {there} dstport {PORT} nolearning",
+            f"ip link add hand-br mtu {self.mtu} type bridge",
+            f"ip link add hand-vx mtu {self.mtu} type vxlan id {VNI} local {here} remote {there} dstport {PORT} nolearning",
             "ip link set hand-vx master hand-br up",
-            f"ip link add hand-v mtu {MTU} type veth peer name eth0 mtu {MTU} netns {namespace}",
+            f"ip link add hand-v mtu {self.mtu} type veth peer name eth0 mtu {self.mtu} netns {namespace}",
             "ip link set hand-v master hand-br up",
             "ip link set hand-br up",
         ):
