@@ -2,6 +2,7 @@ services:
   web:
     build: .
     ports: ["8080:8080"]
+    x-routes: ["example.test:8080"]
     healthcheck:
       test: [CMD, wget, -qO, /dev/null, "http://127.0.0.1:8080/healthz"]
       start_period: 30s

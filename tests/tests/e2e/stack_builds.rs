@@ -1,5 +1,6 @@
 //! Stacks that are built from source.
 
+use crate::routes::client::Client;
 use anyhow::{Context, Result, ensure};
 use std::{
     collections::BTreeSet,
@@ -50,7 +51,8 @@ fn the_example_is_built_rolled_out_under_load_and_rolled_back() -> Result<()> {
 
     ensure!(stack(&cluster, &project, &["diff"])?.contains("a dry run builds nothing"));
     ensure!(cluster.shoal(&["image", "ls", "--cluster", "-q"])?.is_empty());
-    stack(&cluster, &project, &["deploy"])?;
+    let stderr = stack(&cluster, &project, &["deploy"])?;
+    ensure!(stderr.contains("shop_web is available at https://example.test"), "{stderr}");
     let (first_image, first_tasks) = (image(&cluster, "shop_web")?, tasks()?);
     ensure!(first_image.starts_with("shoal.internal/shop/web@sha256:"), "{first_image}");
     ensure!(
@@ -60,6 +62,9 @@ fn the_example_is_built_rolled_out_under_load_and_rolled_back() -> Result<()> {
     let serves =
         |text: &str| cluster.wait_until(text, SOON, || Ok(cluster.http("m1", "w1", 8080)?.contains(text)));
     serves("built from source")?;
+    // The request that `deploy/quickstart` ends with.
+    let response = Client::internal(&cluster)?.curl("m1", "https://example.test/")?;
+    ensure!(response.status == 200 && response.body.contains("built from source"), "{response:?}");
 
     stack(&cluster, &project, &["deploy"])?;
     stack(&cluster, &project, &["diff", "--exit-code"])?;
