@@ -10,7 +10,6 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use proto::model::{NetworkId, NetworkInfo, TaskId};
 
 use crate::network::InterfaceAddress;
-use crate::network::names::VXLAN_PORT;
 use crate::network::nft_table::Table;
 use crate::overlay::Mac;
 use crate::overlay::names::{Interface, short};
@@ -67,7 +66,7 @@ pub fn guard_table(interface: Interface) -> String {
 /// It speaks for nobody else's addresses, is no router and no DHCP server, and sends nothing that nodes would take for a
 /// packet of their tunnels. Without CAP_NET_ADMIN, which containers do not have unless asked for, it can't be changed
 /// from inside.
-pub fn guard(interface: Interface, mac: Mac, addresses: &[InterfaceAddress]) -> String {
+pub fn guard(interface: Interface, mac: Mac, addresses: &[InterfaceAddress], vxlan_port: u16) -> String {
     let mut table = Table::replacing_in("netdev", &guard_table(interface));
     let mut own = vec![format!("ether saddr != {mac} drop")];
     let mut ipv6 = Vec::new();
@@ -79,14 +78,14 @@ pub fn guard(interface: Interface, mac: Mac, addresses: &[InterfaceAddress]) -> 
                     "ether type arp meta protocol arp arp saddr ether {mac} arp saddr ip {address} accept"
                 ),
                 "udp sport 67 drop".to_owned(),
-                format!("udp dport {VXLAN_PORT} drop"),
+                format!("udp dport {vxlan_port} drop"),
                 format!("ether type ip meta protocol ip ip saddr {address} accept"),
             ]),
             IpAddr::V6(address) => {
                 let link_local = mac.link_local();
                 let sources = format!("{{ {address}, {link_local}, :: }}");
                 own.push(format!("ether type ip6 meta protocol ip6 ip6 saddr {sources} jump ipv6"));
-                ipv6 = ipv6_rules([address, link_local]);
+                ipv6 = ipv6_rules([address, link_local], vxlan_port);
             }
         }
     }
@@ -101,7 +100,7 @@ pub fn guard(interface: Interface, mac: Mac, addresses: &[InterfaceAddress]) -> 
 /// What may be sent over IPv6 from a source that is right; the rest falls through to the policy. A rule does not match what
 /// it can't read of a packet, such as a header that begins in the second fragment: so each rule that lets something
 /// through reads all that matters.
-fn ipv6_rules(own: [Ipv6Addr; 2]) -> Vec<String> {
+fn ipv6_rules(own: [Ipv6Addr; 2], vxlan_port: u16) -> Vec<String> {
     // Who asks without a source or answers, asks for the target or says it is here.
     let speaks_for = own.map(|target| {
         let target = u128::from(target);
@@ -115,7 +114,7 @@ fn ipv6_rules(own: [Ipv6Addr; 2]) -> Vec<String> {
         "icmpv6 type { nd-neighbor-solicit, destination-unreachable, packet-too-big, time-exceeded, parameter-problem, echo-request, echo-reply } accept".to_owned(),
         // Not one rule: nft 1.0.6 takes two ports that must not be for one that must not be the other.
         "udp sport 547 drop".to_owned(),
-        format!("udp dport != {VXLAN_PORT} accept"),
+        format!("udp dport != {vxlan_port} accept"),
         "meta l4proto != { icmpv6, udp } accept".to_owned(),
     ];
     speaks_for.into_iter().chain(rules).collect()
@@ -137,8 +136,9 @@ mod tests {
     #[test]
     fn only_what_is_a_containers_own_leaves_by_its_interface() {
         let mac = mac_of(Ipv4Addr::new(192, 0, 2, 20));
-        assert_eq!(guard(Interface(1), mac, &addresses()), include_str!("golden/macvlan_guard.nft"));
-        let ipv4_only = guard(Interface(0), mac, &addresses()[..1]);
+        assert_eq!(guard(Interface(1), mac, &addresses(), 4789), include_str!("golden/macvlan_guard.nft"));
+        let ipv4_only = guard(Interface(0), mac, &addresses()[..1], 7789);
+        assert!(ipv4_only.contains("udp dport 7789 drop"), "{ipv4_only}");
         assert!(ipv4_only.contains("policy drop") && !ipv4_only.contains("ip6"), "{ipv4_only}");
     }
 

@@ -63,6 +63,7 @@ fn names() -> Result<Names, Fault> {
         node: Id::from_bits(1),
         state: EndpointState::Serving,
         hostname: None,
+        task_version: None,
     };
     let web = NetworkService {
         id: Id::from_bits(1),
@@ -73,6 +74,8 @@ fn names() -> Result<Names, Fault> {
         endpoints: (1..=5).map(|number| (Id::from_bits(number.into()), endpoint(number))).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     };
     table.services.insert_mut(web.id, web);
     Ok(Names::new(vec![Arc::new(Zone::new(&table))]))

@@ -54,6 +54,8 @@ fn front(number: u32) -> TablesUpdate {
         endpoints: Default::default(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     };
     let update = NetworkUpdate {
         full: true,

@@ -155,6 +155,8 @@ mod tests {
             endpoints: [].into(),
             by_hand: Default::default(),
             holds: false,
+            route_ports: [].into(),
+            edge: false,
         };
         table.services.insert_mut(service.id, service);
         table

@@ -1,7 +1,7 @@
 //! The rules that keep containers from what is not theirs: the host, each other, and other people's addresses.
 
 use super::attachment::{HOST_BIT, ROUTED_BIT, SIBLINGS_BIT, groups_with};
-use super::names::{CONTAINER_LINKS, SANDBOX_UPLINK, VXLAN_PORT};
+use super::names::{CONTAINER_LINKS, SANDBOX_UPLINK};
 use super::ruleset::Ruleset;
 use crate::macvlan::VLAN_GROUP;
 
@@ -62,8 +62,8 @@ impl Ruleset {
                 "iifname {CONTAINER_LINKS:?} oifname {CONTAINER_LINKS:?} meta iifgroup {siblings} meta oifgroup {siblings} accept"
             ),
             format!("iifname {CONTAINER_LINKS:?} oifname {CONTAINER_LINKS:?} {reject}"),
-            // Nodes would take it for a packet of their own networks: it comes from a node's address.
-            format!("iifname {CONTAINER_LINKS:?} udp dport {VXLAN_PORT} drop"),
+            // After masquerading, other nodes would accept it as overlay traffic. WireGuard authenticates, so its port stays open.
+            format!("iifname {CONTAINER_LINKS:?} udp dport {} drop", self.vxlan_port),
         ];
         let ends = [format!("ip daddr {}", self.uplink.host_ipv4())]
             .into_iter()

@@ -13,14 +13,14 @@ const TASK_CHARS: usize = 12;
 /// The file of the sandbox's namespace, beside the files of the tasks' namespaces.
 pub const SANDBOX_FILE: &str = "sandbox";
 
+/// The file of the underlay namespace, which has the WireGuard device and the VXLAN socket of an encrypted cluster.
+pub const UNDERLAY_FILE: &str = "underlay";
+
 /// The sandbox's end of the uplink.
 pub const SANDBOX_UPLINK: &str = "up0";
 
 /// What the links to containers begin with, and nothing else in a sandbox does.
 pub const CONTAINER_LINKS: &str = "c*";
-
-/// Where nodes receive the packets of networks that span nodes (RFC 7348, 5).
-pub const VXLAN_PORT: u16 = 4789;
 
 /// The container's end of its link.
 pub const CONTAINER_LINK: &str = "eth0";
@@ -39,7 +39,7 @@ pub enum NameError {
     },
     /// The task id is empty, reserved, or has a character that names must not have.
     #[error(
-        "task id {id:?} cannot be part of a link name: use lower-case letters and digits only, and not {SANDBOX_FILE:?}"
+        "task id {id:?} cannot be part of a link name: use lower-case letters and digits only, and not {SANDBOX_FILE:?} or {UNDERLAY_FILE:?}"
     )]
     Task {
         /// The id as given.
@@ -102,7 +102,7 @@ impl TaskShort {
     /// Shortens a task's id; fails when it has anything but lower-case letters and digits.
     pub fn of(id: &str) -> Result<Self, NameError> {
         shorten(id, TASK_CHARS)
-            .filter(|short| short != SANDBOX_FILE)
+            .filter(|short| short != SANDBOX_FILE && short != UNDERLAY_FILE)
             .map(Self)
             .ok_or_else(|| NameError::Task { id: id.to_owned() })
     }
@@ -155,6 +155,6 @@ mod tests {
             assert!(NodeShort::of(id).is_err(), "node {id:?}");
             assert!(TaskShort::of(id).is_err(), "task {id:?}");
         }
-        assert!(TaskShort::of(SANDBOX_FILE).is_err());
+        assert!(TaskShort::of(SANDBOX_FILE).is_err() && TaskShort::of(UNDERLAY_FILE).is_err());
     }
 }

@@ -8,12 +8,11 @@ use std::fmt::Write as _;
 use super::addressing::Subnets;
 use super::forwarding::Exempt;
 use super::guard::Guard;
-use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK, VXLAN_PORT};
+use super::names::{LINK_GROUP, NodeShort, SANDBOX_UPLINK};
 use super::nft_table::Table;
 use super::node_access::NodeAccess;
 use super::port_dnat::PortDnat;
 use super::ports::{Forward, Opening, PortChange};
-
 use super::uplink::UplinkAddresses;
 use crate::macvlan::VLAN_GROUP;
 
@@ -32,6 +31,10 @@ pub struct Ruleset {
     pub guard: Guard,
     /// The interfaces that the guard does not apply to.
     pub exempt: Exempt,
+    /// The UDP port of VXLAN.
+    pub vxlan_port: u16,
+    /// Whether VXLAN runs inside WireGuard, so that the host sees none of it.
+    pub is_encrypted: bool,
 }
 
 impl Ruleset {
@@ -63,20 +66,10 @@ impl Ruleset {
             Some("type filter hook input priority filter; policy accept;"),
             &self.input_rules(),
         );
-        // Each connection inside has tunnel flows of its own, one for each direction: tracked too, they would treble what
-        // the host keeps and look up, and nothing asks for their state.
-        let tunnel = format!("udp dport {VXLAN_PORT}");
-        table.chain(
-            "tunnel_in",
-            Some("type filter hook prerouting priority raw; policy accept;"),
-            // What passes through, as other machines' tunnels, is for others to judge.
-            &[format!("{tunnel} fib daddr type local notrack")],
-        );
-        table.chain(
-            "tunnel_out",
-            Some("type filter hook output priority raw; policy accept;"),
-            &[format!("{tunnel} notrack")],
-        );
+        // WireGuard may have the same port. It has one flow per peer, and a stateful firewall needs that tracked.
+        if !self.is_encrypted {
+            self.add_vxlan_notrack(&mut table);
+        }
         let guard = self.guard_rules();
         if !guard.is_empty() {
             table.chain("guard", Some("type filter hook forward priority filter; policy accept;"), &guard);
@@ -164,6 +157,23 @@ impl Ruleset {
 
     fn hand_over<'a>(&self, table: &'a str, link: &'a str) -> PortDnat<'a> {
         PortDnat { table, link, addresses: self.uplink, ipv6: self.subnets.ipv6.is_some() }
+    }
+
+    /// Exempts VXLAN from conntrack. Each inner connection has an outer flow in each direction, which would triple the
+    /// host's entries.
+    fn add_vxlan_notrack(&self, table: &mut Table) {
+        let tunnel = format!("udp dport {}", self.vxlan_port);
+        table.chain(
+            "tunnel_in",
+            Some("type filter hook prerouting priority raw; policy accept;"),
+            // Forwarded VXLAN belongs to other machines, and stays tracked.
+            &[format!("{tunnel} fib daddr type local notrack")],
+        );
+        table.chain(
+            "tunnel_out",
+            Some("type filter hook output priority raw; policy accept;"),
+            &[format!("{tunnel} notrack")],
+        );
     }
 
     fn host_postrouting(&self) -> Vec<String> {

@@ -12,7 +12,16 @@ fn ruleset(ipv6: bool, guard: Guard) -> Ruleset {
     let node = NodeShort::of("ab12cd34ef56gh78ij90kl12m").unwrap();
     let uplink = UplinkAddresses::candidates(&node).next().unwrap();
     let subnets = Subnets { ipv4: Ipv4Subnet::default(), ipv6: ipv6.then(Ipv6Subnet::default) };
-    Ruleset { node, uplink, subnets, node_access: NodeAccess::default(), guard, exempt: Exempt::default() }
+    Ruleset {
+        node,
+        uplink,
+        subnets,
+        node_access: NodeAccess::default(),
+        guard,
+        exempt: Exempt::default(),
+        vxlan_port: 4789,
+        is_encrypted: false,
+    }
 }
 
 fn port(protocol: Protocol, published: u16, target: u16) -> HostPort {
@@ -88,6 +97,17 @@ fn node_access_is_decided_before_the_input_chain_rejects() {
     let table = rules.host_table(&[]);
     let chains = table.split("\n\n").filter(|block| block.contains("node_access"));
     assert_golden!("host_node_access.nft", chains.collect::<Vec<_>>().join("\n\n") + "\n");
+}
+
+#[test]
+fn containers_cannot_send_to_the_data_path_port_and_only_clear_vxlan_is_untracked() {
+    let mut rules = ruleset(true, Guard::default());
+    rules.vxlan_port = 7789;
+    assert!(rules.sandbox_table(&[]).contains("udp dport 7789 drop"));
+    assert!(rules.host_table(&[]).contains("udp dport 7789 notrack"));
+    rules.is_encrypted = true;
+    assert!(rules.sandbox_table(&[]).contains("udp dport 7789 drop"));
+    assert!(!rules.host_table(&[]).contains("7789"));
 }
 
 #[test]

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::num::NonZeroU16;
 
 use super::balance::slots;
@@ -195,6 +195,16 @@ pub fn of_origin(router: u32) -> Elements {
         Element::new(Set::Origins, [mac.clone()], [mark.clone()]),
         Element::new(Set::Returns, [mark], [mac]),
     ])
+}
+
+/// Returns the element of an edge proxy on this node.
+pub fn of_proxy(link: &str, address: Ipv4Addr) -> Element {
+    Element::new(Set::Proxies, [Part::Link(link.to_owned()), Part::Address(address.into())], [])
+}
+
+/// Returns the element of a task's port that edge proxies may connect to.
+pub fn of_routed(address: Ipv4Addr, port: NonZeroU16) -> Element {
+    Element::new(Set::Routed, [Part::Address(address.into()), Part::Port(port)], [])
 }
 
 fn slot_part(slot: usize) -> Part {

@@ -13,6 +13,7 @@ use super::diff::{Step, diff};
 use super::parts::{Assembly, PartsContext};
 use super::plan::{PlanError, View};
 use super::state::{Container, Desired};
+use super::transport::Transport;
 
 /// What a sandbox should hold, and what that was decided from.
 #[derive(Debug, Clone)]
@@ -22,6 +23,7 @@ pub struct Plan {
     containers: BTreeMap<TaskId, Container>,
     /// The MTU of the link below, in bytes.
     underlay_mtu: u32,
+    transport: Transport,
 }
 
 /// Parts of one view that are not the same in another.
@@ -49,7 +51,13 @@ impl Plan {
         view.table.services.values().for_each(|service| assembly.add_service(&place, service));
         view.containers.iter().for_each(|(task, held)| assembly.add_container(&place, *task, *held));
         let (table, containers) = (view.table.clone(), view.containers.clone());
-        Ok(Self { assembly, table, containers, underlay_mtu: view.underlay_mtu })
+        Ok(Self {
+            assembly,
+            table,
+            containers,
+            underlay_mtu: view.underlay_mtu,
+            transport: view.transport.clone(),
+        })
     }
 
     /// Returns what the sandbox should hold.
@@ -61,8 +69,9 @@ impl Plan {
     /// changed.
     pub fn follow(&mut self, view: &View<'_>) -> Result<Vec<Step>, PlanError> {
         let place = PartsContext::of(view)?;
-        let (table, containers) = (self.table.clone(), self.containers.clone());
-        let before = View { table: &table, containers: &containers, ..*view };
+        let (table, containers, transport) =
+            (self.table.clone(), self.containers.clone(), self.transport.clone());
+        let before = View { table: &table, containers: &containers, transport: &transport, ..*view };
         let (Ok(place_before), true) = (PartsContext::of(&before), self.stands_on_the_same(&place, view))
         else {
             return Ok(self.replace_by(Self::of(view)?));
@@ -79,6 +88,7 @@ impl Plan {
             return Ok(self.replace_by(Self::of(view)?));
         }
         (self.table, self.containers) = (view.table.clone(), view.containers.clone());
+        self.transport = view.transport.clone();
         Ok(diff(&from.desired.kernel, Some(&from.desired.rules), &to.desired))
     }
 
@@ -102,7 +112,11 @@ impl<'a> Parts<'a> {
         let (mut old, mut new) = (Self::default(), Self::default());
         // Nodes that can be reached from now on, or no more: tasks there are backends accordingly.
         let mut turned: BTreeSet<NodeId> = BTreeSet::new();
-        for (from, to) in changes(before.table.peers.iter(), after.table.peers.iter(), |_| false) {
+        let is_new_transport = before.transport != after.transport;
+        let has_moved = |peer: &NetworkPeer| {
+            is_new_transport && place_before.destination(peer) != place.destination(peer)
+        };
+        for (from, to) in changes(before.table.peers.iter(), after.table.peers.iter(), has_moved) {
             let (from, to) = (from.map(|(_, peer)| peer), to.map(|(_, peer)| peer));
             if from.is_some_and(|peer| place_before.reaches(peer))
                 != to.is_some_and(|peer| place.reaches(peer))

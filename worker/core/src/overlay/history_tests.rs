@@ -1,7 +1,7 @@
 //! Properties: what matters is what the table says, not how it came to; and a difference leads from one state to the other.
 
 use proptest::prelude::*;
-use proto::model::{EndpointState, NetworkTable, NetworkUpdate};
+use proto::model::{EncryptionStage, EndpointState, NetworkTable, NetworkUpdate};
 
 use super::diff::{Step, diff};
 use super::difference::differences;
@@ -9,9 +9,11 @@ use super::elements::Elements;
 use super::follow::Plan;
 use super::plan::View;
 use super::sample::{
-    UNDERLAY_MTU, containers, desired, desired_mesh, info, node, peer, publish, service, table, uplink,
+    UNDERLAY_MTU, containers, data_path, desired, desired_mesh, info, node, peer, publish, service, table,
+    uplink,
 };
 use super::state::{Desired, Kernel, RouteTarget};
+use super::transport::Transport;
 
 /// What the table says in the end, of each thing that may be there.
 #[derive(Debug, Clone)]
@@ -68,6 +70,8 @@ impl Facts {
                 service(index, 250 + u32::from(index), endpoints.as_deref().unwrap_or_default());
             if self.ingress {
                 publish(&mut service);
+                service.edge = index == 1;
+                service.route_ports = (8000..).take(service.endpoints.len() % 3).collect();
             }
             service.holds = service.endpoints.len().is_multiple_of(2);
             let idle = service.endpoints.values_mut().filter(|held| !held.serves() && held.number % 3 == 0);
@@ -151,6 +155,7 @@ fn a_node_that_lost_its_data_and_joined_anew_gets_the_network_where_its_old_addr
             table: &table,
             containers: &containers,
             underlay_mtu: UNDERLAY_MTU,
+            transport: &Transport::default(),
             uplink: None,
         };
         Plan::of(&view).unwrap().desired().clone()
@@ -223,6 +228,7 @@ proptest! {
     fn a_plan_that_follows_changes_says_what_a_new_one_does_and_leads_there(
         history in prop::collection::vec((facts(), prop::collection::vec(prop::bool::weighted(0.7), 7)), 1..8),
         is_one_network in prop::bool::weighted(0.8),
+        keyed in prop::collection::vec(prop::option::weighted(0.7, prop::collection::vec(1u8..=4, 2..8)), 8),
     ) {
         let mut history = mostly_the_same(history);
         let Facts { ipv6, mtu, ingress, .. } = history[0].clone();
@@ -232,18 +238,27 @@ proptest! {
         let mut table = history[0].table();
         let mut plan: Option<Plan> = None;
         let (mut kernel, mut elements) = (Kernel::default(), Elements::new());
-        for at in history {
+        for (at, keyed) in history.into_iter().zip(keyed) {
+            let transport = keyed
+                .map(|keyed| Transport::of(&data_path(EncryptionStage::On, &keyed)))
+                .unwrap_or_default();
             table.apply(at.update(false));
             let containers = containers(&at.containers);
             let uplink = at.ingress.then(uplink).flatten();
-            let view =
-                View { node: node(1), table: &table, containers: &containers, underlay_mtu: UNDERLAY_MTU, uplink };
+            let view = View {
+                node: node(1),
+                table: &table,
+                containers: &containers,
+                underlay_mtu: UNDERLAY_MTU,
+                transport: &transport,
+                uplink,
+            };
             let steps = match &mut plan {
                 Some(plan) => plan.follow(&view).unwrap(),
                 None => diff(&kernel, None, plan.insert(Plan::of(&view).unwrap()).desired()),
             };
             let desired = plan.as_ref().unwrap().desired();
-            prop_assert_eq!(desired, &at.desired_of(&table));
+            prop_assert_eq!(desired, &super::plan(&view).unwrap());
             for step in steps {
                 take_elements(&mut elements, &step, desired);
                 take(&mut kernel, step);

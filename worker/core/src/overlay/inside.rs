@@ -1,4 +1,4 @@
-//! The table in a container that publishes ports: answers go back by the link their client came by.
+//! The table in a container of the ingress network: replies to clients and edge proxies return by the ingress link.
 //!
 //! A container's way out is the node's own network, and a program that answers a datagram does not say from which of its
 //! addresses. So clients that come by the ingress network's link are led to the address programs answer from by

@@ -18,6 +18,11 @@ impl Mac {
         Self([x, y, a, b, c, d])
     }
 
+    /// Returns whether [`Mac::of_router`] can return it.
+    pub fn is_of_router(self) -> bool {
+        self.0.starts_with(&PREFIX)
+    }
+
     /// Returns the link-local address that follows from it (RFC 4291, appendix A).
     pub fn link_local(self) -> Ipv6Addr {
         let [a, b, c, d, e, f] = self.0;

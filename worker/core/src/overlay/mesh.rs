@@ -21,6 +21,7 @@ use super::balance::Tier;
 use super::elements::{self, Elements};
 use super::mac::Mac;
 use super::names::{CONTAINER_LINKS, TUNNEL, UPLINK};
+use super::proxy_access::ProxyAccess;
 use super::rules::{NetChain, Side};
 use super::sets::{Family, Set};
 use super::state::Kernel;
@@ -59,6 +60,8 @@ pub struct Mesh {
     pub ports: BTreeMap<PortKey, Published>,
     /// The numbers of the other nodes' routers, where clients come in too.
     pub origins: BTreeSet<u32>,
+    /// The connections that edge proxies may open.
+    pub access: ProxyAccess,
 }
 
 /// Where a published port leads.
@@ -157,7 +160,8 @@ impl Mesh {
     pub(super) fn elements(&self, turn: u32) -> Elements {
         let elements = |(port, to): (&PortKey, &Published)| elements::of_port(*port, &to.backends, turn);
         let ports = self.ports.iter().flat_map(elements);
-        ports.chain(self.origins.iter().flat_map(|router| elements::of_origin(*router))).collect()
+        let origins = self.origins.iter().flat_map(|router| elements::of_origin(*router));
+        ports.chain(origins).chain(self.access.elements_besides(&ProxyAccess::default())).collect()
     }
 
     /// Returns the elements of all that another mesh does not have in the same way.
@@ -167,8 +171,8 @@ impl Mesh {
         };
         let ports = self.ports.iter().filter(|(port, to)| !is_theirs(port, to));
         let ports = ports.flat_map(|(port, to)| elements::of_port(*port, &to.backends, turn));
-        let origins = self.origins.difference(&other.origins);
-        ports.chain(origins.flat_map(|router| elements::of_origin(*router))).collect()
+        let origins = self.origins.difference(&other.origins).flat_map(|router| elements::of_origin(*router));
+        ports.chain(origins).chain(self.access.elements_besides(&other.access)).collect()
     }
 
     /// Keeps what came in at one node apart from what came in at another.
@@ -231,8 +235,9 @@ impl Mesh {
         iter::once(known).chain(sides.iter().map(clamp)).collect()
     }
 
-    /// In come connections to published ports, from the host or another node; out go their answers, and nothing else.
-    pub(super) fn border_rules(&self) -> [String; 5] {
+    /// Accepts connections from the host to published ports, from other nodes, and from edge proxies to route ports, with
+    /// their replies. Containers can open no others.
+    pub(super) fn border_rules(&self) -> [String; 6] {
         let came_in_elsewhere = format!("ct mark & {ANSWER_MARK:#x} != 0");
         [
             format!("iifname {UPLINK:?} oifname != {UPLINK:?} ct direction original ct status dnat accept"),
@@ -243,6 +248,7 @@ impl Mesh {
             format!(
                 "iifname {CONTAINER_LINKS:?} oifname {TUNNEL:?} ct direction reply {came_in_elsewhere} accept"
             ),
+            ProxyAccess::rule(),
             format!("iifname {CONTAINER_LINKS:?} reject with icmpx admin-prohibited"),
         ]
     }

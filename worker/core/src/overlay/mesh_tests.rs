@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, SocketAddr};
 
-use proto::model::{NetworkTable, PortTraffic};
+use proto::model::{NetworkService, NetworkTable, PortTraffic};
 
 use super::diff::{Step, diff};
 use super::gate::Gate;
@@ -58,6 +58,35 @@ fn a_change_of_tasks_and_nodes_touches_their_elements_only() {
     let after = desired_mesh(&table, &containers(&[]));
     assert_golden!("mesh_change.nft", elements_of(before.rules.change(&after.rules)));
     assert_eq!(after.rules.change(&after.rules), None);
+}
+
+#[test]
+fn local_proxies_may_connect_to_the_route_ports_of_tasks_in_every_state() {
+    let with = |edge: bool, route_ports: &[u16]| {
+        let mut table = table(false);
+        let proxies = NetworkService { edge, ..service(1, 200, &[(17, 1, true), (33, 2, true)]) };
+        let route_ports = route_ports.iter().copied().collect();
+        let routed = NetworkService { route_ports, ..service(2, 201, &[(18, 1, true), (34, 2, false)]) };
+        table.services.insert_mut(proxies.id, proxies);
+        table.services.insert_mut(routed.id, routed);
+        desired_mesh(&table, &containers(&[]))
+    };
+    let (none, first, second) = (with(false, &[]), with(true, &[8000]), with(true, &[9000]));
+    assert_eq!(
+        elements_of(none.rules.change(&first.rules)),
+        "\
+add element inet shoal-314dzess proxies { \"c25xzpakkdnuf\" . 10.0.1.17 }
+add element inet shoal-314dzess routed { 10.0.1.18 . 8000, 10.0.1.34 . 8000 }
+"
+    );
+    assert_eq!(
+        elements_of(first.rules.change(&second.rules)),
+        "\
+delete element inet shoal-314dzess routed { 10.0.1.18 . 8000, 10.0.1.34 . 8000 }
+add element inet shoal-314dzess routed { 10.0.1.18 . 9000, 10.0.1.34 . 9000 }
+"
+    );
+    assert_eq!(looked_for(&first, &second), [].into());
 }
 
 #[test]

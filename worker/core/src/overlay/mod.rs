@@ -24,8 +24,10 @@
 //! | [`difference`] | what of it is missing or other than it should be, in words |
 //! | [`flows`], [`challenge`] | which connections have lost their backend, and how their clients learn of it |
 //! | [`mesh`] | what the ingress network's sandbox has besides: a link to the host, published ports, ways back to clients |
+//! | [`proxy_access`] | the connections that edge proxies may open there |
 //! | [`gate`], [`inside`] | the rules that go with it on the host and in containers |
 //! | [`hold`] | which connections are held until a task serves, and by what rules |
+//! | [`transport`], [`wireguard`] | the destinations and MTU of VXLAN packets, and the WireGuard device that may carry them |
 //! | [`names`], [`mac`] | names in the kernel, hardware addresses |
 
 pub mod balance;
@@ -45,9 +47,12 @@ pub mod mesh;
 pub mod names;
 mod parts;
 pub mod plan;
+pub mod proxy_access;
 pub mod rules;
 pub mod sets;
 pub mod state;
+pub mod transport;
+pub mod wireguard;
 
 #[cfg(test)]
 mod history_tests;
@@ -57,6 +62,10 @@ mod mesh_tests;
 mod plan_tests;
 #[cfg(test)]
 mod sample;
+#[cfg(test)]
+mod transport_tests;
+#[cfg(test)]
+mod wireguard_tests;
 
 pub use counters::Counters;
 pub use diff::{Step, diff};
@@ -71,3 +80,4 @@ pub use names::Interface;
 pub use plan::{PlanError, View, container_addresses, plan};
 pub use rules::{Rules, RulesChange};
 pub use state::{Container, ContainerLink, Desired, Kernel, RouteTarget, Tunnel};
+pub use transport::Transport;

@@ -18,8 +18,10 @@ use super::mac::Mac;
 use super::mesh::{self, Mesh};
 use super::names::{LOOPBACK, TUNNEL, container_link};
 use super::plan::{PlanError, View};
+use super::proxy_access::ProxyAccess;
 use super::rules::{Rules, Side};
 use super::state::{Container, ContainerLink, Desired, Kernel, RouteTarget, Tunnel};
+use super::transport::Transport;
 use crate::network::addressing::GATEWAY_IPV6;
 use crate::network::local::LOCAL_PEER;
 use crate::network::{NodeShort, UplinkAddresses};
@@ -41,6 +43,7 @@ pub(super) struct PartsContext<'a> {
     me: &'a NetworkPeer,
     /// The largest packet of the network, in bytes.
     mtu: u32,
+    transport: &'a Transport,
     uplink: Option<UplinkAddresses>,
 }
 
@@ -57,12 +60,23 @@ impl<'a> PartsContext<'a> {
         let (node, network) = (view.node, view.table.info.id);
         let local = || view.table.peers.get(&LOCAL_PEER).filter(|_| view.table.info.kind.is_local());
         let me = view.table.peers.get(&node).or_else(local).ok_or(PlanError::NoPart { node, network })?;
-        Ok(Self { table: view.table, me, mtu: view.mtu(me)?, uplink: view.uplink })
+        Ok(Self { table: view.table, me, mtu: view.mtu(me)?, transport: view.transport, uplink: view.uplink })
     }
 
-    /// Tells whether packets can be sent to another node: each is for itself, or its data path is of the other family.
+    /// Returns the address to which another node's VXLAN packets are sent. There is none in a network that does not span
+    /// nodes, across address families, or without a WireGuard key in an encrypted cluster.
+    pub(super) fn destination(&self, peer: &NetworkPeer) -> Option<IpAddr> {
+        let is_connected = !self.table.info.kind.is_local() && self.shares_family(peer);
+        self.transport.destination(self.me.node, peer).filter(|_| is_connected)
+    }
+
+    /// Returns whether packets can be sent to another node.
     pub(super) fn reaches(&self, peer: &NetworkPeer) -> bool {
-        !self.table.info.kind.is_local() && peer.data_path.is_ipv4() == self.me.data_path.is_ipv4()
+        self.destination(peer).is_some()
+    }
+
+    fn shares_family(&self, peer: &NetworkPeer) -> bool {
+        peer.data_path.is_ipv4() == self.me.data_path.is_ipv4()
     }
 
     fn is_reached(&self, node: NodeId) -> bool {
@@ -75,10 +89,17 @@ impl Assembly {
     pub(super) fn bare(place: &PartsContext<'_>) -> Self {
         let (info, me) = (&place.table.info, place.me);
         let mac = Mac::of_router(me.lease.number);
-        let tunnel = Tunnel { vni: info.vni, local: me.data_path, mac, mtu: place.mtu };
+        let local = (!place.transport.is_encrypted()).then_some(me.data_path);
+        let tunnel = Tunnel { vni: info.vni, local, port: place.transport.port, mac, mtu: place.mtu };
         let tunnel = (!info.kind.is_local()).then_some(tunnel);
         let sides = pools(info).into_iter().zip(info.addresses(me.lease.number));
-        let mesh = |uplink| Mesh { uplink, mtu: place.mtu, ports: BTreeMap::new(), origins: [].into() };
+        let mesh = |uplink| Mesh {
+            uplink,
+            mtu: place.mtu,
+            ports: BTreeMap::new(),
+            origins: [].into(),
+            access: ProxyAccess::default(),
+        };
         let rules = Rules {
             table: table_name(me.node),
             turn: me.lease.number,
@@ -122,12 +143,13 @@ impl Assembly {
         if peer.node == place.me.node || info.kind.is_local() {
             return;
         }
-        if !place.reaches(peer) {
+        if !place.shares_family(peer) {
             self.is_disjoint &= self.desired.out_of_reach.insert(peer.node);
             return;
         }
+        let Some(destination) = place.destination(peer) else { return };
         let mac = Mac::of_router(peer.lease.number);
-        self.put(|desired| &mut desired.kernel.forwarding, mac, peer.data_path);
+        self.put(|desired| &mut desired.kernel.forwarding, mac, destination);
         let blocks: Vec<IpNet> = peer.lease.blocks.iter().flat_map(|block| block_of(info, *block)).collect();
         for router in info.addresses(peer.lease.number) {
             self.put(|desired| &mut desired.kernel.neighbours, router, mac);
@@ -143,7 +165,7 @@ impl Assembly {
         }
     }
 
-    /// Adds a service's virtual addresses and published ports.
+    /// Adds a service's VIPs, published ports and route ports.
     pub(super) fn add_service(&mut self, place: &PartsContext<'_>, service: &NetworkService) {
         if service.holds {
             for callee in callees(&place.table.info, service, place.uplink.is_some()) {
@@ -165,6 +187,7 @@ impl Assembly {
             self.is_disjoint &= rules.draining.insert(address);
         }
         let Some(mesh) = &mut rules.mesh else { return };
+        self.is_disjoint &= mesh.access.add(info, service, place.me.node);
         let ports = mesh::ports(place.table, service, place.me.node, |node| place.is_reached(node));
         for (key, published) in ports {
             self.is_disjoint &= !mesh.ports.contains_key(&key);
@@ -209,6 +232,7 @@ impl Assembly {
         if let (Some(mesh), Some(gone)) = (&mut rules.mesh, &gone.mesh) {
             gone.ports.keys().for_each(|key| drop(mesh.ports.remove(key)));
             gone.origins.iter().for_each(|key| _ = mesh.origins.remove(key));
+            mesh.access.remove(&gone.access);
         }
     }
 

@@ -8,17 +8,9 @@ use thiserror::Error;
 use super::follow::Plan;
 use super::parts::PartsContext;
 use super::state::{Container, Desired};
+use super::transport::{MTU_MIN, Transport};
 use crate::network::addressing::GATEWAY_IPV6;
 use crate::network::{InterfaceAddress, UplinkAddresses};
-
-/// What VXLAN adds to a packet on IPv4, in bytes: Ethernet 14, VXLAN 8, UDP 8, IPv4 20.
-const OVERHEAD_IPV4: u32 = 50;
-
-/// What VXLAN adds to a packet on IPv6, in bytes.
-const OVERHEAD_IPV6: u32 = 70;
-
-/// The smallest MTU a network may have, in bytes: IPv6 needs it (RFC 8200, 5).
-const MTU_MIN: u32 = 1280;
 
 /// Why a network cannot be set up on this node.
 #[derive(Debug, Clone, PartialEq, Eq, Error)]
@@ -73,6 +65,8 @@ pub struct View<'a> {
     /// The MTU of the link that has the data path's address, or of what takes its place in a network without tunnel, in
     /// bytes.
     pub underlay_mtu: u32,
+    /// The transport of VXLAN packets.
+    pub transport: &'a Transport,
     /// The link to the host, if this is the ingress network.
     pub uplink: Option<UplinkAddresses>,
 }
@@ -89,10 +83,10 @@ impl View<'_> {
         if self.table.info.kind.is_local() {
             return Ok(asked.unwrap_or(self.underlay_mtu));
         }
-        let overhead = if me.data_path.is_ipv4() { OVERHEAD_IPV4 } else { OVERHEAD_IPV6 };
         let (network, underlay) = (self.table.info.id, self.underlay_mtu);
-        let left = underlay.saturating_sub(overhead);
-        match asked {
+        let left = self.transport.mtu(me.data_path, underlay);
+        // Encryption must not break a network that fitted without it: the network gets the MTU that is left.
+        match asked.filter(|asked| *asked <= left || !self.transport.is_mtu_lowered()) {
             Some(asked) if asked > left => Err(PlanError::AskedTooLarge { network, asked, underlay, left }),
             Some(asked) => Ok(asked),
             None if left < MTU_MIN => Err(PlanError::UnderlayTooSmall { network, underlay, left }),

@@ -11,6 +11,7 @@ use super::names::container_link;
 use super::plan::{PlanError, View, container_addresses, plan};
 use super::sample::{containers, desired, elements_of, info, looked_for, node, peer, service, table, task};
 use super::state::{Desired, RouteTarget};
+use super::transport::Transport;
 use crate::network::{ConntrackQuery, Flow, Protocol};
 
 macro_rules! assert_golden {
@@ -77,7 +78,7 @@ fn a_tunnel_sends_to_each_node_and_learns_nothing() {
     assert_eq!(kernel.forwarding, [(second, ip("192.0.2.2")), (third, ip("192.0.2.3"))].into());
     assert_eq!(kernel.neighbours, [(ip("10.0.1.3"), second), (ip("10.0.1.4"), third)].into());
     let tunnel = kernel.tunnel.unwrap();
-    assert_eq!((tunnel.vni, tunnel.local, tunnel.mtu), (4097, ip("192.0.2.1"), 1450));
+    assert_eq!((tunnel.vni, tunnel.local, tunnel.mtu), (4097, Some(ip("192.0.2.1")), 1450));
 }
 
 #[test]
@@ -101,8 +102,14 @@ fn the_mtu_a_network_asks_for_is_taken_as_it_is() {
 #[test]
 fn a_node_without_a_number_and_a_link_too_small_are_refused() {
     let (table, containers) = (table(false), containers(&[]));
-    let view =
-        View { node: node(1), table: &table, containers: &containers, underlay_mtu: 1329, uplink: None };
+    let view = View {
+        node: node(1),
+        table: &table,
+        containers: &containers,
+        underlay_mtu: 1329,
+        transport: &Transport::default(),
+        uplink: None,
+    };
     assert!(matches!(plan(&view), Err(PlanError::UnderlayTooSmall { left: 1279, .. })));
     assert!(plan(&View { underlay_mtu: 1330, ..view }).is_ok());
     assert!(matches!(plan(&View { node: node(9), ..view }), Err(PlanError::NoPart { .. })));
@@ -112,8 +119,14 @@ fn a_node_without_a_number_and_a_link_too_small_are_refused() {
 fn an_mtu_that_is_asked_for_has_to_fit_the_nodes_link() {
     let (mut table, containers) = (table(false), containers(&[]));
     table.info.mtu = Some(1450);
-    let view =
-        View { node: node(1), table: &table, containers: &containers, underlay_mtu: 1500, uplink: None };
+    let view = View {
+        node: node(1),
+        table: &table,
+        containers: &containers,
+        underlay_mtu: 1500,
+        transport: &Transport::default(),
+        uplink: None,
+    };
     assert_eq!(plan(&view).unwrap().kernel.tunnel.unwrap().mtu, 1450);
     let refused = plan(&View { underlay_mtu: 1499, ..view });
     assert!(matches!(refused, Err(PlanError::AskedTooLarge { asked: 1450, left: 1449, .. })), "{refused:?}");

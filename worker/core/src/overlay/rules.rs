@@ -141,7 +141,8 @@ impl Rules {
         all.push(Set::Hairpins);
         if self.mesh.is_some() {
             let ports = |family| Tier::ALL.map(|tier| Set::Ports(family, tier));
-            all.extend(self.families().flat_map(ports).chain([Set::Zones, Set::Origins]));
+            all.extend(self.families().flat_map(ports));
+            all.extend([Set::Zones, Set::Origins, Set::Proxies, Set::Routed]);
         }
         all
     }

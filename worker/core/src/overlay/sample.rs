@@ -4,8 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr};
 
 use proto::model::{
-    EndpointState, Ipv4Pool, Ipv6Pool, NetworkEndpoint, NetworkId, NetworkInfo, NetworkPeer, NetworkService,
-    NetworkTable, NodeId, NodeLease, PortProtocol, PublishedPort, ServiceId, SlotKey, TaskId,
+    DataPath, EncryptionStage, EndpointState, Ipv4Pool, Ipv6Pool, NetworkEndpoint, NetworkId, NetworkInfo,
+    NetworkPeer, NetworkService, NetworkTable, NodeId, NodeLease, PortProtocol, PublishedPort, ServiceId,
+    SlotKey, TaskId, TunnelConfig, TunnelKey, TunnelPeer,
 };
 
 use super::diff::{Step, diff};
@@ -13,6 +14,7 @@ use super::names::Interface;
 use super::plan::{View, plan};
 use super::rules::RulesChange;
 use super::state::{Container, Desired};
+use super::transport::Transport;
 use crate::network::{ConntrackQuery, NodeShort, UplinkAddresses};
 
 /// The MTU of the hosts' links in tests, in bytes.
@@ -52,6 +54,17 @@ pub(super) fn peer(index: u8, blocks: &[u32], singles: &[u32]) -> NetworkPeer {
     }
 }
 
+/// A data path with encryption, in which the nodes with these indexes have a key.
+pub(super) fn data_path(stage: EncryptionStage, keyed: &[u8]) -> DataPath {
+    let entry = |&index: &u8| {
+        let addr = peer(index, &[], &[]).data_path;
+        (node(index), TunnelPeer { index: index.into(), key: TunnelKey([index; 32]), addr })
+    };
+    let peers = keyed.iter().map(entry).collect();
+    let encryption = Some(TunnelConfig { stage, port: 51820, mtu: None, key_epoch: 0, peers });
+    DataPath { encryption, ..DataPath::default() }
+}
+
 pub(super) fn task(number: u32) -> TaskId {
     TaskId::from_bits(u128::MAX / 7 - (u128::from(number) << 80))
 }
@@ -60,7 +73,10 @@ pub(super) fn service(index: u8, vip: u32, endpoints: &[(u32, u8, bool)]) -> Net
     let endpoint = |&(number, at, serving): &(u32, u8, bool)| {
         let slot = SlotKey::Replica(number);
         let state = if serving { EndpointState::Serving } else { EndpointState::Idle };
-        (task(number), NetworkEndpoint { slot, number, node: node(at), state, hostname: None })
+        (
+            task(number),
+            NetworkEndpoint { slot, number, node: node(at), state, hostname: None, task_version: None },
+        )
     };
     NetworkService {
         id: ServiceId::from_bits(u128::from(index)),
@@ -71,6 +87,8 @@ pub(super) fn service(index: u8, vip: u32, endpoints: &[(u32, u8, bool)]) -> Net
         endpoints: endpoints.iter().map(endpoint).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     }
 }
 
@@ -95,7 +113,15 @@ pub(super) fn containers(numbers: &[u32]) -> BTreeMap<TaskId, Container> {
 
 /// What node 1 should hold with these containers.
 pub(super) fn desired(table: &NetworkTable, containers: &BTreeMap<TaskId, Container>) -> Desired {
-    plan(&View { node: node(1), table, containers, underlay_mtu: UNDERLAY_MTU, uplink: None }).unwrap()
+    plan(&View {
+        node: node(1),
+        table,
+        containers,
+        underlay_mtu: UNDERLAY_MTU,
+        transport: &Transport::default(),
+        uplink: None,
+    })
+    .unwrap()
 }
 
 /// The link to the host of node 1, if this is the ingress network.
@@ -105,7 +131,15 @@ pub(super) fn uplink() -> Option<UplinkAddresses> {
 
 /// What node 1 should hold if this is the ingress network.
 pub(super) fn desired_mesh(table: &NetworkTable, containers: &BTreeMap<TaskId, Container>) -> Desired {
-    plan(&View { node: node(1), table, containers, underlay_mtu: UNDERLAY_MTU, uplink: uplink() }).unwrap()
+    plan(&View {
+        node: node(1),
+        table,
+        containers,
+        underlay_mtu: UNDERLAY_MTU,
+        transport: &Transport::default(),
+        uplink: uplink(),
+    })
+    .unwrap()
 }
 
 /// Lets a service publish 80/tcp, which leads to 8080, and 53/udp.

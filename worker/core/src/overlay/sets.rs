@@ -83,6 +83,10 @@ pub enum Set {
     Origins,
     /// By that mark: the tunnel address again.
     Returns,
+    /// The link and IPv4 address of each edge proxy on this node.
+    Proxies,
+    /// The IPv4 addresses and TCP ports that edge proxies may connect to.
+    Routed,
 }
 
 impl Set {
@@ -97,6 +101,8 @@ impl Set {
             Self::Zones => "zones".to_owned(),
             Self::Origins => "origins".to_owned(),
             Self::Returns => "returns".to_owned(),
+            Self::Proxies => "proxies".to_owned(),
+            Self::Routed => "routed".to_owned(),
         }
     }
 
@@ -108,7 +114,7 @@ impl Set {
     /// Returns the beginning of its definition.
     pub fn head(self) -> String {
         let kind = match self {
-            Self::Vips(_) | Self::Sources(_) | Self::Hairpins => "set",
+            Self::Vips(_) | Self::Sources(_) | Self::Hairpins | Self::Proxies | Self::Routed => "set",
             Self::Slots(..) | Self::Ports(..) | Self::Zones | Self::Origins | Self::Returns => "map",
         };
         format!("{kind} {}", self.name())
@@ -131,6 +137,8 @@ impl Set {
             Self::Zones => "typeof ether saddr : ct zone".to_owned(),
             Self::Origins => "type ether_addr : mark".to_owned(),
             Self::Returns => "type mark : ether_addr".to_owned(),
+            Self::Proxies => "typeof iifname . ip saddr".to_owned(),
+            Self::Routed => "typeof ip daddr . tcp dport".to_owned(),
         }
     }
 }

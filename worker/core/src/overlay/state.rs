@@ -76,8 +76,10 @@ pub struct Kernel {
 pub struct Tunnel {
     /// The network's number on the wire.
     pub vni: u32,
-    /// The host's address it sends from.
-    pub local: IpAddr,
+    /// The host address that it sends from; `None` if its socket is in the underlay namespace, behind WireGuard.
+    pub local: Option<IpAddr>,
+    /// Its UDP port.
+    pub port: u16,
     /// Its hardware address.
     pub mac: Mac,
     /// The largest packet it takes, in bytes.

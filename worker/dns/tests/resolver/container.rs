@@ -111,6 +111,7 @@ pub fn names(tasks: u32) -> Arc<Names> {
         node: Id::from_bits(9),
         state: EndpointState::Serving,
         hostname: None,
+        task_version: None,
     };
     let web = NetworkService {
         id: Id::from_bits(2),
@@ -121,6 +122,8 @@ pub fn names(tasks: u32) -> Arc<Names> {
         endpoints: (1..=tasks).map(|number| (Id::from_bits(number.into()), endpoint(number))).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     };
     let mut table = NetworkTable::new(info);
     table.services.insert_mut(web.id, web);

@@ -42,7 +42,14 @@ pub(super) fn service(id: u128, name: &str, vip: Option<u32>, numbers: &[u32]) -
         let slot = SlotKey::Replica(index as u32 + 1);
         (
             task(number),
-            NetworkEndpoint { slot, number, node: NODE, state: EndpointState::Serving, hostname: None },
+            NetworkEndpoint {
+                slot,
+                number,
+                node: NODE,
+                state: EndpointState::Serving,
+                hostname: None,
+                task_version: None,
+            },
         )
     };
     NetworkService {
@@ -54,6 +61,8 @@ pub(super) fn service(id: u128, name: &str, vip: Option<u32>, numbers: &[u32]) -
         endpoints: numbers.iter().enumerate().map(endpoint).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     }
 }
 

@@ -187,6 +187,7 @@ fn zone_of(table: &NetworkTable, members: &BTreeMap<TaskId, Member>) -> Zone {
             state: EndpointState::Serving,
             // Its real host name is among its aliases.
             hostname: Some(member.name.to_string()),
+            task_version: None,
         };
         let service = NetworkService {
             id: ServiceId::from_bits(container.bits()),
@@ -197,6 +198,8 @@ fn zone_of(table: &NetworkTable, members: &BTreeMap<TaskId, Member>) -> Zone {
             endpoints: BTreeMap::from([(container, endpoint)]),
             by_hand: BTreeMap::new(),
             holds: false,
+            route_ports: [].into(),
+            edge: false,
         };
         table.services.insert_mut(service.id, service);
     }
