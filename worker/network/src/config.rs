@@ -3,9 +3,11 @@
 use std::path::{Path, PathBuf};
 
 use proto::model::NetworkId;
-use worker_core::network::names::SANDBOX_FILE;
+use worker_core::network::names::{SANDBOX_FILE, UNDERLAY_FILE};
 use worker_core::network::{Ipv4Subnet, Ipv6Subnet, NameError, NodeAccess, NodeShort, TaskShort};
 use worker_core::overlay::names::sandbox_file;
+
+use crate::data_path::DataPathConfig;
 
 /// The settings of one daemon's network.
 #[derive(Debug, Clone)]
@@ -27,6 +29,10 @@ pub struct NetworkConfig {
     pub node_access: NodeAccess,
     /// The nft program, looked up in `PATH` when it is a bare name.
     pub nft: PathBuf,
+    /// The stored data path and key, until [`Network::set_data_path`](crate::Network::set_data_path) changes them.
+    pub data_path: DataPathConfig,
+    /// The binary that runs userspace WireGuard, on a kernel without it.
+    pub wireguard_program: PathBuf,
 }
 
 impl NetworkConfig {
@@ -42,6 +48,8 @@ impl NetworkConfig {
             ipv6: Ipv6Subnet::default(),
             node_access: NodeAccess::default(),
             nft: PathBuf::from("nft"),
+            data_path: DataPathConfig::default(),
+            wireguard_program: PathBuf::from("/proc/self/exe"),
         }
     }
 
@@ -55,6 +63,15 @@ impl NetworkConfig {
 
     pub(crate) fn sandbox(&self) -> PathBuf {
         self.netns_dir().join(SANDBOX_FILE)
+    }
+
+    pub(crate) fn underlay(&self) -> PathBuf {
+        self.netns_dir().join(UNDERLAY_FILE)
+    }
+
+    /// The directory of the userspace WireGuard process's control socket.
+    pub(crate) fn wireguard_dir(&self) -> PathBuf {
+        self.run_dir.join("wireguard")
     }
 
     pub(crate) fn host(&self) -> &Path {

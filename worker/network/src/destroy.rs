@@ -3,12 +3,14 @@
 use std::fs;
 use std::io;
 
-use tracing::info;
+use proto::error_chain::full_chain;
+use tracing::{info, warn};
 use worker_core::network::Ruleset;
 use worker_core::overlay::Gate;
 use worker_core::overlay::names::network_of_file;
 
 use crate::config::NetworkConfig;
+use crate::data_path::remove_device;
 use crate::error::NetworkError;
 use crate::forwarding;
 use crate::links::Links;
@@ -21,7 +23,7 @@ use crate::overlay::remove_tunnel;
 use crate::uplink::check_owner;
 
 impl Network {
-    /// Removes namespaces, uplink and table of a node, after a crash too; containers that still run lose their network.
+    /// Removes the namespaces, uplinks, tables and WireGuard device of a node, after a crash too; containers that still run lose their network.
     ///
     /// An open [`Network`] of the same node must not be used any more, and keeps its sandbox alive until it is dropped.
     pub async fn destroy(config: &NetworkConfig) -> Result<(), NetworkError> {
@@ -42,6 +44,11 @@ impl Network {
         let nft = Nft::new(&config.nft);
         nft.load(&host, &node.mesh_table(), Gate::removal(&node)).await?;
         nft.load(&host, &node.table(), Ruleset::removal(&node)).await?;
+
+        if let Err(error) = remove_device(config).await {
+            // The device goes with its namespace, and the process then exits.
+            warn!(error = full_chain(&error), "cannot remove the WireGuard device");
+        }
 
         let folder = config.netns_dir();
         for namespace in names_in(&folder)? {

@@ -85,6 +85,7 @@ impl Network {
 
     fn alarm_all(&self) {
         self.alarms.raise(ChangeScope::Sandbox);
+        self.alarms.raise(ChangeScope::Underlay);
         self.overlays.list().into_iter().for_each(|network| self.alarms.raise(ChangeScope::Network(network)));
     }
 
@@ -121,7 +122,7 @@ impl Network {
     async fn concerned(&self) -> BTreeSet<ChangeScope> {
         let mut places = self.alarms.take();
         if places.remove(&ChangeScope::Host) {
-            places.insert(ChangeScope::Sandbox);
+            places.extend([ChangeScope::Sandbox, ChangeScope::Underlay]);
             places.extend(self.overlays.concerned_by_host().await.into_iter().map(ChangeScope::Network));
         }
         places
@@ -144,6 +145,11 @@ impl Network {
                 }
                 ChangeScope::Network(network) => {
                     self.overlays.repair(network).await.map_err(NetworkError::from)
+                }
+                ChangeScope::Underlay => {
+                    // `follow_data_path` repairs it, and reports errors to the managers.
+                    self.data_path.request_audit();
+                    Ok(())
                 }
             };
             let tried = repaired.map_err(|error| full_chain(&error));

@@ -6,6 +6,7 @@ use std::path::PathBuf;
 use thiserror::Error;
 use worker_core::network::{LedgerError, NameError};
 
+use crate::data_path::DataPathError;
 use crate::link_error::LinkError;
 use crate::macvlan::MacvlanError;
 use crate::namespace::NamespaceError;
@@ -37,6 +38,9 @@ pub enum NetworkError {
     /// A network that spans nodes could not be opened or left.
     #[error(transparent)]
     Overlay(#[from] OverlayError),
+    /// The WireGuard device could not be set up or removed.
+    #[error(transparent)]
+    DataPath(#[from] DataPathError),
     /// A network on a link of the node could not be opened or left.
     #[error(transparent)]
     Macvlan(#[from] MacvlanError),

@@ -11,11 +11,12 @@
 //! - [`Network`]: `network` (attach, detach, publish), `open` (make or take over), `rewire`, `node_access`, `destroy`
 //! - its parts: `sandbox`, `uplink`, `container`, `forwarding`
 //! - [`overlay`]: networks that span nodes, one sandbox each; that of the ingress network has an uplink too
+//! - `data_path`: the port of VXLAN, and the WireGuard device that carries it in an encrypted cluster
 //! - [`macvlan`]: networks on a link of the node, without a sandbox
 //! - clients: `inbound` finds who is connected, `overlay::hold` has those wait whom no task serves yet
 //! - what others change: `netlink_watch` notices it, `nft_loaded` and `wiring` tell what is missing, `drift_repair`, `own`,
 //!   `overlay::audit` and `kept_table` put it back, `faults` and `repairs` remember what failed and what was done
-//! - the kernel: [`namespace`], `links`, `routes`, `present`, `dump`, `policy`, `marked`, `neighbours`, `sysctl`, `nft`,
+//! - the kernel: [`namespace`], `links`, `link_mtus`, `routes`, `present`, `dump`, `policy`, `marked`, `neighbours`, `sysctl`, `nft`,
 //!   `nft_change`, `nft_dump`, `nft_counters`, `conntrack`, `conntrack_filter`, `tracked`, `challenge`; `traffic` counts what is sent there
 //! - [`preflight`]: what the machine lacks; [`survey()`]: its interfaces
 //!
@@ -31,6 +32,7 @@ mod config;
 mod conntrack;
 mod conntrack_filter;
 mod container;
+mod data_path;
 mod destroy;
 mod drift_repair;
 mod dump;
@@ -41,6 +43,7 @@ mod held;
 mod inbound;
 mod kept_table;
 mod link_error;
+mod link_mtus;
 mod links;
 pub mod macvlan;
 mod marked;
@@ -78,6 +81,7 @@ mod wiring;
 pub use challenge::ChallengeError;
 pub use config::NetworkConfig;
 pub use conntrack::ConntrackError;
+pub use data_path::{DataPathConfig, DataPathError, NodeKey, check_encryption};
 pub use error::NetworkError;
 pub use kept_table::KeptTable;
 pub use link_error::LinkError;
@@ -86,12 +90,13 @@ pub use namespace::{Namespace, NamespaceError};
 pub use network::{Adopted, Network, Opened};
 pub use nft::{Nft, NftError};
 pub use overlay::{Counted, OverlayError, OverlayFault, Overlays};
-pub use preflight::{Check, Outcome, preflight};
+pub use preflight::{Check, Outcome, WIREGUARD_CHECK, preflight};
 pub use repairs::{Inspection, Repairs};
 pub use sock_diag::{SocketsError, tcp_sockets};
-pub use survey::{HostInterface, Survey, is_overlay_sandbox, survey};
+pub use survey::{HostInterface, Survey, is_overlay_sandbox, is_underlay, survey};
 pub use sysctl::SysctlError;
 pub use traffic::Traffic;
 pub use worker_core::network::forwarding::Switch;
 pub use worker_core::network::{Access, Attachment, HostPort, InterfaceAddress, NodeAccess, Protocol};
 pub use worker_core::overlay::{Container, Interface, Mac};
+pub use worker_wireguard::PrivateKey;

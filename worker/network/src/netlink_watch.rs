@@ -57,6 +57,8 @@ pub(crate) enum ChangeScope {
     Sandbox,
     /// In the sandbox of a network that spans nodes.
     Network(NetworkId),
+    /// In the underlay namespace.
+    Underlay,
 }
 
 /// Where changes are reported. Clones share it.

@@ -15,6 +15,7 @@ use worker_core::overlay::{Container, Interface, Mac};
 use crate::config::NetworkConfig;
 use crate::conntrack;
 use crate::container;
+use crate::data_path::DataPathState;
 use crate::error::NetworkError;
 use crate::held::HeldNamespaces;
 use crate::links::Links;
@@ -68,6 +69,7 @@ pub struct Network {
     pub(crate) spare: Spare,
     /// The desired node access setting; `tables` has the one that is loaded.
     pub(crate) node_access: tokio::sync::watch::Sender<bool>,
+    pub(crate) data_path: DataPathState,
     /// Held while a change of ports is planned and loaded: the plan is true until it is carried out.
     pub(crate) tables: tokio::sync::Mutex<NodeTables>,
     /// Read by those who make or remove a container's link, written by those who look for lost ones.
@@ -98,8 +100,9 @@ impl Network {
     /// Does so with other neighbours on the node; what a task may reach stays as it was first.
     pub async fn attach_with(&self, task: &str, access: Access) -> Result<Attachment, NetworkError> {
         let short = TaskShort::of(task)?;
-        // A container's first connection must not race with a pending change of the setting.
+        // A container's first connection must not race with a pending change of these settings.
         self.apply_node_access().await?;
+        self.apply_data_path_rules().await?;
         let mtu = self.tables.lock().await.mtu;
         let changing = self.links_change.read().await;
         let attachment = self.ledger().attach(task, &self.config.netns_dir(), access)?;

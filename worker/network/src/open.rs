@@ -8,13 +8,14 @@ use std::sync::Mutex;
 
 use proto::model::{NetworkId, TaskId};
 use tracing::{info, warn};
-use worker_core::network::names::SANDBOX_FILE;
+use worker_core::network::names::{SANDBOX_FILE, UNDERLAY_FILE};
 use worker_core::network::{Forward, Ledger, Ruleset, Subnets, TaskShort};
-use worker_core::overlay::Container;
 use worker_core::overlay::names::network_of_file;
+use worker_core::overlay::{Container, Transport};
 
 use crate::config::NetworkConfig;
 use crate::container;
+use crate::data_path::{DataPathState, Underlay};
 use crate::error::NetworkError;
 use crate::forwarding;
 use crate::held::HeldNamespaces;
@@ -69,7 +70,18 @@ impl Network {
         let uplink = place.ensure().await?;
 
         let node_access = config.node_access.clone();
-        let rules = Ruleset { node, uplink: uplink.addresses, subnets, node_access, guard, exempt };
+        let transport = Transport::of(&config.data_path.data_path);
+        let (vxlan_port, is_encrypted) = (transport.port, transport.is_encrypted());
+        let rules = Ruleset {
+            node,
+            uplink: uplink.addresses,
+            subnets,
+            node_access,
+            guard,
+            exempt,
+            vxlan_port,
+            is_encrypted,
+        };
         let node = rules.node.clone();
         let forwards: Vec<_> = ledger.forwards().into_iter().cloned().collect();
         let tables = load_tables(&nft, rules, uplink.mtu, &forwards, (&sandbox, &host)).await?;
@@ -91,11 +103,14 @@ impl Network {
             subnets,
             ipv6,
             awaited: Default::default(),
+            transport: tokio::sync::watch::Sender::new(transport),
+            underlay: Underlay::new(config.underlay()),
         };
         let overlays = Overlays::open(&config, host_side, nft.clone(), &held, joined_by(&kept)).await?;
         info!(%node, adopted = kept.len(), lost = lost.len(), "network open");
         let network = Self {
             node_access: tokio::sync::watch::Sender::new(config.node_access.enabled),
+            data_path: DataPathState::new(config.data_path.clone()),
             config,
             host,
             sandbox,
@@ -227,9 +242,9 @@ async fn remove_orphans(
         }
     }
     for name in names_in(&config.netns_dir())? {
-        // Sandboxes of networks are known by their networks' ids, and looked after by `Overlays`.
-        let sandbox = name == SANDBOX_FILE || network_of_file(&name).is_some();
-        if !sandbox && held.iter().all(|task| task.as_str() != name) {
+        // `Overlays` removes the sandboxes of networks, and `follow_data_path` the underlay.
+        let is_shared = name == SANDBOX_FILE || name == UNDERLAY_FILE || network_of_file(&name).is_some();
+        if !is_shared && held.iter().all(|task| task.as_str() != name) {
             warn!(namespace = %name, "orphaned namespace removed");
             Namespace::remove(&config.netns_dir().join(&name))?;
         }

@@ -3,15 +3,20 @@
 use std::fmt::Display;
 use std::path::Path;
 
+use proto::error_chain::full_chain;
 use rtnetlink::packet_route::link::{LinkMessage, MacVlanMode};
 use rtnetlink::{LinkMacVlan, LinkVeth, LinkVlan, LinkVxlan};
 
 use crate::conntrack;
+use crate::data_path::is_userspace_needed;
 use crate::link_error::LinkError;
 use crate::links::Links;
 use crate::namespace::{Namespace, NamespaceError};
 use crate::nft::{Nft, NftError};
 use crate::sysctl::{self, Setting};
+
+/// The name of the check for WireGuard, which only encrypted clusters need.
+pub const WIREGUARD_CHECK: &str = "wireguard";
 
 /// What came out of trying one thing.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -142,6 +147,7 @@ pub async fn preflight(nft_program: &Path) -> Vec<Check> {
         Check::new("network namespaces", namespaces, Ok::<_, NamespaceError>(String::new())),
         veth(&namespace).await,
         vxlan(&namespace).await,
+        wireguard(&namespace).await.spare(),
         macvlan(&namespace).await.spare(),
         vlan(&namespace).await.spare(),
         forwarding(&namespace).await,
@@ -202,6 +208,16 @@ async fn vxlan(namespace: &Namespace) -> Check {
     let tried = add(namespace, "probe2", link, "vxlan", "CONFIG_VXLAN").await;
     let remedy = "enable CONFIG_VXLAN, or run 'modprobe vxlan'; without it there are no overlay networks";
     Check::new("vxlan", remedy, tried)
+}
+
+async fn wireguard(namespace: &Namespace) -> Check {
+    let tried = match is_userspace_needed(namespace).await {
+        Ok(false) => Ok("kernel".to_owned()),
+        Ok(true) => Ok("userspace, because the kernel has none".to_owned()),
+        Err(error) => Err(full_chain(&error)),
+    };
+    let remedy = "enable CONFIG_WIREGUARD, or run 'modprobe wireguard' or 'modprobe tun'; without it traffic between nodes cannot be encrypted";
+    Check::new(WIREGUARD_CHECK, remedy, tried)
 }
 
 async fn macvlan(namespace: &Namespace) -> Check {

@@ -35,6 +35,8 @@ pub(crate) enum NextHop {
     Unreachable,
     /// The same, beside another route to the same destination, which is taken first.
     LastResort,
+    /// Nowhere, silently; taken just before [`NextHop::LastResort`].
+    Blackhole,
 }
 
 impl Route {
@@ -82,6 +84,10 @@ impl Route {
             NextHop::LastResort => {
                 message.header.kind = RouteType::Unreachable;
                 message.attributes.push(RouteAttribute::Priority(LAST_RESORT_METRIC));
+            }
+            NextHop::Blackhole => {
+                message.header.kind = RouteType::BlackHole;
+                message.attributes.push(RouteAttribute::Priority(LAST_RESORT_METRIC - 1));
             }
         }
         message

@@ -6,7 +6,7 @@ use std::path::Path;
 use ipnet::IpNet;
 use rtnetlink::packet_route::link::{InfoData, InfoVxlan};
 use worker_core::network::Guard;
-use worker_core::network::names::VXLAN_PORT;
+use worker_core::network::names::UNDERLAY_FILE;
 use worker_core::overlay::names::network_of_file;
 
 use crate::link_error::LinkError;
@@ -18,8 +18,8 @@ use crate::namespace::Namespace;
 pub struct Survey {
     /// Whether a node's network is set up here, even if its daemon is stopped.
     pub is_node: bool,
-    /// Whether there is a VXLAN device on the port of overlay networks. Shoal's own are in other namespaces.
-    pub has_foreign_vxlan: bool,
+    /// The UDP ports of the VXLAN devices here. Shoal's own are in other namespaces.
+    pub foreign_vxlan_ports: BTreeSet<u16>,
     /// All interfaces but Shoal's.
     pub interfaces: Vec<HostInterface>,
 }
@@ -54,7 +54,7 @@ pub async fn survey() -> Result<Survey, LinkError> {
     };
     Ok(Survey {
         is_node: !own.is_empty(),
-        has_foreign_vxlan: others.iter().any(uses_vxlan_port),
+        foreign_vxlan_ports: others.iter().filter_map(vxlan_port).collect(),
         interfaces: others.iter().map(interface).collect(),
     })
 }
@@ -64,6 +64,15 @@ pub fn is_overlay_sandbox(path: &Path) -> bool {
     path.file_name().and_then(|name| name.to_str()).and_then(network_of_file).is_some()
 }
 
-fn uses_vxlan_port(link: &Link) -> bool {
-    matches!(&link.data, Some(InfoData::Vxlan(infos)) if infos.contains(&InfoVxlan::Port(VXLAN_PORT)))
+/// Returns whether a namespace file is named like the underlay namespace of an encrypted cluster.
+pub fn is_underlay(path: &Path) -> bool {
+    path.ends_with(Path::new("netns").join(UNDERLAY_FILE))
+}
+
+fn vxlan_port(link: &Link) -> Option<u16> {
+    let Some(InfoData::Vxlan(infos)) = &link.data else { return None };
+    infos.iter().find_map(|info| match info {
+        InfoVxlan::Port(port) => Some(*port),
+        _ => None,
+    })
 }

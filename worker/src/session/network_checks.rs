@@ -15,6 +15,9 @@ use std::{
 };
 use worker_network::{Counted, Inspection, OverlayError, Repairs};
 
+/// The name of the finding on the WireGuard device, which has no network ID.
+const WIREGUARD: &str = "wireguard";
+
 /// Answers managers' questions about networks.
 #[derive(Clone)]
 pub(crate) struct NetworkChecks {
@@ -50,6 +53,12 @@ impl NetworkChecks {
                 },
             ),
         );
+        let has_tunnel = |table: &NetworkTable| matches!(table.info.kind, NetworkKind::Overlay);
+        if question.network_id.is_empty()
+            || told.iter().any(|(table, _)| is_asked(table.info.id) && has_tunnel(table))
+        {
+            networks.extend(self.wireguard().await);
+        }
         NetworkFindings { question_id: question.question_id, networks }
     }
 
@@ -64,6 +73,13 @@ impl NetworkChecks {
 
     async fn own_network(&self) -> NetworkFinding {
         finding(NetworkFinding::default(), self.node.network.inspect().await.map_err(unseen))
+    }
+
+    /// Returns `None` while encryption is off.
+    async fn wireguard(&self) -> Option<NetworkFinding> {
+        let inspected = self.node.network.inspect_data_path().await?;
+        let found = NetworkFinding { name: WIREGUARD.to_owned(), ..NetworkFinding::default() };
+        Some(finding(found, inspected.map_err(unseen)))
     }
 
     async fn network(&self, table: &NetworkTable, progress: &Progress) -> NetworkFinding {

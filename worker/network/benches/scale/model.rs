@@ -152,8 +152,14 @@ impl Model {
         let node = &mut self.nodes[at];
         let number = node.take_number().expect("a node has more numbers than tasks");
         let state = EndpointState::Serving;
-        let endpoint =
-            NetworkEndpoint { slot: SlotKey::Replica(slot), number, node: node.id, state, hostname: None };
+        let endpoint = NetworkEndpoint {
+            slot: SlotKey::Replica(slot),
+            number,
+            node: node.id,
+            state,
+            hostname: None,
+            task_version: None,
+        };
         (Id::from_bits(u128::from(self.next_task) << 64), endpoint)
     }
 
@@ -231,6 +237,8 @@ fn service(index: u32, endpoints: BTreeMap<TaskId, NetworkEndpoint>) -> NetworkS
         endpoints,
         by_hand: BTreeMap::new(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     }
 }
 

@@ -1,6 +1,7 @@
 //! All networks of this node that are on a link of its own: told of, joined, left, removed.
 
 use std::collections::BTreeSet;
+use std::sync::atomic::{AtomicU16, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use proto::model::{Macvlan, NetworkId, NetworkInfo, NetworkKind, TaskId};
@@ -27,6 +28,8 @@ pub struct Macvlans {
     nft: Nft,
     /// Whether the kernel has IPv6.
     ipv6: bool,
+    /// The UDP port of VXLAN, to which containers must not send.
+    vxlan_port: AtomicU16,
     known: Mutex<BTreeSet<NetworkId>>,
     /// Held while links of the node are changed: what is found there is true until it is made use of.
     changing: tokio::sync::Mutex<()>,
@@ -42,7 +45,13 @@ impl Macvlans {
     ) -> Result<Self, MacvlanError> {
         let known = Parents { links: &host, node: &config.engine_id }.networks().await?;
         let (known, changing) = (Mutex::new(known), tokio::sync::Mutex::default());
-        Ok(Self { config: config.clone(), host, nft, ipv6, known, changing })
+        let vxlan_port = AtomicU16::new(config.data_path.data_path.port);
+        Ok(Self { config: config.clone(), host, nft, ipv6, vxlan_port, known, changing })
+    }
+
+    /// Sets the port that is closed for containers that join from now on.
+    pub(crate) fn set_vxlan_port(&self, port: u16) {
+        self.vxlan_port.store(port, Ordering::SeqCst);
     }
 
     /// Sees to it that this node has a network's link.
@@ -83,6 +92,7 @@ impl Macvlans {
             mtu: info.mtu,
             leads_out,
             mac,
+            vxlan_port: self.vxlan_port.load(Ordering::SeqCst),
         };
         member.join(&self.host, &parent, &self.nft).await?;
         info!(%task, network = %info.id, number, %interface, link = %macvlan.parent, "container joined");

@@ -32,6 +32,8 @@ pub(crate) struct Member<'a> {
     pub(crate) leads_out: bool,
     /// The hardware address that was asked for.
     pub(crate) mac: Option<Mac>,
+    /// The UDP port of VXLAN, to which it must not send.
+    pub(crate) vxlan_port: u16,
 }
 
 impl Member<'_> {
@@ -116,7 +118,7 @@ impl Member<'_> {
         }
         sysctl::apply(self.namespace, settings).await?;
         let link = inside.expect(&name).await?;
-        let script = guard(self.interface, self.mac_of(&link), self.addresses);
+        let script = guard(self.interface, self.mac_of(&link), self.addresses, self.vxlan_port);
         nft.load(self.namespace, &guard_table(self.interface), script).await?;
         let lo = inside.expect("lo").await?;
         inside.set_up(&lo).await?;

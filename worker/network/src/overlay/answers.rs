@@ -15,6 +15,7 @@ use crate::nft::{Nft, NftError};
 use crate::nft_dump::{Dump, Part};
 use crate::overlay::error::OverlayFault;
 use crate::overlay::mesh::{ANSWERS, put_rules};
+use crate::overlay::proxies;
 use crate::overlay::settle::Ground;
 use crate::present::PresentRoute;
 use crate::routes::{NextHop, Route};
@@ -28,6 +29,8 @@ pub(crate) struct Publisher<'a> {
     pub(crate) container: Container,
     /// The largest packet that its link takes, in bytes.
     pub(crate) mtu: u32,
+    /// Whether it is an edge proxy, which needs a route to the subnet too.
+    pub(crate) is_proxy: bool,
 }
 
 impl Publisher<'_> {
@@ -43,6 +46,9 @@ impl Publisher<'_> {
         };
         let routes = links.routes().await?;
         let mut told = Vec::new();
+        if self.is_proxy && !proxies::has_route(self.info, &link, &routes) {
+            told.push("its route to the ingress subnet is missing".to_owned());
+        }
         let mut pairs = Vec::new();
         for held in container_addresses(self.info, self.container.number) {
             let leads_back = |route: &PresentRoute, table: u8| {
@@ -77,6 +83,9 @@ impl Publisher<'_> {
     /// Puts back what of the way is missing.
     pub(crate) async fn put_back(&self, ground: Ground<'_>) -> Result<(), OverlayFault> {
         let Some(namespace) = ground.host.containers.get(&self.task.to_string()) else { return Ok(()) };
+        if self.is_proxy {
+            proxies::put_route(&namespace, self.info, self.container.interface).await?;
+        }
         let addresses = container_addresses(self.info, self.container.number);
         lead_answers_back(ground.nft, &namespace, self.container.interface, &addresses, self.mtu).await
     }

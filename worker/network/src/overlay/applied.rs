@@ -3,10 +3,11 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use proto::model::NodeId;
+use proto::model::{NodeId, TaskId};
 use worker_core::overlay::{Kernel, Plan, PlanError, Rules, Step, View, diff};
 
 use crate::nft_loaded::Loaded;
+use crate::overlay::proxies;
 
 /// What a sandbox was made to hold. Whoever changes the sandbox takes this, and puts the next one in its place when all is
 /// done: what is left half-way, by an error or because the caller went away, is then read back from the kernel.
@@ -49,6 +50,11 @@ impl Applied {
     /// The nodes that were out of reach; `None` when nothing is known.
     pub(crate) fn out_of_reach(&self) -> Option<&BTreeSet<NodeId>> {
         self.plan.as_ref().map(|plan| &plan.desired().out_of_reach)
+    }
+
+    /// The edge proxies of this node in the last plan.
+    pub(crate) fn proxies(&self) -> BTreeSet<TaskId> {
+        self.plan.as_ref().map(|plan| proxies::of(plan)).unwrap_or_default()
     }
 
     /// Notes that links, addresses, neighbours or routes are other than they were made.

@@ -4,11 +4,11 @@ use proto::model::TaskId;
 use worker_core::overlay::names::container_link;
 use worker_core::overlay::{Container, Desired, View, plan};
 
+use crate::link_mtus::LinkMtus;
 use crate::overlay::answers::Publisher;
 use crate::overlay::error::{OverlayError, OverlayFault};
 use crate::overlay::mesh;
 use crate::overlay::settle::{Ground, Overlay};
-use crate::overlay::underlay::Underlay;
 use crate::repairs::Inspection;
 
 /// What is other than it should be, by where it is.
@@ -101,9 +101,16 @@ impl Overlay {
     fn publishers(&self) -> Vec<Publisher<'_>> {
         let (Some(table), Some(applied)) = (&self.table, self.applied.kernel()) else { return Vec::new() };
         let containers = self.containers.iter().filter(|_| table.info.ingress);
+        let proxies = self.applied.proxies();
         let publisher = |(task, container): (&TaskId, &Container)| {
             let mtu = applied.links.get(&container_link(*task))?.mtu;
-            Some(Publisher { info: &table.info, task: *task, container: *container, mtu })
+            Some(Publisher {
+                info: &table.info,
+                task: *task,
+                container: *container,
+                mtu,
+                is_proxy: proxies.contains(task),
+            })
         };
         containers.filter_map(publisher).collect()
     }
@@ -133,15 +140,14 @@ impl Overlay {
         Ok(())
     }
 
-    /// Tells whether something of it is on the host, or is other since the host's links changed; without an underlay,
-    /// which could not be read, it may be.
-    pub(crate) fn is_concerned_by_host(&self, ground: Ground<'_>, underlay: Option<&Underlay>) -> bool {
+    /// Returns whether a change on the host may affect it: it has a gate there, or its link's MTU changed or is unknown.
+    pub(crate) fn is_concerned_by_host(&self, ground: Ground<'_>, mtus: Option<&LinkMtus>) -> bool {
         let Some(table) = self.table.as_ref().filter(|table| !table.info.kind.is_local()) else {
             return false;
         };
         let me = ground.node().ok().and_then(|node| table.peers.get(&node));
-        let is_as_made = |underlay: &Underlay| me.is_none_or(|me| underlay.mtu(me.data_path) == self.below);
-        self.gate.is_some() || !underlay.is_some_and(is_as_made)
+        let is_as_made = |mtus: &LinkMtus| me.is_none_or(|me| mtus.mtu(me.data_path) == self.below);
+        self.gate.is_some() || !mtus.is_some_and(is_as_made)
     }
 
     /// Decides what the sandbox should hold as things are now; `None` while nothing is known of the network, or the link to
@@ -153,7 +159,9 @@ impl Overlay {
             return Ok(None);
         }
         let (node, underlay_mtu) = (ground.node()?, self.underlay_mtu(ground, table).await?);
-        Ok(Some(plan(&View { node, table, containers: &self.containers, underlay_mtu, uplink })?))
+        // A pending switch of the transport is not drift.
+        let transport = &self.transport.clone().unwrap_or_else(|| ground.transport());
+        Ok(Some(plan(&View { node, table, containers: &self.containers, underlay_mtu, transport, uplink })?))
     }
 
     async fn look(

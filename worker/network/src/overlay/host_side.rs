@@ -1,7 +1,10 @@
 //! The host that the networks of a node are made on.
 
+use tokio::sync::watch;
 use worker_core::network::{Guard, Subnets};
+use worker_core::overlay::Transport;
 
+use crate::data_path::Underlay;
 use crate::held::HeldNamespaces;
 use crate::links::Links;
 use crate::namespace::Namespace;
@@ -25,4 +28,8 @@ pub(crate) struct HostSide {
     pub(crate) ipv6: bool,
     /// Where services are named that clients wait for.
     pub(crate) awaited: Awaited,
+    /// The desired transport of VXLAN packets.
+    pub(crate) transport: watch::Sender<Transport>,
+    /// The namespace of the VXLAN socket while traffic is encrypted.
+    pub(crate) underlay: Underlay,
 }

@@ -3,9 +3,9 @@
 //! [`Overlays`] is told of networks and lets containers join and leave. `settle` performs the difference between what was
 //! `applied` last for one network and what is wanted; after a restart, and after anything that failed half-way, it
 //! reads back what the kernel has (`observe`) and starts from there. `perform` carries out one step, `tunnel` makes the
-//! VXLAN device, `underlay` finds the link below it, `audit` puts back what others change, `mesh` makes what the ingress
-//! network has besides, on the `host_side` too, `counting` tells how many connections to services begin, and `hold` has
-//! clients wait that no task serves yet.
+//! VXLAN device, `transport` moves it into and out of WireGuard, `audit` repairs drift, `mesh` makes what the ingress
+//! network has besides, on the `host_side` too, `proxies` routes edge proxies to tasks, `counting` counts new connections to
+//! services, and `hold` has clients wait that no task serves yet.
 
 mod answers;
 mod applied;
@@ -18,10 +18,11 @@ mod mesh;
 mod observe;
 mod overlays;
 mod perform;
+mod proxies;
 mod sandbox;
 mod settle;
+mod transport;
 mod tunnel;
-mod underlay;
 
 pub(crate) use audit::lost_namespace;
 pub use counting::Counted;

@@ -14,6 +14,7 @@ use worker_core::overlay::{Container, Interface};
 
 use crate::config::NetworkConfig;
 use crate::inbound::Addresses;
+use crate::link_mtus::LinkMtus;
 use crate::namespace::Namespace;
 use crate::nft::Nft;
 use crate::open::names_in;
@@ -21,7 +22,6 @@ use crate::overlay::error::OverlayError;
 use crate::overlay::host_side::HostSide;
 use crate::overlay::mesh;
 use crate::overlay::settle::{Ground, Overlay};
-use crate::overlay::underlay::Underlay;
 use crate::repairs::Inspection;
 
 type Entry = Arc<tokio::sync::Mutex<Overlay>>;
@@ -74,6 +74,10 @@ impl Overlays {
         let networks = Mutex::new(networks.into_iter().map(entry).collect());
         let overlays = Self { config: config.clone(), host, nft, networks };
         overlays.close_lost_gate().await?;
+        // A crash may have interrupted the switch to encryption. `follow_data_path` retries.
+        if let Err(error) = overlays.apply_transport().await {
+            warn!(%error, reason = ?error.source(), "cannot remove an unencrypted tunnel");
+        }
         Ok(overlays)
     }
 
@@ -222,10 +226,10 @@ impl Overlays {
 
     /// Returns the networks that a change on the host may have something to do with.
     pub(crate) async fn concerned_by_host(&self) -> Vec<NetworkId> {
-        let underlay = Underlay::read(&self.host.links).await.ok();
+        let mtus = LinkMtus::read(&self.host.links).await.ok();
         let mut found = Vec::new();
         for (id, entry) in self.entries() {
-            if entry.lock().await.is_concerned_by_host(self.ground(), underlay.as_ref()) {
+            if entry.lock().await.is_concerned_by_host(self.ground(), mtus.as_ref()) {
                 found.push(id);
             }
         }

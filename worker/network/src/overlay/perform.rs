@@ -7,7 +7,7 @@ use std::sync::Arc;
 use ipnet::IpNet;
 use nix::errno::Errno;
 use proto::model::{NetworkId, NetworkInfo};
-use tracing::{info, warn};
+use tracing::{debug, info, warn};
 use worker_core::network::{ConntrackQuery, Flow};
 use worker_core::overlay::names::{TUNNEL, alias, short};
 use worker_core::overlay::{ContainerLink, Plan, RouteTarget, Step};
@@ -59,12 +59,39 @@ impl<'a> Hands<'a> {
         Ok(Self { config, nft, host, info, plan, sandbox, links, known, loaded, undone })
     }
 
-    /// Carries out one step.
-    pub(crate) async fn perform(&mut self, step: &Step) -> Result<(), OverlayError> {
+    /// Performs steps in order. After an error, the next reconciliation removes the blackhole routes as foreign.
+    pub(crate) async fn perform_all(&mut self, steps: &[Step]) -> Result<(), OverlayError> {
+        let network = self.info.id;
+        // While the tunnel is replaced, packets must be dropped, so that TCP retransmits. ICMP errors would fail new connections.
+        let mut blackholes = Vec::new();
+        if steps.contains(&Step::RemoveTunnel) {
+            blackholes.extend(self.plan.desired().kernel.unreachable.iter().map(blackhole));
+        }
+        for route in &blackholes {
+            self.links.put_route(*route).await.map_err(OverlayError::failed("set up", network))?;
+        }
+        for step in steps {
+            debug!(%network, ?step, "applying network change");
+            self.perform(step).await?;
+        }
+        for route in blackholes {
+            self.links.delete_route(route).await.map_err(OverlayError::failed("set up", network))?;
+        }
+        Ok(())
+    }
+
+    async fn perform(&mut self, step: &Step) -> Result<(), OverlayError> {
         let network = self.info.id;
         match step {
             Step::AddTunnel(tunnel) => {
-                tunnel::add(network, &self.host.links, self.sandbox, tunnel).await?;
+                let origin = match tunnel.local {
+                    Some(_) => self.host.links.clone(),
+                    None => {
+                        let underlay = self.host.underlay.open().await;
+                        underlay.map_err(OverlayError::failed("create the tunnel of", network))?.links
+                    }
+                };
+                tunnel::add(network, &origin, self.sandbox, tunnel).await?;
                 self.raise_tunnel().await.map_err(OverlayError::failed("bring up the tunnel of", network))
             }
             step => self.change(network, step).await.map_err(OverlayError::failed("set up", network)),
@@ -188,9 +215,15 @@ impl<'a> Hands<'a> {
     }
 
     async fn set_link_mtu(&self, name: &str, held: &ContainerLink) -> Result<(), OverlayFault> {
-        let inside = Links::of(&self.namespace_of(held)?).await?;
+        let namespace = self.namespace_of(held)?;
+        let inside = Links::of(&namespace).await?;
         let far = inside.expect(&held.container.interface.to_string()).await?;
         inside.set_mtu(&far, held.mtu).await?;
+        if self.info.ingress {
+            // Its default route carries the MTU too.
+            let addresses = held.container.addresses(self.info);
+            lead_answers_back(self.nft, &namespace, held.container.interface, &addresses, held.mtu).await?;
+        }
         Ok(self.links.set_mtu(self.link(name)?, held.mtu).await?)
     }
 
@@ -212,6 +245,10 @@ impl<'a> Hands<'a> {
         };
         Ok(Route { destination: net.addr(), prefix: net.prefix_len(), way })
     }
+}
+
+fn blackhole(net: &IpNet) -> Route {
+    Route { destination: net.addr(), prefix: net.prefix_len(), way: routes::NextHop::Blackhole }
 }
 
 fn last_resort(net: &IpNet) -> Route {

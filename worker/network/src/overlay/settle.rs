@@ -1,16 +1,17 @@
 //! One network on this node: what is known of it, and what was applied last.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::mem;
 use std::path::Path;
 
 use futures::future::BoxFuture;
 use proto::model::{NetworkId, NetworkTable, NodeId, TaskId};
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 use worker_core::overlay::names::{TUNNEL, container_link, short};
-use worker_core::overlay::{Container, Counters, Hold, Step, View};
+use worker_core::overlay::{Container, Counters, Hold, Step, Transport, View};
 
 use crate::config::NetworkConfig;
+use crate::link_mtus::LinkMtus;
 use crate::namespace::Namespace;
 use crate::netlink_watch::NetlinkChanges;
 use crate::nft::Nft;
@@ -21,8 +22,8 @@ use crate::overlay::host_side::HostSide;
 use crate::overlay::mesh::{self, LoadedGate};
 use crate::overlay::observe::containers;
 use crate::overlay::perform::Hands;
+use crate::overlay::proxies;
 use crate::overlay::sandbox::Sandbox;
-use crate::overlay::underlay::Underlay;
 use crate::repairs::Journal;
 use crate::uplink::Uplink;
 
@@ -42,6 +43,11 @@ impl Ground<'_> {
         let id = &self.config.node_id;
         id.parse().map_err(|_| OverlayError::Node { id: id.clone() })
     }
+
+    /// Returns the desired transport.
+    pub(crate) fn transport(&self) -> Transport {
+        self.host.transport.borrow().clone()
+    }
 }
 
 /// One network.
@@ -60,6 +66,8 @@ pub(crate) struct Overlay {
     pub(crate) uplink: Option<Uplink>,
     /// The MTU below the tunnel that it was made for, in bytes.
     pub(crate) below: Option<u32>,
+    /// The transport that was last applied in full.
+    pub(crate) transport: Option<Transport>,
     pub(crate) journal: Journal,
     /// What is counted of connections; `None` when it is not known: at the start, and after a failure.
     pub(crate) counters: Option<Counters>,
@@ -79,6 +87,7 @@ impl Overlay {
             holding: Holding::default(),
             uplink: None,
             below: None,
+            transport: None,
             journal: Journal::default(),
             counters: None,
             retired: false,
@@ -140,7 +149,8 @@ impl Overlay {
         let network = self.network;
         let Some(table) = &self.table else { return Ok(0) };
         let (node, underlay_mtu) = (ground.node()?, self.underlay_mtu(ground, table).await?);
-        let mut view = View { node, table, containers: &self.containers, underlay_mtu, uplink: None };
+        let (containers, transport) = (&self.containers, ground.transport());
+        let mut view = View { node, table, containers, underlay_mtu, transport: &transport, uplink: None };
         view.check()?;
         let failed = |fault: OverlayFault| OverlayError::failed("set up", network)(fault);
         if self.sandbox.is_none() {
@@ -159,6 +169,7 @@ impl Overlay {
             None => Some(sandbox.clean(ground, &table.info).await.map_err(failed)?.kernel),
         };
         let (known, is_known) = (applied.out_of_reach().cloned(), found.is_none());
+        let routed = if is_known { applied.proxies() } else { BTreeSet::new() };
         let Work { plan, steps, mut rules } = applied.work(&view, found)?;
         let nodes = &plan.desired().out_of_reach;
         if known.as_ref() != Some(nodes) && !nodes.is_empty() {
@@ -178,13 +189,11 @@ impl Overlay {
             let place = (&sandbox.namespace, &sandbox.links);
             let hands = Hands::new(common, (&table.info, plan.clone(), rules), place).await;
             let mut hands = hands.map_err(|error| failed(error.into()))?;
-            for step in &steps {
-                debug!(%network, ?step, "applying network change");
-                hands.perform(step).await?;
-            }
+            hands.perform_all(&steps).await?;
             rules = hands.loaded;
             self.journal.note(&network, &hands.undone);
         }
+        proxies::put_routes(ground, &table.info, &plan, &steps, routed).await.map_err(failed)?;
         // After a service is led to whose connections were held until now.
         self.holding.settle(ground, &sandbox.namespace, hold).await;
         if !is_known {
@@ -199,6 +208,7 @@ impl Overlay {
         }
         self.applied = Applied::all_of(plan, rules);
         self.below = Some(underlay_mtu);
+        self.transport = Some(transport);
         Ok(done)
     }
 
@@ -272,8 +282,8 @@ impl Overlay {
         }
         // Without a data path there is no MTU to find; the plan says what is wrong.
         let Some(me) = table.peers.get(&ground.node()?) else { return Ok(0) };
-        let underlay = Underlay::read(&ground.host.links).await;
-        underlay
+        LinkMtus::read(&ground.host.links)
+            .await
             .map_err(OverlayError::failed("find the data path of", network))?
             .mtu(me.data_path)
             .ok_or(OverlayError::NoDataPath { network, address: me.data_path })

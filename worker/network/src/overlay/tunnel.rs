@@ -1,4 +1,4 @@
-//! The VXLAN device of a network: its packets' socket is the host's, the device is the sandbox's.
+//! The VXLAN device of a network: the device is in the sandbox, its socket in the host or in the underlay namespace.
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -7,7 +7,6 @@ use nix::errno::Errno;
 use proto::model::NetworkId;
 use rtnetlink::LinkVxlan;
 use rtnetlink::packet_route::link::{InfoData, InfoVxlan};
-use worker_core::network::names::VXLAN_PORT as PORT;
 use worker_core::overlay::names::TUNNEL;
 use worker_core::overlay::{Mac, Tunnel};
 
@@ -16,20 +15,21 @@ use crate::links::{Link, Links, is};
 use crate::namespace::Namespace;
 use crate::overlay::error::OverlayError;
 
-/// Makes the tunnel inside a sandbox. It is asked for in the host's namespace, so that the kernel opens its socket there.
+/// Creates the tunnel inside a sandbox. The kernel opens its socket in the namespace of `origin`.
 pub(crate) async fn add(
     network: NetworkId,
-    host: &Links,
+    origin: &Links,
     sandbox: &Namespace,
     tunnel: &Tunnel,
 ) -> Result<(), OverlayError> {
-    let link = LinkVxlan::new(TUNNEL, tunnel.vni).port(PORT).learning(false);
+    let link = LinkVxlan::new(TUNNEL, tunnel.vni).port(tunnel.port).learning(false);
     let link = match tunnel.local {
-        IpAddr::V4(address) => link.local(address),
-        IpAddr::V6(address) => link.local6(address),
+        Some(IpAddr::V4(address)) => link.local(address),
+        Some(IpAddr::V6(address)) => link.local6(address),
+        None => link,
     };
     let link = link.address(tunnel.mac.0.to_vec()).mtu(tunnel.mtu).setns_by_fd(sandbox.raw_fd()).build();
-    host.add(TUNNEL, link, "vxlan", "CONFIG_VXLAN").await.map_err(|error| match error {
+    origin.add(TUNNEL, link, "vxlan", "CONFIG_VXLAN").await.map_err(|error| match error {
         LinkError::Add { source, .. } if is(&source, Errno::EEXIST) => {
             OverlayError::VniTaken { network, vni: tunnel.vni }
         }
@@ -52,8 +52,8 @@ pub(crate) fn read(link: &Link) -> Option<Tunnel> {
         }
     }
     let mac = Mac(link.address.as_slice().try_into().ok()?);
-    let ours = port == Some(PORT) && learning == Some(false);
-    ours.then_some(Tunnel { vni: vni?, local: local?, mac, mtu: link.mtu })
+    let ours = mac.is_of_router() && learning == Some(false);
+    ours.then_some(Tunnel { vni: vni?, local, port: port?, mac, mtu: link.mtu })
 }
 
 /// Deletes the tunnel of a sandbox, if there is one. A namespace that is merely let go of dies when the kernel has time,

@@ -124,7 +124,7 @@ async fn a_container_adds_nothing_to_other_networks_by_the_tunnels_port() {
 }
 
 /// A datagram to port 9 of a container, wrapped as host 0 would do it (RFC 7348, 5).
-fn tunnelled(table: &proto::model::NetworkTable, to: &Member) -> Vec<u8> {
+pub(super) fn tunnelled(table: &proto::model::NetworkTable, to: &Member) -> Vec<u8> {
     let mut packet = vec![0x08, 0, 0, 0];
     packet.extend(&table.info.vni.to_be_bytes()[1..]);
     packet.push(0);

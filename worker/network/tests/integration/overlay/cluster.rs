@@ -66,6 +66,7 @@ impl Cluster {
         let mut config =
             NetworkConfig::new(node(index).to_string(), self.folder.path().join(format!("run{index}")));
         config.host_netns = Some(namespace.path().to_owned());
+        config.wireguard_program = env!("CARGO_BIN_EXE_worker-network-wireguard").into();
         let network = Some(Network::open(config.clone(), Vec::new()).await.unwrap().network);
         Host { namespace, network, config }
     }
@@ -224,7 +225,14 @@ pub fn put_service(table: &mut NetworkTable, members: &[&Member], serving: &[&Me
         let slot = SlotKey::Replica(member.number);
         (
             member.task,
-            NetworkEndpoint { slot, number: member.number, node: node(member.host), state, hostname: None },
+            NetworkEndpoint {
+                slot,
+                number: member.number,
+                node: node(member.host),
+                state,
+                hostname: None,
+                task_version: None,
+            },
         )
     };
     let service = NetworkService {
@@ -236,6 +244,8 @@ pub fn put_service(table: &mut NetworkTable, members: &[&Member], serving: &[&Me
         endpoints: members.iter().map(endpoint).collect(),
         by_hand: Default::default(),
         holds: false,
+        route_ports: [].into(),
+        edge: false,
     };
     table.services.insert_mut(service.id, service);
 }

@@ -1,4 +1,4 @@
-//! The link below the tunnels: the one that has the data path's address.
+//! The MTUs of the host's links, by address.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -9,10 +9,10 @@ use crate::present::PresentAddress;
 
 /// The host's addresses, each with the MTU of its link, in bytes.
 #[derive(Debug)]
-pub(crate) struct Underlay(BTreeMap<IpAddr, u32>);
+pub(crate) struct LinkMtus(BTreeMap<IpAddr, u32>);
 
-impl Underlay {
-    /// Reads what the host has.
+impl LinkMtus {
+    /// Reads them from the kernel.
     pub(crate) async fn read(host: &Links) -> Result<Self, LinkError> {
         let links = host.list().await?;
         let mtus: BTreeMap<u32, u32> = links.into_iter().map(|link| (link.index, link.mtu)).collect();
@@ -21,8 +21,13 @@ impl Underlay {
         Ok(Self(addresses.filter_map(mtu).collect()))
     }
 
-    /// Returns the MTU of the link with this address, in bytes; `None` when no link has it.
+    /// Returns the MTU of the link with this address; `None` if no link has it.
     pub(crate) fn mtu(&self, address: IpAddr) -> Option<u32> {
         self.0.get(&address).copied()
+    }
+
+    /// Returns the largest MTU, ignoring loopback addresses.
+    pub(crate) fn largest(&self) -> Option<u32> {
+        self.0.iter().filter(|(address, _)| !address.is_loopback()).map(|(_, mtu)| *mtu).max()
     }
 }
