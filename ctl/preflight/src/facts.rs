@@ -18,6 +18,7 @@ pub struct Facts {
     pub listen_addr: SocketAddr,
     /// Whether that address is this machine's.
     pub listen: Result<(), String>,
+    pub data_path: DataPathPorts,
     /// Who has the ports that a node wants.
     pub sockets: Result<Vec<Bound>, String>,
     /// Known addresses of the cluster's nodes.
@@ -29,6 +30,21 @@ pub struct Facts {
     pub memory: Result<Memory, String>,
     pub settings: Settings,
     pub firewalls: Result<Firewalls, String>,
+}
+
+/// The UDP ports of the traffic between nodes.
+#[derive(Debug, Clone, Copy)]
+pub struct DataPathPorts {
+    pub vxlan: u16,
+    /// `None` while encryption is off.
+    pub wireguard: Option<u16>,
+}
+
+impl DataPathPorts {
+    /// Returns the port that firewalls must open. During a switch to encryption, that of VXLAN is open already.
+    pub fn public(self) -> u16 {
+        self.wireguard.unwrap_or(self.vxlan)
+    }
 }
 
 /// What a socket speaks.
@@ -53,6 +69,8 @@ pub enum Holder {
     Process { pid: i32, name: String, is_daemon: bool },
     /// The VXLAN devices of this node's overlay networks.
     Overlay,
+    /// This node's WireGuard device, in the kernel or in userspace.
+    WireGuard,
     /// No process at all: a device, such as one for VXLAN.
     Kernel,
     /// A process that can't be seen from here.

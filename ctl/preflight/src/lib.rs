@@ -29,6 +29,10 @@ pub struct Options {
     pub nft_program: PathBuf,
     /// Known addresses of the cluster's nodes, including this one. Firewall fixes are limited to them.
     pub nodes: Vec<IpAddr>,
+    /// The UDP port of VXLAN.
+    pub data_path_port: u16,
+    /// The UDP port of WireGuard; `None` while encryption is off.
+    pub wireguard_port: Option<u16>,
 }
 
 /// Checks the machine, always in the same order; without root only what can be seen without it.

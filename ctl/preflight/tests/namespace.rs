@@ -26,7 +26,14 @@ fn in_namespace<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) ->
 fn look(data_dir: &Path, listen_addr: &str) -> Vec<Check> {
     let listen_addr = listen_addr.parse().expect("an address with a port");
     let nodes = vec![[192, 0, 2, 9].into()];
-    let options = Options { data_dir: data_dir.to_owned(), listen_addr, nft_program: "nft".into(), nodes };
+    let options = Options {
+        data_dir: data_dir.to_owned(),
+        listen_addr,
+        nft_program: "nft".into(),
+        nodes,
+        data_path_port: 4789,
+        wireguard_port: None,
+    };
     runtime().block_on(preflight::run(&options))
 }
 
@@ -40,7 +47,17 @@ fn an_empty_namespace_lacks_nothing_and_nothing_is_left_behind() {
     let data_dir = folder.path().join("not/there/yet");
     let checks = in_namespace(move || look(&data_dir, "0.0.0.0:2377"));
     assert_eq!(preflight::unfit(&checks), None, "{}", preflight::table(&checks));
-    for name in ["root", "kernel", "overlayfs", "vxlan", "nft", "port 2377/tcp", "fsync", "other firewalls"] {
+    for name in [
+        "root",
+        "kernel",
+        "overlayfs",
+        "vxlan",
+        "wireguard",
+        "nft",
+        "port 2377/tcp",
+        "fsync",
+        "other firewalls",
+    ] {
         assert_eq!(find(&checks, name).state, State::Ok, "{name}");
     }
     assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 0);

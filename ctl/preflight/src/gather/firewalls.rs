@@ -11,8 +11,8 @@ use std::{
 const LEGACY_TABLES: [&str; 2] =
     ["/proc/thread-self/net/ip_tables_names", "/proc/thread-self/net/ip6_tables_names"];
 
-/// Looks at the rules.
-pub fn firewalls(nft_program: &Path) -> Result<Firewalls, String> {
+/// Lists the chains that block Shoal, whose nodes must reach each other at this UDP port.
+pub fn firewalls(nft_program: &Path, data_path_port: u16) -> Result<Firewalls, String> {
     // Terse leaves out what is in sets, which may be tens of thousands of addresses.
     let listed = Command::new(nft_program)
         .args(["--json", "--terse", "list", "ruleset"])
@@ -25,7 +25,7 @@ pub fn firewalls(nft_program: &Path) -> Result<Firewalls, String> {
         let first = complaint.lines().next().unwrap_or("no error message");
         return Err(format!("nft cannot list the rules: {first}"));
     }
-    let closed = ruleset::closed_chains(&listed.stdout)
+    let closed = ruleset::closed_chains(&listed.stdout, data_path_port)
         .map_err(|error| format!("cannot parse the output of nft: {error}"))?;
     Ok(Firewalls { closed, has_legacy_iptables: LEGACY_TABLES.into_iter().any(filters) })
 }

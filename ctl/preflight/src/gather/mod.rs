@@ -7,7 +7,7 @@ mod ports;
 
 use crate::{
     Options,
-    facts::{Facts, Memory, Settings},
+    facts::{DataPathPorts, Facts, Memory, Settings},
     parse::meminfo,
 };
 use disk::Scratch;
@@ -30,20 +30,22 @@ pub async fn facts(options: &Options) -> Facts {
         network = worker_network::preflight(&options.nft_program).await;
     }
     let survey = worker_network::survey().await.unwrap_or_default();
+    let data_path = DataPathPorts { vxlan: options.data_path_port, wireguard: options.wireguard_port };
     Facts {
         is_root,
         containers,
         network,
         listen_addr: options.listen_addr,
         listen: may_listen(options.listen_addr),
-        sockets: ports::bound(options.listen_addr.port(), &survey),
+        data_path,
+        sockets: ports::bound(options.listen_addr.port(), data_path, &survey),
         nodes: options.nodes.clone(),
         interfaces: survey.interfaces.clone(),
         clock: clock::clock(),
         disk: disk::disk(&options.data_dir, scratch),
         memory: memory(),
         settings: settings(&survey),
-        firewalls: firewalls::firewalls(&options.nft_program),
+        firewalls: firewalls::firewalls(&options.nft_program, data_path.public()),
     }
 }
 

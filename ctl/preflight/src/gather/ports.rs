@@ -1,8 +1,7 @@
 //! Looks who has the ports that a node wants.
 
 use crate::{
-    facts::{Bound, Holder, Protocol},
-    judge::ports::VXLAN,
+    facts::{Bound, DataPathPorts, Holder, Protocol},
     parse::{
         mounts,
         sockets::{self, Entry},
@@ -13,10 +12,10 @@ use std::{
     fs, iter,
     path::{Path, PathBuf},
 };
-use worker_network::{Survey, is_overlay_sandbox};
+use worker_network::{Survey, is_overlay_sandbox, is_underlay};
 
 /// Lists the sockets at the ports of a node. The thread's own network namespace is what counts.
-pub fn bound(listen_port: u16, survey: &Survey) -> Result<Vec<Bound>, String> {
+pub fn bound(listen_port: u16, data_path: DataPathPorts, survey: &Survey) -> Result<Vec<Bound>, String> {
     let mut found = Vec::new();
     for (protocol, tables) in [(Protocol::Tcp, ["tcp", "tcp6"]), (Protocol::Udp, ["udp", "udp6"])] {
         for table in tables {
@@ -30,11 +29,12 @@ pub fn bound(listen_port: u16, survey: &Survey) -> Result<Vec<Bound>, String> {
             found.extend(sockets::bound(&text, protocol).into_iter().map(|entry| (protocol, entry)));
         }
     }
-    found.retain(|(_, entry)| [listen_port, VXLAN].contains(&entry.addr.port()));
+    found
+        .retain(|(_, entry)| [listen_port, data_path.vxlan, data_path.public()].contains(&entry.addr.port()));
     let holders = if found.is_empty() { BTreeMap::new() } else { holders(&found) };
     let holder = |protocol: Protocol, entry: Entry| match holders.get(&entry.inode) {
         Some(holder) => holder.clone(),
-        None => unowned(protocol, entry, survey),
+        None => unowned(protocol, entry, data_path, survey),
     };
     let bound = |(protocol, entry): (Protocol, Entry)| Bound {
         protocol,
@@ -44,26 +44,31 @@ pub fn bound(listen_port: u16, survey: &Survey) -> Result<Vec<Bound>, String> {
     Ok(found.into_iter().map(bound).collect())
 }
 
-/// Attributes a socket that no visible process has open. A VXLAN device's socket has an inode like any other.
-fn unowned(protocol: Protocol, entry: Entry, survey: &Survey) -> Holder {
-    let is_vxlan = protocol == Protocol::Udp && entry.addr.port() == VXLAN;
-    if is_vxlan && !survey.has_foreign_vxlan && survey.is_node && has_overlay() {
+/// Attributes a socket that no visible process has open. The socket of a VXLAN or WireGuard device has an inode like any other.
+fn unowned(protocol: Protocol, entry: Entry, data_path: DataPathPorts, survey: &Survey) -> Holder {
+    let (port, is_udp) = (entry.addr.port(), protocol == Protocol::Udp);
+    let is_foreign_vxlan = is_udp && survey.foreign_vxlan_ports.contains(&port);
+    let may_be_own = is_udp && !is_foreign_vxlan && survey.is_node;
+    // While the daemon is stopped, only the underlay namespace shows that the cluster is encrypted.
+    if may_be_own && port == data_path.public() && is_mounted(is_underlay) {
+        Holder::WireGuard
+    } else if may_be_own && port == data_path.vxlan && is_mounted(is_overlay_sandbox) {
         Holder::Overlay
-    } else if entry.inode == 0 || (is_vxlan && survey.has_foreign_vxlan) {
+    } else if entry.inode == 0 || is_foreign_vxlan {
         Holder::Kernel
     } else {
         Holder::Hidden
     }
 }
 
-/// Returns whether the sandbox of an overlay network is mounted, here or in a daemon's mount namespace.
-fn has_overlay() -> bool {
+/// Returns whether a matching namespace file is mounted, here or in a daemon's mount namespace.
+fn is_mounted(matches: fn(&Path) -> bool) -> bool {
     let processes = fs::read_dir("/proc").into_iter().flatten().flatten().map(|process| process.path());
     let mut viewers =
-        iter::once(PathBuf::from("/proc/self")).chain(processes.filter(|process| is_daemon(process)));
+        iter::once(PathBuf::from("/proc/self")).chain(processes.filter(|process| runs(process, "daemon")));
     viewers.any(|process| {
         let mountinfo = fs::read(process.join("mountinfo")).unwrap_or_default();
-        mounts::namespaces(&mountinfo).iter().any(|path| is_overlay_sandbox(path))
+        mounts::namespaces(&mountinfo).iter().any(|path| matches(path))
     })
 }
 
@@ -85,14 +90,17 @@ fn holders(wanted: &[(Protocol, Entry)]) -> BTreeMap<u64, Holder> {
 }
 
 fn holder(pid: i32, process: &Path) -> Holder {
+    if runs(process, "wireguard") {
+        return Holder::WireGuard;
+    }
     let name = fs::read_to_string(process.join("comm")).unwrap_or_default();
-    Holder::Process { pid, name: name.trim_end().to_owned(), is_daemon: is_daemon(process) }
+    Holder::Process { pid, name: name.trim_end().to_owned(), is_daemon: runs(process, "daemon") }
 }
 
-/// Returns whether a process runs `shoal daemon`. Global options may precede the command.
-fn is_daemon(process: &Path) -> bool {
+/// Returns whether a process runs `shoal COMMAND`. Global options may precede the command.
+fn runs(process: &Path, command: &str) -> bool {
     let words = fs::read(process.join("cmdline")).unwrap_or_default();
-    words.split(|byte| *byte == 0).skip(1).any(|word| word == b"daemon")
+    words.split(|byte| *byte == 0).skip(1).any(|word| word == command.as_bytes())
         && program(process)
             .is_some_and(|other| other == "shoal" || Some(other) == program(Path::new("/proc/self")))
 }

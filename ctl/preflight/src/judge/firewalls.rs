@@ -1,9 +1,6 @@
 //! Other programs' firewalls: a packet that one of them drops stays dropped, whatever Shoal's rules accept.
 
-use super::{
-    firewall_commands::{Opening, allow_forwarding, allow_input},
-    ports::VXLAN,
-};
+use super::firewall_commands::{Opening, allow_forwarding, allow_input};
 use crate::{
     check::Check,
     facts::{ClosedChain, Firewalls, Hook, Owner},
@@ -17,6 +14,8 @@ const NAME: &str = "other firewalls";
 pub struct Cluster<'a> {
     /// The cluster's TCP port. Managers require it; on workers it lets other nodes fetch images.
     pub port: u16,
+    /// The UDP port of VXLAN, or of WireGuard in an encrypted cluster.
+    pub data_path_port: u16,
     /// The networks that nodes connect from; empty if unknown.
     pub sources: &'a [IpNet],
 }
@@ -60,7 +59,10 @@ fn closed(chain: &ClosedChain, cluster: Cluster<'_>) -> Option<Check> {
     }
     let openings = openings(family, cluster);
     let next = if cluster.sources.is_empty() {
-        format!("check again after nodes have joined, to open {VXLAN}/udp for their addresses")
+        format!(
+            "check again after nodes have joined, to open {}/udp for their addresses",
+            cluster.data_path_port
+        )
     } else {
         "repeat the fix for nodes and remote clients in other subnets".to_owned()
     };
@@ -77,7 +79,9 @@ fn openings(family: &str, cluster: Cluster<'_>) -> Vec<Opening> {
     let other_family = |source: &IpNet| family == if source.addr().is_ipv4() { "ip6" } else { "ip" };
     let sources = cluster.sources.iter().copied().filter(|source| !other_family(source)).map(Some);
     sources
-        .flat_map(|source| [cluster_port(source), Opening { source, protocol: "udp", port: VXLAN }])
+        .flat_map(|source| {
+            [cluster_port(source), Opening { source, protocol: "udp", port: cluster.data_path_port }]
+        })
         .collect()
 }
 
@@ -86,7 +90,7 @@ mod tests {
     use super::*;
     use crate::check::State;
 
-    const UNKNOWN: Cluster<'static> = Cluster { port: 2377, sources: &[] };
+    const UNKNOWN: Cluster<'static> = Cluster { port: 2377, data_path_port: 4789, sources: &[] };
 
     fn remedy(owner: Owner, family: &str, hook: Hook, sources: &[&str]) -> String {
         let name = if hook == Hook::Input { "INPUT" } else { "FORWARD" };
@@ -94,7 +98,7 @@ mod tests {
             ClosedChain { hook, family: family.into(), table: "filter".into(), chain: name.into(), owner };
         let sources: Vec<IpNet> = sources.iter().map(|source| source.parse().unwrap()).collect();
         let firewalls = Ok(Firewalls { closed: vec![chain], has_legacy_iptables: false });
-        all(&firewalls, Cluster { port: 2400, sources: &sources }).remove(0).remedy
+        all(&firewalls, Cluster { port: 2400, data_path_port: 4789, sources: &sources }).remove(0).remedy
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! A machine that has everything, for the tests.
 
 use super::sizes::GIB;
-use crate::facts::{Clock, Discipline, Disk, Facts, Firewalls, Memory, Settings, Space};
+use crate::facts::{Clock, DataPathPorts, Discipline, Disk, Facts, Firewalls, Memory, Settings, Space};
 use std::time::Duration;
 use worker_network::Outcome;
 
@@ -24,6 +24,7 @@ pub fn facts() -> Facts {
         network: vec![nft],
         listen_addr: "0.0.0.0:2377".parse().expect("an address"),
         listen: Ok(()),
+        data_path: DataPathPorts { vxlan: 4789, wireguard: None },
         sockets: Ok(Vec::new()),
         nodes: Vec::new(),
         interfaces: Vec::new(),

@@ -19,16 +19,21 @@ use crate::{check::Check, facts::Facts};
 pub fn all(facts: &Facts) -> Vec<Check> {
     let mut checks = vec![parts::root(facts.is_root)];
     checks.extend(facts.containers.iter().map(parts::container));
-    checks.extend(facts.network.iter().map(parts::network));
+    checks
+        .extend(facts.network.iter().map(|tried| parts::network(tried, facts.data_path.wireguard.is_some())));
     checks.push(ports::listen_addr(facts.listen_addr, &facts.listen));
-    checks.extend(ports::all(facts.listen_addr, &facts.sockets));
+    checks.extend(ports::all(facts.listen_addr, facts.data_path, &facts.sockets));
     checks.extend(clock::all(&facts.clock));
     checks.extend(disk::all(&facts.disk));
     checks.push(memory::memory(&facts.memory));
     checks.extend(settings::all(&facts.settings));
     let nodes = [facts.nodes.as_slice(), &[facts.listen_addr.ip()]].concat();
     let sources = peers::sources(&nodes, &facts.interfaces);
-    let cluster = firewalls::Cluster { port: facts.listen_addr.port(), sources: &sources };
+    let cluster = firewalls::Cluster {
+        port: facts.listen_addr.port(),
+        data_path_port: facts.data_path.public(),
+        sources: &sources,
+    };
     checks.extend(firewalls::all(&facts.firewalls, cluster));
     checks
 }

@@ -1,7 +1,7 @@
 //! Root, and what was tried for containers and networks, in the words of this crate.
 
 use crate::check::Check;
-use worker_network::Outcome;
+use worker_network::{Outcome, WIREGUARD_CHECK};
 
 /// Without root most of the rest can't be tried.
 pub fn root(is_root: bool) -> Check {
@@ -22,12 +22,15 @@ pub fn container(tried: &worker_runtime::Check) -> Check {
     }
 }
 
-/// What was tried for networks.
-pub fn network(tried: &worker_network::Check) -> Check {
+/// Judges a network feature. WireGuard is optional unless the cluster is encrypted.
+pub fn network(tried: &worker_network::Check, is_encrypted: bool) -> Check {
     match &tried.outcome {
         Outcome::Works(detail) if detail.is_empty() => Check::ok(tried.name, "works"),
         Outcome::Works(detail) => Check::ok(tried.name, detail),
         Outcome::Missing(problem) => Check::missing(tried.name, problem, tried.remedy),
+        Outcome::Spare(problem) if is_encrypted && tried.name == WIREGUARD_CHECK => {
+            Check::missing(tried.name, problem, tried.remedy)
+        }
         Outcome::Spare(problem) => Check::warning(tried.name, problem, tried.remedy),
     }
 }
@@ -50,10 +53,20 @@ mod tests {
         assert_eq!(container(&overlay(true)), Check::ok("overlayfs", "it"));
         assert_eq!(container(&overlay(false)), Check::missing("overlayfs", "it", "load it"));
         let veth = |outcome| worker_network::Check { name: "veth", outcome, remedy: "enable it" };
-        assert_eq!(network(&veth(Outcome::Works(String::new()))), Check::ok("veth", "works"));
-        let missing = network(&veth(Outcome::Missing("unknown kind".into())));
+        assert_eq!(network(&veth(Outcome::Works(String::new())), false), Check::ok("veth", "works"));
+        let missing = network(&veth(Outcome::Missing("unknown kind".into())), true);
         assert_eq!(missing, Check::missing("veth", "unknown kind", "enable it"));
-        let spare = network(&veth(Outcome::Spare("unknown kind".into())));
+        let spare = network(&veth(Outcome::Spare("unknown kind".into())), true);
         assert_eq!(spare, Check::warning("veth", "unknown kind", "enable it"));
+    }
+
+    #[test]
+    fn wireguard_is_required_only_in_an_encrypted_cluster() {
+        let outcome = Outcome::Spare("no module".into());
+        let tried = worker_network::Check { name: WIREGUARD_CHECK, outcome, remedy: "load it" };
+        assert_eq!(
+            [network(&tried, false).state, network(&tried, true).state],
+            [State::Warning, State::Missing]
+        );
     }
 }

@@ -2,17 +2,16 @@
 
 use crate::{
     check::Check,
-    facts::{Bound, Holder, Protocol},
+    facts::{Bound, DataPathPorts, Holder, Protocol},
 };
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-
-/// VXLAN's, by RFC 7348.
-pub const VXLAN: u16 = 4789;
 
 /// A port that a node wants.
 struct Wanted {
     protocol: Protocol,
     addr: SocketAddr,
+    /// Whether other VXLAN devices can use it too.
+    is_shared: bool,
     remedy: &'static str,
 }
 
@@ -29,23 +28,38 @@ pub fn listen_addr(addr: SocketAddr, tried: &Result<(), String>) -> Check {
 }
 
 /// Judges each port.
-pub fn all(listen_addr: SocketAddr, sockets: &Result<Vec<Bound>, String>) -> Vec<Check> {
-    wanted(listen_addr).iter().map(|port| judge(port, sockets)).collect()
+pub fn all(
+    listen_addr: SocketAddr,
+    data_path: DataPathPorts,
+    sockets: &Result<Vec<Bound>, String>,
+) -> Vec<Check> {
+    wanted(listen_addr, data_path).iter().map(|port| judge(port, sockets)).collect()
 }
 
-fn wanted(listen_addr: SocketAddr) -> [Wanted; 2] {
-    [
-        Wanted {
-            protocol: Protocol::Tcp,
-            addr: listen_addr,
-            remedy: "stop that process, or choose another port with --listen-addr of 'swarm init' and 'swarm join'",
-        },
-        Wanted {
-            protocol: Protocol::Udp,
-            addr: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), VXLAN),
-            remedy: "stop that process: overlay networks need this port on every node",
-        },
-    ]
+fn wanted(listen_addr: SocketAddr, data_path: DataPathPorts) -> Vec<Wanted> {
+    let udp = |port: u16, is_shared: bool, remedy: &'static str| Wanted {
+        protocol: Protocol::Udp,
+        addr: SocketAddr::new(IpAddr::V4(Ipv4Addr::UNSPECIFIED), port),
+        is_shared,
+        remedy,
+    };
+    let mut wanted = vec![Wanted {
+        protocol: Protocol::Tcp,
+        addr: listen_addr,
+        is_shared: false,
+        remedy: "stop that process, or choose another port with --listen-addr of 'swarm init' and 'swarm join'",
+    }];
+    if data_path.wireguard != Some(data_path.vxlan) {
+        wanted.push(udp(
+            data_path.vxlan,
+            true,
+            "stop that process: overlay networks need this port on every node",
+        ));
+    }
+    if let Some(port) = data_path.wireguard {
+        wanted.push(udp(port, false, "stop that process: encryption needs this port on every node"));
+    }
+    wanted
 }
 
 fn judge(port: &Wanted, sockets: &Result<Vec<Bound>, String>) -> Check {
@@ -63,7 +77,8 @@ fn judge(port: &Wanted, sockets: &Result<Vec<Bound>, String>) -> Check {
             return Check::ok(name, format!("used by the local daemon (process {pid})"));
         }
         Holder::Overlay => return Check::ok(name, "used by this node's overlay networks"),
-        Holder::Kernel if port.protocol == Protocol::Udp => {
+        Holder::WireGuard => return Check::ok(name, "used by this node's WireGuard device"),
+        Holder::Kernel if port.is_shared => {
             return Check::warning(
                 name,
                 format!("used by another program's VXLAN device at {at}; its VNIs may collide with Shoal's"),
@@ -89,9 +104,11 @@ mod tests {
     use super::*;
     use crate::check::State;
 
+    const CLEAR: DataPathPorts = DataPathPorts { vxlan: 4789, wireguard: None };
+
     fn states(listen: &str, protocol: Protocol, addr: &str, holder: Holder) -> [State; 2] {
         let sockets = Ok(vec![Bound { protocol, addr: addr.parse().unwrap(), holder }]);
-        let checks = all(listen.parse().unwrap(), &sockets);
+        let checks = all(listen.parse().unwrap(), CLEAR, &sockets);
         [checks[0].state, checks[1].state]
     }
 
@@ -114,7 +131,10 @@ mod tests {
         assert_eq!(states("0.0.0.0:2377", Protocol::Udp, "0.0.0.0:4789", process(false)), [Ok, Missing]);
         let addr = "0.0.0.0:2377".parse().unwrap();
         let bound = Bound { protocol: Protocol::Tcp, addr, holder: process(false) };
-        assert_eq!(all(addr, &Result::Ok(vec![bound]))[0].found, "used by other (process 7) at 0.0.0.0:2377");
+        assert_eq!(
+            all(addr, CLEAR, &Result::Ok(vec![bound]))[0].found,
+            "used by other (process 7) at 0.0.0.0:2377"
+        );
     }
 
     #[test]
@@ -134,8 +154,23 @@ mod tests {
     }
 
     #[test]
+    fn the_wireguard_port_is_checked_once_and_cannot_be_shared() {
+        let judged = |wireguard: u16, holder: Holder| -> Vec<(String, State)> {
+            let addr = SocketAddr::from(([0, 0, 0, 0], wireguard));
+            let sockets = Ok(vec![Bound { protocol: Protocol::Udp, addr, holder }]);
+            let data_path = DataPathPorts { vxlan: 7789, wireguard: Some(wireguard) };
+            let checks = all("0.0.0.0:2377".parse().unwrap(), data_path, &sockets);
+            checks.into_iter().skip(1).map(|check| (check.name, check.state)).collect()
+        };
+        let port = |number: u16, state: State| (format!("port {number}/udp"), state);
+        assert_eq!(judged(7789, Holder::WireGuard), [port(7789, State::Ok)]);
+        assert_eq!(judged(7789, Holder::Kernel), [port(7789, State::Missing)]);
+        assert_eq!(judged(51820, process(false)), [port(7789, State::Ok), port(51820, State::Missing)]);
+    }
+
+    #[test]
     fn sockets_that_cannot_be_listed_are_no_reason_to_give_up() {
-        let checks = all("0.0.0.0:2377".parse().unwrap(), &Err("no /proc".into()));
+        let checks = all("0.0.0.0:2377".parse().unwrap(), CLEAR, &Err("no /proc".into()));
         assert!(checks.iter().all(|check| check.state == State::Warning && check.found == "no /proc"));
     }
 

@@ -4,9 +4,6 @@ use crate::facts::{ClosedChain, Hook, Owner};
 use serde::Deserialize;
 use serde_json::{Value, json};
 
-/// Where nodes receive each other's containers' packets: a firewall that knows the port was told of nodes.
-const TUNNELS_PORT: u64 = 4789;
-
 /// How the names of this program's own tables begin.
 const OWN_TABLES: &str = "shoal-";
 
@@ -42,7 +39,7 @@ struct Rule {
 }
 
 /// Lists the chains of others that drop what is forwarded, or what comes in, unless a rule of theirs lets it through.
-pub fn closed_chains(json: &[u8]) -> Result<Vec<ClosedChain>, serde_json::Error> {
+pub fn closed_chains(json: &[u8], data_path_port: u16) -> Result<Vec<ClosedChain>, serde_json::Error> {
     let ruleset: Ruleset = serde_json::from_slice(json)?;
     let (mut chains, mut rules) = (Vec::new(), Vec::new());
     for object in ruleset.nftables {
@@ -54,7 +51,7 @@ pub fn closed_chains(json: &[u8]) -> Result<Vec<ClosedChain>, serde_json::Error>
         .filter_map(|chain| Some((hook(chain)?, chain)))
         .filter(|(hook, chain)| match hook {
             Hook::Forward => !accepts_own_interfaces(chain, &rules),
-            Hook::Input => !knows_tunnels(chain, &rules),
+            Hook::Input => !mentions_port(chain, &rules, data_path_port),
         })
         .map(|(hook, chain)| ClosedChain {
             hook,
@@ -111,18 +108,18 @@ fn accepts_interfaces(statements: &[Value], key: &str) -> bool {
     accepts && before.iter().filter(|statement| statement.get("counter").is_none()).eq([&wanted])
 }
 
-/// Whether any rule beside a chain names the port of tunnels.
-fn knows_tunnels(chain: &Chain, rules: &[Rule]) -> bool {
-    fn names(value: &Value) -> bool {
+/// Returns whether any rule in a chain's table mentions a port, which shows that the firewall was configured for it.
+fn mentions_port(chain: &Chain, rules: &[Rule], port: u16) -> bool {
+    fn names(value: &Value, port: u16) -> bool {
         match value {
-            Value::Number(number) => number.as_u64() == Some(TUNNELS_PORT),
-            Value::Array(values) => values.iter().any(names),
-            Value::Object(fields) => fields.values().any(names),
+            Value::Number(number) => number.as_u64() == Some(u64::from(port)),
+            Value::Array(values) => values.iter().any(|value| names(value, port)),
+            Value::Object(fields) => fields.values().any(|value| names(value, port)),
             _ => false,
         }
     }
     let beside = |rule: &&Rule| rule.family == chain.family && rule.table == chain.table;
-    rules.iter().filter(beside).any(|rule| rule.expr.iter().any(names))
+    rules.iter().filter(beside).any(|rule| rule.expr.iter().any(|value| names(value, port)))
 }
 
 /// Whether a chain drops by its policy, or by a last rule that is about everything, as firewalld does it.
@@ -180,7 +177,7 @@ mod tests {
         let mut all = vec![json!({"metainfo": {"version": "1.0.6", "json_schema_version": 1}})];
         all.extend_from_slice(objects);
         let json = json!({ "nftables": all }).to_string();
-        let found = closed_chains(json.as_bytes()).unwrap();
+        let found = closed_chains(json.as_bytes(), 4789).unwrap();
         found.into_iter().map(|chain| (format!("{} {}", chain.table, chain.chain), chain.owner)).collect()
     }
 
@@ -242,6 +239,6 @@ mod tests {
 
     #[test]
     fn what_is_no_ruleset_is_an_error() {
-        assert!(closed_chains(b"Error: syntax").is_err());
+        assert!(closed_chains(b"Error: syntax", 4789).is_err());
     }
 }
