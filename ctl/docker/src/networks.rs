@@ -1,9 +1,11 @@
 //! Local, predefined and cluster networks. Local ones take precedence, and are served without quorum.
 
 use crate::{
-    ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::Wait, settling, system::now_ms,
+    ApiError, ApiResponse, Backend, Call, ClusterMembership, backend::Wait, feature_level::require, settling,
+    system::now_ms,
 };
 use docker_core::{
+    feature_level,
     filters::{FilterError, Filters},
     matching,
     network::{
@@ -126,6 +128,7 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     };
     let id = match body.read(of_cluster.is_some())? {
         NewNetwork::Cluster(spec) => {
+            require(backend, feature_level::of_network(&spec)).await?;
             let created = backend.control()?.create_network(CreateNetworkRequest { spec: Some(spec) }).await;
             created.map_err(|status| ApiError::creating(exists, status))?.into_inner().id
         }

@@ -1,7 +1,7 @@
 //! Creating, updating and removing services.
 
-use crate::{ApiError, ApiResponse, Backend, Call, settling::create_service};
-use docker_core::{names, service};
+use crate::{ApiError, ApiResponse, Backend, Call, feature_level::require, settling::create_service};
+use docker_core::{feature_level, names, service};
 use http::StatusCode;
 use proto::{
     network_promotion::promote_for,
@@ -38,6 +38,7 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     }
     let exists = format!("name conflicts with an existing object: service {} already exists", spec.name);
     let registry_login = call.registry_login(image(&spec))?;
+    require(backend, feature_level::of_service(&spec)).await?;
     let mut control = backend.control()?;
     promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
     let created = create_service(control, CreateServiceRequest { spec: Some(spec), registry_login }).await;
@@ -54,6 +55,7 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
         None => {
             let sent: Value = call.json().await?;
             let mut spec = service::read(sent, present.spec, call.version)?;
+            require(backend, feature_level::of_service(&spec)).await?;
             promote_for(&mut backend.engine(), &mut control, &mut spec).await?;
             // None: as before, which is what `registryAuthFrom` asks for. A spec that comes back has its own login.
             let registry_login = call.registry_login(image(&spec))?;

@@ -1,11 +1,11 @@
 //! A cluster as docker's API describes it.
 
-use crate::{cluster_spec::Settings, fields::Head};
-use proto::wire::{Cluster, JoinTokensResponse};
+use crate::{cluster_spec::Settings, fields::Head, times};
+use proto::{
+    model::data_path::DATA_PATH_PORT,
+    wire::{Cluster, ClusterSpec, EncryptionStage, EncryptionStatus, JoinTokensResponse},
+};
 use serde::Serialize;
-
-/// Where the packets of networks are received on every node.
-pub(crate) const DATA_PATH_PORT: u32 = 4789;
 
 /// The answer to `/swarm`.
 #[derive(Debug, Serialize)]
@@ -36,6 +36,21 @@ pub(crate) struct ClusterInfo {
     default_addr_pool: Vec<String>,
     subnet_size: u32,
     data_path_port: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    encryption: Option<Encryption>,
+}
+
+/// The state of data path encryption; an extension.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct Encryption {
+    stage: &'static str,
+    port: u32,
+    #[serde(rename = "MTU")]
+    mtu: u32,
+    since: String,
+    waiting: Vec<String>,
+    stale_keys: u32,
 }
 
 #[derive(Debug, Serialize)]
@@ -61,8 +76,30 @@ impl From<Cluster> for ClusterInfo {
             root_rotation_in_progress: cluster.root_rotation.is_some(),
             default_addr_pool: spec.default_addr_pools.clone(),
             subnet_size: spec.default_addr_pool_mask_length.unwrap_or_default(),
-            data_path_port: DATA_PATH_PORT,
+            data_path_port: data_path_port(&spec),
+            encryption: cluster.encryption.map(Into::into),
             spec: spec.into(),
         }
+    }
+}
+
+impl From<EncryptionStatus> for Encryption {
+    fn from(status: EncryptionStatus) -> Self {
+        let stage = match status.stage() {
+            EncryptionStage::Unspecified => "unknown",
+            EncryptionStage::Connecting => "connecting",
+            EncryptionStage::LoweringMtu => "lowering-mtu",
+            EncryptionStage::On => "on",
+        };
+        let EncryptionStatus { port, mtu, since, waiting, stale_keys, .. } = status;
+        Self { stage, port, mtu, since: times::rfc3339(since), waiting, stale_keys }
+    }
+}
+
+/// Returns the UDP port of VXLAN.
+pub fn data_path_port(spec: &ClusterSpec) -> u32 {
+    match spec.data_path.unwrap_or_default().port {
+        0 => u32::from(DATA_PATH_PORT),
+        port => port,
     }
 }

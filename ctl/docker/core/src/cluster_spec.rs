@@ -1,10 +1,12 @@
 //! Reading what a client asks of a cluster: settings, a new one, and a place in one.
 
+mod edge;
+
 use crate::{
-    cluster::DATA_PATH_PORT,
     node_spec::availability,
     times::{millis, nanos},
 };
+use edge::{DataPath, Edge};
 use proto::{
     model::Problems,
     wire::{self, ClusterSpec, ExternalCas, InitRequest, RotateRootRequest, SwarmJoinRequest},
@@ -28,6 +30,10 @@ pub struct Settings {
     ca_config: CaConfig,
     task_defaults: TaskDefaults,
     encryption_config: EncryptionConfig,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    edge: Option<Edge>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    data_path: Option<DataPath>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -130,6 +136,8 @@ impl From<ClusterSpec> for Settings {
                 ..Default::default()
             },
             encryption_config: EncryptionConfig { auto_lock_managers: spec.autolock },
+            edge: spec.edge.and_then(Edge::of),
+            data_path: spec.data_path.and_then(DataPath::of),
             ..Default::default()
         }
     }
@@ -147,7 +155,11 @@ impl Settings {
         let given = |number: u64| Some(number).filter(|number| *number > 0);
         let millis = |nanos: u64| given(nanos).map(millis);
         let history = self.orchestration.task_history_retention_limit;
+        let edge = self.edge.map(|edge| edge.into_wire(&mut problems));
+        let data_path = self.data_path.map(|sent| sent.over(present.data_path.unwrap_or_default()));
         problems.finish(ClusterSpec {
+            edge: edge.or(present.edge),
+            data_path: data_path.or(present.data_path),
             // Negative numbers and those that are too large mean all.
             task_history_limit: history
                 .map(|limit| u32::try_from(limit).unwrap_or(u32::MAX))
@@ -223,18 +235,17 @@ impl MemberBody {
     /// The cluster that is to be made.
     pub fn init(mut self) -> Result<InitRequest, Problems> {
         let mut problems = Problems::default();
-        if ![0, DATA_PATH_PORT].contains(&self.data_path_port) {
-            problems.add("DataPathPort", format!("the port is always {DATA_PATH_PORT}: remove the field"));
-        }
         if self.auto_lock_managers {
             self.spec.encryption_config.auto_lock_managers = Some(true);
         }
-        let pools = ClusterSpec {
+        let port = Some(self.data_path_port).filter(|port| *port > 0);
+        let top_level = ClusterSpec {
+            data_path: port.map(|port| wire::DataPathSpec { port, ..Default::default() }),
             default_addr_pools: self.default_addr_pool,
             default_addr_pool_mask_length: Some(self.subnet_size).filter(|size| *size > 0),
             ..Default::default()
         };
-        let spec = match self.spec.read(pools) {
+        let spec = match self.spec.read(top_level) {
             Ok(spec) => Some(spec),
             Err(more) => {
                 problems.0.extend(more.0);
@@ -325,10 +336,32 @@ mod tests {
         assert!(!made.force_new_cluster);
         assert!(read(r#"{"ForceNewCluster":true}"#).init().unwrap().force_new_cluster);
         assert_eq!(read(r#"{"AutoLockManagers":true}"#).init().unwrap().spec.unwrap().autolock, Some(true));
-        let refused = read(r#"{"DataPathPort":1,"Availability":"asleep"}"#);
+        let refused = read(r#"{"Spec":{"Name":"other"},"Availability":"asleep"}"#);
         let refused = refused.init().unwrap_err().to_string();
         assert_eq!(refused.lines().count(), 2, "{refused}");
         let ways = read(r#"{"RemoteAddrs":["a:2377","b:2377"],"JoinToken":"t"}"#).join().unwrap();
         assert_eq!(ways.iter().map(|way| way.remote_addr.as_str()).collect::<Vec<_>>(), ["a:2377", "b:2377"]);
+    }
+
+    #[test]
+    fn a_new_cluster_has_a_data_path_port_and_can_be_encrypted() {
+        let sent = r#"{"DataPathPort":7789,"Spec":{"datapath":{"encrypted":true}}}"#;
+        let request = CLUSTER.decode::<MemberBody>(sent.as_bytes()).unwrap().init().unwrap();
+        let expected = wire::DataPathSpec { port: 7789, encrypted: true, ..Default::default() };
+        assert_eq!(request.spec.unwrap().data_path, Some(expected));
+    }
+
+    #[test]
+    fn the_extensions_survive_clients_that_drop_them_and_clients_that_send_them_back() {
+        let acme = wire::AcmeSpec { email: "ops@shop.test".into(), eab_id: "1".into(), ..Default::default() };
+        let edge = wire::EdgeSpec { acme: Some(acme), traefik_labels: true, ..Default::default() };
+        let data_path =
+            wire::DataPathSpec { port: 7789, encrypted: true, wireguard_port: 5000, key_epoch: 2 };
+        let present = ClusterSpec { edge: Some(edge), data_path: Some(data_path), ..Default::default() };
+        let read = |sent: &str| CLUSTER.decode::<Settings>(sent.as_bytes()).unwrap().read(present.clone());
+        assert_eq!(read(r#"{"Name":"default"}"#).unwrap(), present);
+        assert_eq!(read(&serde_json::to_string(&Settings::from(present.clone())).unwrap()).unwrap(), present);
+        let off = read(r#"{"DataPath":{"Encrypted":false}}"#).unwrap();
+        assert_eq!(off.data_path, Some(wire::DataPathSpec { encrypted: false, ..data_path }));
     }
 }

@@ -131,7 +131,7 @@ endpoints! {
     NodeDelete "DELETE" "/nodes/{id}" Yes;
     NodeUpdate "POST" "/nodes/{id}/update" Yes;
     SwarmInspect "GET" "/swarm" Yes;
-    SwarmInit "POST" "/swarm/init" Partly("`DataPathPort` cannot be changed");
+    SwarmInit "POST" "/swarm/init" Yes;
     SwarmJoin "POST" "/swarm/join" Yes;
     SwarmLeave "POST" "/swarm/leave" Yes;
     SwarmUpdate "POST" "/swarm/update" Partly("cluster labels and a default log driver are not supported");

@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 /// The keys events can be filtered by.
 pub const FILTERS: &[&str] = &[
+    "certificate",
     "config",
     "container",
     "daemon",
@@ -23,8 +24,18 @@ pub const FILTERS: &[&str] = &[
     "volume",
 ];
 /// The filters that select objects of one type by name or ID.
-const OBJECT_FILTERS: [&str; 9] =
-    ["config", "container", "daemon", "network", "node", "plugin", "secret", "service", "volume"];
+const OBJECT_FILTERS: [&str; 10] = [
+    "certificate",
+    "config",
+    "container",
+    "daemon",
+    "network",
+    "node",
+    "plugin",
+    "secret",
+    "service",
+    "volume",
+];
 /// The first version without the legacy fields `status`, `id` and `from`.
 const ONCE_SINCE: ApiVersion = ApiVersion(1, 52);
 
@@ -275,5 +286,16 @@ mod tests {
         {
             assert!(!passes(key, value), "{key}={value}");
         }
+    }
+
+    #[test]
+    fn certificate_events_are_filtered_by_type_and_host() {
+        let issued = event("certificate", "issue", &[("name", "shop.test")]);
+        let passes =
+            |key: &str, value: &str| matches(&issued, &Filters::new([(key.to_owned(), value.to_owned())]));
+        assert!(
+            passes("type", "certificate") && passes("certificate", "shop.test") && passes("scope", "swarm")
+        );
+        assert!(!passes("certificate", "blog.test") && !passes("service", "shop"));
     }
 }

@@ -15,6 +15,7 @@ pub mod engine;
 pub mod event;
 pub mod event_stream;
 pub mod exec_config;
+pub mod feature_level;
 pub mod fields;
 pub mod filters;
 pub mod generic_resource;
@@ -45,6 +46,7 @@ pub mod registry_auth;
 pub mod registry_config;
 #[cfg(test)]
 mod round_trips;
+pub mod route;
 pub mod routing;
 pub mod service;
 pub mod task;

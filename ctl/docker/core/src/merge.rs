@@ -46,6 +46,8 @@ fn restore_members(sent: &mut Map<String, Value>, shown: &Map<String, Value>, cl
     for (name, value) in shown {
         match sent.get_mut(name) {
             Some(_) if members::is_map(name) => {}
+            // A route has no key that pairs it with an earlier one, so the list is replaced as a whole.
+            Some(_) if name == "Routes" => {}
             // Only who knows one of ours can send it, and so means it.
             Some(Value::Null) if members::is_own(name) => {}
             Some(sent) if !sent.is_null() => restore(sent, value, client),

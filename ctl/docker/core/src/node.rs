@@ -7,7 +7,11 @@ use crate::{
     times::nanos,
     words,
 };
-use proto::wire::{self, Cluster, Node, NodeDescription};
+use base64::{Engine as _, engine::general_purpose::STANDARD};
+use proto::{
+    model::data_path::tunnel_address,
+    wire::{self, Cluster, Node, NodeDescription, NodeTunnel},
+};
 use serde::Serialize;
 use std::collections::BTreeMap;
 
@@ -22,6 +26,8 @@ pub struct InspectedNode {
     status: Status,
     #[serde(skip_serializing_if = "Option::is_none")]
     manager_status: Option<ManagerStatus>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    wire_guard: Option<WireGuard>,
     /// The key identifier of the root that has signed its certificate.
     #[serde(skip)]
     certificate_issuer: String,
@@ -110,6 +116,32 @@ struct ManagerStatus {
     addr: String,
 }
 
+/// A node's WireGuard device; an extension.
+#[derive(Debug, Serialize)]
+#[serde(rename_all = "PascalCase")]
+pub struct WireGuard {
+    /// `kernel` or `userspace`.
+    pub implementation: &'static str,
+    /// The public key in base64, as `wg` prints it.
+    pub public_key: String,
+    /// The node's address inside the tunnel.
+    pub address: String,
+    /// The largest MTU of containers that the node's link allows.
+    #[serde(rename = "MTU")]
+    pub mtu: u32,
+}
+
+impl From<&NodeTunnel> for WireGuard {
+    fn from(tunnel: &NodeTunnel) -> Self {
+        Self {
+            implementation: if tunnel.userspace { "userspace" } else { "kernel" },
+            public_key: STANDARD.encode(&tunnel.public),
+            address: tunnel_address(tunnel.index).to_string(),
+            mtu: tunnel.mtu,
+        }
+    }
+}
+
 /// What a node calls itself; its id until it has told.
 pub fn hostname(node: &Node) -> &str {
     node.description.as_ref().map_or(&node.id, |description| &description.hostname)
@@ -151,6 +183,7 @@ impl From<Node> for InspectedNode {
                 drain_deadline: spec.drain_deadline_ms.map(nanos),
                 taints: spec.taints.unwrap_or_default().list,
             },
+            wire_guard: node.tunnel.as_ref().map(WireGuard::from),
             certificate_issuer: description.certificate_issuer.clone(),
             description: self::description(description),
             status: Status {

@@ -2,6 +2,7 @@
 
 use crate::{
     fields::{Head, Version, is_none, is_zero, sorted},
+    route::Route,
     task_template::{Network, TaskTemplate},
     times::{self, nanos},
     words,
@@ -113,6 +114,9 @@ struct Spec {
     /// `false` if tasks are not to be moved; not docker's.
     #[serde(skip_serializing_if = "Option::is_none")]
     rebalance: Option<bool>,
+    /// The HTTP routes; an extension.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    routes: Vec<Route>,
 }
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -183,6 +187,10 @@ struct UpdateConfig {
     progress_deadline: Option<u64>,
     #[serde(skip_serializing_if = "is_none")]
     canary: u32,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    canary_weight: Option<u32>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    max_error_rise: Option<u32>,
 }
 
 #[derive(Debug, Serialize)]
@@ -361,6 +369,7 @@ impl From<wire::ServiceSpec> for Spec {
                 .filter(|priority| priority.never_preempts)
                 .map(|_| Preemption::Never.to_string()),
             rebalance: spec.stays.then_some(false),
+            routes: spec.routes.unwrap_or_default().list.into_iter().map(Into::into).collect(),
             networks: Vec::new(),
             name: spec.name,
         }
@@ -378,6 +387,8 @@ impl From<wire::RolloutConfig> for UpdateConfig {
             order: words::order(config.order()).into(),
             progress_deadline: config.progress_deadline_ms.map(nanos),
             canary: config.canary,
+            canary_weight: config.canary_weight,
+            max_error_rise: config.max_error_rise,
         }
     }
 }

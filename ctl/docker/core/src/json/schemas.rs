@@ -56,6 +56,8 @@ pub const SERVICE: Schema = Schema {
         ("DriverOpts", Zero::String),
         ("Labels", Zero::String),
         ("Options", Zero::String),
+        ("RequestHeaders", Zero::String),
+        ("ResponseHeaders", Zero::String),
         ("Sysctls", Zero::String),
     ],
     lists: &[
@@ -66,6 +68,7 @@ pub const SERVICE: Schema = Schema {
         ("Platforms", Zero::Struct),
         ("Ports", Zero::Struct),
         ("Preferences", Zero::Struct),
+        ("Routes", Zero::Struct),
         ("Secrets", Zero::Struct),
         ("Ulimits", Zero::Struct),
     ],
@@ -97,19 +100,23 @@ pub(super) const ENGINE_FIELDS: &str = "\
     WorkingDir";
 
 pub(super) const CLUSTER_FIELDS: &str = "\
-    AdvertiseAddr AutoLockManagers Availability CACert CAConfig Data DataPathAddr DataPathPort \
-    DefaultAddrPool Dispatcher Driver ElectionTick EncryptionConfig ExternalCAs ForceNewCluster \
-    ForceRotate HeartbeatPeriod HeartbeatTick JoinToken KeepOldSnapshots Labels ListenAddr LogDriver \
-    LogEntriesForSlowFollowers Name NodeCertExpiry Options Orchestration Protocol Raft RemoteAddrs Role \
-    SigningCACert SigningCAKey SnapshotInterval Spec SubnetSize TaskDefaults TaskHistoryRetentionLimit \
-    Templating UnlockKey URL";
+    AcceptedDirectory ACME AdvertiseAddr AutoLockManagers Availability CACert CAConfig Constraints Data \
+    DataPath DataPathAddr DataPathPort DefaultAddrPool Directory Dispatcher Driver EABID EABSecret Edge \
+    ElectionTick Email Encrypted EncryptionConfig ExternalCAs ForceNewCluster ForceRotate HeartbeatPeriod \
+    HeartbeatTick JoinToken KeepOldSnapshots KeyEpoch KeySecret Labels ListenAddr LogDriver \
+    LogEntriesForSlowFollowers Mode Name NodeCertExpiry Options Orchestration Protocol ProxyProtocol Raft \
+    RegistryHost RegistryTLS RemoteAddrs Role Secret SharedHosts SigningCACert SigningCAKey \
+    SnapshotInterval Spec SubnetSize TaskDefaults TaskHistoryRetentionLimit Templating TraefikLabels \
+    TrustedProxies UnlockKey URL WireGuardPort";
 
 /// The fields inside Shoal's extensions of a service.
 const EXTENSION_FIELDS: &str = "\
-    Address BackoffLimit CatchUp CgroupPermissions ConnectionsPerTask Counts CpuPercent Cron Deadline Down \
-    Duration History Idle Login Max MemoryPercent Min Overlap Path PathInContainer PathOnHost Percent \
-    Period Prometheus Query Rate Schedules StartDeadline Steps Suspended Tasks TimeZone TolerancePercent \
-    TTL Up ValuePerTask";
+    Address Allow BackoffLimit BasicAuth CatchUp CgroupPermissions ConcurrencyPerTask ConnectionsPerTask \
+    Counts CpuPercent Cron Deadline Down Duration ExactPath History Host Idle KeySecret Login Max \
+    MaxBodyBytes MaxRequests MemoryPercent Min Overlap Path PathInContainer PathOnHost Percent Period Port \
+    Prometheus Query Rate RateLimit Redirect RequestHeaders RequestsPerTask ResponseHeaders Schedules \
+    Secret StartDeadline Status Steps StickyCookie StripPath Suspended Tasks TimeZone TLS To \
+    TolerancePercent TraefikRouter TTL Up Users ValuePerTask";
 
 fn find(fields: &'static str, name: &str) -> Option<&'static str> {
     fields.split_ascii_whitespace().find(|field| field.eq_ignore_ascii_case(name))

@@ -155,6 +155,7 @@ impl InspectedNetwork {
             options.insert("com.docker.network.driver.overlay.vxlanid_list".to_owned(), vni);
         }
         options.extend(spec.mtu.map(|mtu| ("com.docker.network.driver.mtu".to_owned(), mtu.to_string())));
+        options.extend(spec.encrypted.then(|| ("encrypted".to_owned(), String::new())));
         InspectedNetwork {
             id: network.id,
             created: times::rfc3339(network.created_at),

@@ -166,10 +166,10 @@ fn apply_option(key: String, value: String, spec: &mut NetworkSpec, problems: &m
             spec.mtu = problems.take("Options.mtu", value.parse::<u32>());
         }
         "encrypted" if value == "false" => {}
-        "encrypted" => problems.add(
-            "Options.encrypted",
-            "overlay encryption is not supported: remove the option if the network between the nodes is trusted",
-        ),
+        "encrypted" if spec.driver == "overlay" => spec.encrypted = true,
+        "encrypted" => {
+            problems.add("Options.encrypted", "applies only to overlay networks: remove the option")
+        }
         _ => {
             spec.options.insert(key, value);
         }
@@ -238,8 +238,17 @@ mod tests {
             range: "10.9.0.128/25".into(),
         };
         assert_eq!((spec.mtu, spec.pools), (Some(1400), vec![pool]));
-        let refused = read(r#"{"Name":"n","Driver":"overlay","ConfigOnly":true,"Options":{"encrypted":""}}"#);
+        let refused = read(r#"{"Name":"n","Driver":"bridge","ConfigOnly":true,"Options":{"encrypted":""}}"#);
         let refused = refused.unwrap_err();
         assert!(refused.contains("ConfigOnly: ") && refused.contains("Options.encrypted: "), "{refused}");
+    }
+
+    #[test]
+    fn an_overlay_network_is_encrypted_unless_the_option_is_false() {
+        for (value, expected) in [("", true), ("true", true), ("false", false)] {
+            let spec =
+                read(&format!(r#"{{"Driver":"overlay","Options":{{"encrypted":"{value}"}}}}"#)).unwrap();
+            assert_eq!((spec.encrypted, spec.options.len()), (expected, 0), "{value}");
+        }
     }
 }

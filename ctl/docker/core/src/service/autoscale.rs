@@ -23,6 +23,10 @@ pub(super) struct Autoscale {
     down: Option<Pace>,
     #[serde(skip_serializing_if = "Option::is_none")]
     connections_per_task: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    requests_per_task: Option<f64>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    concurrency_per_task: Option<f64>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     schedules: Vec<ScheduledBounds>,
     /// In nanoseconds.
@@ -108,6 +112,8 @@ impl From<wire::Autoscale> for Autoscale {
             up: autoscale.up.map(Into::into),
             down: autoscale.down.map(Into::into),
             connections_per_task: Some(autoscale.connections).filter(|&connections| connections != 0.0),
+            requests_per_task: Some(autoscale.requests).filter(|&requests| requests != 0.0),
+            concurrency_per_task: Some(autoscale.concurrency).filter(|&concurrency| concurrency != 0.0),
             schedules: autoscale.schedules.into_iter().map(Into::into).collect(),
             idle: Some(nanos(autoscale.idle_ms)).filter(|&idle| idle > 0),
         }
@@ -131,6 +137,8 @@ impl From<Autoscale> for wire::Autoscale {
             up: autoscale.up.map(Into::into),
             down: autoscale.down.map(Into::into),
             connections: autoscale.connections_per_task.unwrap_or(0.0),
+            requests: autoscale.requests_per_task.unwrap_or(0.0),
+            concurrency: autoscale.concurrency_per_task.unwrap_or(0.0),
             schedules: autoscale.schedules.into_iter().map(Into::into).collect(),
             idle_ms: autoscale.idle.map_or(0, millis),
         }

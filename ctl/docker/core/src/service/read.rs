@@ -64,12 +64,12 @@ fn kept(
     told: wire::ServiceSpec,
     present: wire::ServiceSpec,
 ) -> wire::ServiceSpec {
-    keep!(sent, told, present; mode ports update rollback endpoint_mode job schedule min_available autoscale image_updates priority stays);
+    keep!(sent, told, present; mode ports update rollback endpoint_mode job schedule min_available autoscale image_updates priority stays routes);
     let (mut task, told, present) =
         (sent.task.unwrap_or_default(), told.task.unwrap_or_default(), present.task.unwrap_or_default());
     keep!(task, told, present;
         limits reservations restart constraints preferences max_replicas_per_node network log attachments generic
-        platforms);
+        platforms edge);
     let (mut container, told, present) = (
         task.container.unwrap_or_default(),
         told.container.unwrap_or_default(),
@@ -115,6 +115,10 @@ impl Spec {
                 problems.take("MinAvailable", read).map(Into::into)
             }),
             autoscale: self.autoscale.map(Into::into),
+            // An absent list would mean "unchanged".
+            routes: Some(wire::Routes {
+                list: self.routes.into_iter().map(|route| route.into_wire(problems)).collect(),
+            }),
             image_updates: self
                 .follow_image
                 .map(|interval| wire::ImageUpdates { interval_ms: millis(interval), tags: self.follow_tags }),
@@ -164,6 +168,8 @@ impl UpdateConfig {
             order: problems.take(&format!("{field}.Order"), order).unwrap_or_default().into(),
             progress_deadline_ms: self.progress_deadline.map(millis),
             canary: self.canary,
+            canary_weight: self.canary_weight,
+            max_error_rise: self.max_error_rise,
         }
     }
 }

@@ -49,6 +49,7 @@ impl TaskTemplate {
             max_replicas_per: self.placement.max_replicas_per,
             tolerations: self.placement.tolerations,
             strategy: self.placement.strategy,
+            edge: false,
         }
     }
 }

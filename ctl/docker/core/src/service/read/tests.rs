@@ -57,6 +57,25 @@ proptest! {
     }
 
     #[test]
+    fn routes_and_their_options_survive_an_update_by_a_docker_client(spec in testing::routed_service_spec()) {
+        let present = wire::ServiceSpec::from(&spec);
+        let mut sent = as_go_client(shown(present.clone()).unwrap(), ApiVersion::NEWEST);
+        sent["TaskTemplate"]["ContainerSpec"]["Image"] = json!("other:2");
+        let read = read(SERVICE.normalize(sent), Some(present.clone()), ApiVersion::NEWEST).unwrap();
+        prop_assert_eq!(
+            (read.routes, read.update, read.autoscale),
+            (present.routes, present.update, present.autoscale)
+        );
+    }
+
+    #[test]
+    fn a_route_is_read_as_it_was_shown(route in testing::route()) {
+        let routes = Some(wire::Routes { list: vec![wire::Route::from(&route)] });
+        let sent = shown(wire::ServiceSpec { routes: routes.clone(), ..Default::default() }).unwrap();
+        prop_assert_eq!(read_new(sent).unwrap().routes, routes);
+    }
+
+    #[test]
     fn a_client_that_changes_the_image_changes_nothing_else(spec in service_spec()) {
         let present = wire::ServiceSpec::from(&spec);
         let mut sent = as_go_client(shown(present.clone()).unwrap(), ApiVersion::NEWEST);
@@ -136,4 +155,29 @@ fn what_can_not_be_had_is_refused_with_a_reason() {
         let said = read_new(sent).unwrap_err().to_string();
         assert!(said.starts_with(reason), "{said}");
     }
+}
+
+#[test]
+fn a_client_that_knows_routes_replaces_and_removes_them() {
+    let guarded = json!([{"Host": "a.test", "Port": 80, "Protocol": "http", "Allow": ["10.0.0.0/8"]}]);
+    let present = read_new(json!({"Name": "web", "Routes": guarded})).unwrap();
+    let updated = |routes: Value| {
+        let sent = SERVICE.normalize(json!({"Name": "web", "routes": routes}));
+        read(sent, Some(present.clone()), ApiVersion::NEWEST).map(|spec| spec.routes.unwrap().list)
+    };
+    let open = wire::Route { host: "b.test".into(), port: 81, ..Default::default() };
+    assert_eq!(updated(json!([{"host": "b.test", "Port": 81, "Protocol": "http"}])).unwrap(), [open]);
+    assert!(updated(json!([])).unwrap().is_empty() && updated(Value::Null).unwrap().is_empty());
+    let misspelled = updated(json!([{"Host": "a.test", "Alow": []}])).unwrap_err().to_string();
+    assert!(misspelled.contains("unknown field `Alow`"), "{misspelled}");
+}
+
+#[test]
+fn a_forced_update_of_the_proxies_keeps_their_kind_of_task() {
+    let task = wire::TaskSpec { edge: true, ..Default::default() };
+    let present = wire::ServiceSpec { name: "shoal-edge".into(), task: Some(task), ..Default::default() };
+    let mut sent = shown(present.clone()).unwrap();
+    sent["TaskTemplate"]["ForceUpdate"] = json!(1);
+    let task = read(sent, Some(present), ApiVersion::NEWEST).unwrap().task.unwrap();
+    assert_eq!((task.edge, task.force_update), (true, 1));
 }

@@ -1,0 +1,90 @@
+//! Finds the options of a request that need feature level 12. Clients check them, because an older leader ignores unknown fields.
+
+use proto::{
+    model::{Problems, cluster::check_ingress_level, data_path::DATA_PATH_PORT},
+    wire::{ClusterSpec, NetworkSpec, ServiceSpec},
+};
+
+/// Returns the options of a service that need level 12.
+pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
+    let update = spec.update.unwrap_or_default();
+    let autoscale = spec.autoscale.as_ref();
+    used([
+        ("--route", spec.routes.as_ref().is_some_and(|routes| !routes.list.is_empty())),
+        ("--autoscale requests", autoscale.is_some_and(|autoscale| autoscale.requests != 0.0)),
+        ("--autoscale concurrency", autoscale.is_some_and(|autoscale| autoscale.concurrency != 0.0)),
+        ("--update-canary-weight", update.canary_weight.is_some()),
+        ("--update-max-error-rise", update.max_error_rise.is_some()),
+    ])
+}
+
+/// Returns the options of a network that need level 12.
+pub fn of_network(spec: &NetworkSpec) -> Vec<&'static str> {
+    used([("--opt encrypted", spec.encrypted)])
+}
+
+/// Returns the cluster settings that need level 12.
+pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
+    let data_path = spec.data_path.unwrap_or_default();
+    let edge = spec.edge.clone().unwrap_or_default();
+    let acme = edge.acme.unwrap_or_default();
+    used([
+        ("--encrypt", data_path.encrypted),
+        ("--data-path-port", ![0, u32::from(DATA_PATH_PORT)].contains(&data_path.port)),
+        ("--wireguard-port", data_path.wireguard_port != 0),
+        ("--rotate-wireguard-keys", data_path.key_epoch != 0),
+        ("--edge-constraint", !edge.constraints.is_empty()),
+        ("--acme-directory", !acme.directory.is_empty()),
+        ("--acme-email", !acme.email.is_empty()),
+        ("--acme-ca", !acme.ca_pem.is_empty()),
+        ("--acme-accept-terms", !acme.accepted_directory.is_empty()),
+        ("--acme-eab-id", !acme.eab_id.is_empty()),
+        ("--acme-eab-secret", !acme.eab_from.is_empty()),
+        ("--traefik-labels", edge.traefik_labels),
+        ("--trusted-proxy", !edge.trusted_proxies.is_empty()),
+        ("--proxy-protocol", edge.proxy_protocol),
+        ("--shared-host", !edge.shared_hosts.is_empty()),
+        ("--registry-host", !edge.registry_host.is_empty()),
+        ("--registry-tls", edge.registry_tls.is_some()),
+    ])
+}
+
+/// Rejects each of the options if the cluster's level is below 12.
+pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
+    let mut problems = Problems::default();
+    for option in options {
+        problems.take(option, check_ingress_level(feature_level));
+    }
+    problems.finish(())
+}
+
+fn used(options: impl IntoIterator<Item = (&'static str, bool)>) -> Vec<&'static str> {
+    options.into_iter().filter(|(_, is_used)| *is_used).map(|(option, _)| option).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::{model, wire};
+
+    #[test]
+    fn defaults_and_an_empty_list_of_routes_need_no_new_level() {
+        assert_eq!(of_cluster(&ClusterSpec::from(&model::ClusterSpec::default())), [""; 0]);
+        let spec = ServiceSpec { routes: Some(wire::Routes::default()), ..Default::default() };
+        assert_eq!(of_service(&spec), [""; 0]);
+        assert_eq!(check(&[], 7), Ok(()));
+    }
+
+    #[test]
+    fn each_option_is_rejected_below_level_12() {
+        let spec = ServiceSpec {
+            routes: Some(wire::Routes { list: vec![wire::Route::default()] }),
+            update: Some(wire::RolloutConfig { canary_weight: Some(0), ..Default::default() }),
+            ..Default::default()
+        };
+        let options = of_service(&spec);
+        assert_eq!(options, ["--route", "--update-canary-weight"]);
+        assert_eq!(check(&options, 11).unwrap_err().0.len(), 2);
+        assert_eq!(check(&options, 12), Ok(()));
+    }
+}
