@@ -1,7 +1,7 @@
 //! Making one cluster of daemons that run: the first manager begins it, the others join, and all
 //! become ready. What has been done before is not done again.
 
-use crate::{CallError, Client, Node, daemon, node::Nodes};
+use crate::{CallError, Client, Node, UpOptions, daemon, data_path, node::Nodes};
 use proto::{
     model::Role,
     wire::{self, InfoRequest, InfoResponse, JoinTokensResponse},
@@ -29,6 +29,9 @@ pub enum FormationError {
     /// Its process can't be looked at.
     #[error(transparent)]
     Daemon(#[from] crate::DaemonError),
+    /// The cluster's data path differs from the requested one.
+    #[error(transparent)]
+    DataPath(#[from] crate::DataPathError),
     /// A daemon ended.
     #[error("the daemon of {node} exited; last lines of `{log}`:\n{words}")]
     Ended {
@@ -114,9 +117,11 @@ impl Patience {
 /// Makes one cluster of the nodes, whose daemons have been started.
 pub(crate) async fn form(
     nodes: &Nodes,
+    options: &UpOptions,
     patience: Patience,
     progress: &(dyn Fn(&str) + Send + Sync),
 ) -> Result<Formed, FormationError> {
+    let requested = data_path::requested(options);
     let mut infos = BTreeMap::new();
     for node in nodes {
         infos.insert(node.name(), settled(node, patience).await?);
@@ -137,13 +142,16 @@ pub(crate) async fn form(
             if let Some(name) = ids.keys().next() {
                 return Err(FormationError::NoManager(name.clone()));
             }
-            let id = begin(first).await?;
+            let id = begin(first, requested).await?;
             progress(&format!("{} initialized the cluster", first.name()));
             ids.insert(first.name().to_owned(), id);
             first
         }
         (None, None) => return Ok(Formed { ids, changed: false }),
     };
+    if let Some(requested) = requested {
+        data_path::check(requested, present_data_path(seed, patience).await?)?;
+    }
     if ids.len() < nodes.len() {
         let tokens = tokens(seed, patience).await?;
         let waiting = |role| nodes.iter().filter(move |node| node.role() == role);
@@ -162,7 +170,7 @@ pub(crate) async fn form(
         ids.extend(joined);
     }
     for node in nodes {
-        ready(node, seed, &ids[node.name()], patience).await?;
+        ready(node, seed, &ids[node.name()], options.encrypt, patience).await?;
     }
     Ok(Formed { ids, changed })
 }
@@ -205,15 +213,30 @@ fn advertised(node: &Node) -> String {
     format!("{}:{PORT}", node.addr())
 }
 
-async fn begin(node: &Node) -> Result<String, FormationError> {
+async fn begin(node: &Node, data_path: Option<wire::DataPathSpec>) -> Result<String, FormationError> {
     let client = Client::connect(&node.socket()).await?;
     let request = wire::InitRequest {
+        spec: data_path.is_some().then(|| wire::ClusterSpec { data_path, ..Default::default() }),
         advertise_addr: advertised(node),
         availability: wire::Availability::Active.into(),
         ..Default::default()
     };
     let answer = client.node().init(request).await.map_err(client.refused("initialize a cluster"))?;
     Ok(answer.into_inner().node_id)
+}
+
+async fn present_data_path(seed: &Node, patience: Patience) -> Result<wire::DataPathSpec, FormationError> {
+    let ask = async || {
+        let client = Client::connect(&seed.socket()).await?;
+        match client.control().get_cluster(wire::GetClusterRequest {}).await {
+            Ok(cluster) => {
+                Ok(Some(cluster.into_inner().spec.and_then(|spec| spec.data_path).unwrap_or_default()))
+            }
+            Err(status) if is_passing(&status) => Ok(None),
+            Err(status) => Err(client.refused("return the cluster's settings")(status).into()),
+        }
+    };
+    patience.poll(seed, "able to return the cluster's settings", ask).await
 }
 
 async fn tokens(seed: &Node, patience: Patience) -> Result<JoinTokensResponse, FormationError> {
@@ -251,14 +274,22 @@ async fn join(node: &Node, seed: &Node, token: &str, patience: Patience) -> Resu
     patience.poll(node, "a member of the cluster", ask).await
 }
 
-/// Waits until the managers find a node ready.
-async fn ready(node: &Node, seed: &Node, id: &str, patience: Patience) -> Result<(), FormationError> {
+/// Waits until the managers report a node as ready and, with `needs_key`, have registered its WireGuard key.
+async fn ready(
+    node: &Node,
+    seed: &Node,
+    id: &str,
+    needs_key: bool,
+    patience: Patience,
+) -> Result<(), FormationError> {
     let ask = async || {
         let client = Client::connect(&seed.socket()).await?;
         match client.control().list_nodes(wire::ListNodesRequest {}).await {
             Ok(answer) => {
                 let found = answer.into_inner().nodes.into_iter().find(|listed| listed.id == id);
-                Ok(found.filter(is_ready).map(drop))
+                Ok(found
+                    .filter(|listed| is_ready(listed) && (!needs_key || listed.tunnel.is_some()))
+                    .map(drop))
             }
             Err(status) if is_passing(&status) => Ok(None),
             Err(status) => Err(client.refused("list the nodes")(status).into()),

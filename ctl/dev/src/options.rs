@@ -30,6 +30,10 @@ pub struct UpOptions {
     pub subnet: Option<Subnet>,
     /// Gives each node of a new cluster its own image store. An existing cluster keeps its setting.
     pub separate_images: bool,
+    /// Encrypts the traffic between the nodes of a new cluster. An existing cluster must already encrypt it.
+    pub encrypt: bool,
+    /// The UDP port for container traffic of a new cluster. An existing cluster must already use it.
+    pub data_path_port: Option<u16>,
     /// Only starts the daemons, without creating or joining a cluster.
     pub standalone: bool,
     /// Further arguments for every daemon.
@@ -126,6 +130,8 @@ impl UpOptions {
             host_link: true,
             subnet: None,
             separate_images: false,
+            encrypt: false,
+            data_path_port: None,
             standalone: false,
             daemon_args: Vec::new(),
             patience: Duration::from_secs(60),

@@ -48,7 +48,7 @@ pub async fn up(options: UpOptions, progress: &(dyn Fn(&str) + Send + Sync)) -> 
             formation::settled(node, patience).await?;
         }
     } else {
-        let formed = formation::form(&nodes, patience, progress).await?;
+        let formed = formation::form(&nodes, &options, patience, progress).await?;
         changed |= formed.changed;
         record.ids = formed.ids;
         record.save(&roots)?;
