@@ -8,6 +8,7 @@
 //! ```
 
 mod canonical;
+pub mod csv;
 mod dotenv;
 mod fields;
 mod files;
@@ -21,6 +22,7 @@ mod redact;
 #[cfg(test)]
 mod reference;
 mod report;
+pub mod route_text;
 pub mod text;
 mod variables;
 pub mod words;

@@ -4,7 +4,7 @@ use crate::{
     node::{Map, MergeTag, Node, Value},
     place::KeyPath,
     report::Report,
-    yaml,
+    route_text, yaml,
 };
 use std::collections::{HashMap, hash_map::Entry};
 
@@ -152,7 +152,27 @@ pub fn identity(path: &[String], node: &Node) -> String {
         }
         (["services", _, "env_file" | "label_file"], Some(_)) => vec![of("path")],
         (["networks", _, "ipam", "config"], Some(_)) => vec![of("subnet")],
+        (["services", _, "x-routes"], _) => match route_key(node) {
+            Some(key) => vec![Some(key)],
+            None => return yaml::to_text(node),
+        },
         _ => return yaml::to_text(node),
     };
     format!("{parts:?}")
+}
+
+/// Identifies a route in either syntax by its host, its path and whether the path is exact.
+fn route_key(node: &Node) -> Option<String> {
+    let options = match node.as_map() {
+        Some(map) => {
+            map.iter().filter_map(|(key, value)| Some((key.text.clone(), value.scalar_text()?))).collect()
+        }
+        None => route_text::options(node.as_text()?).ok()?,
+    };
+    let of = |name: &str| options.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str());
+    let host = of("host")?.trim_end_matches('.').to_ascii_lowercase();
+    let is_exact = of("exact-path").and_then(route_text::boolean) == Some(true);
+    let path = of("path").unwrap_or_default();
+    let path = if is_exact && path != "/" { path } else { path.trim_end_matches('/') };
+    Some(format!("{host}{path} {is_exact}"))
 }

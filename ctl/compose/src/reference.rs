@@ -49,6 +49,7 @@ services:
     secrets: [{}]
     ulimits: {NAME: {}}
     volumes: [{bind: {}, tmpfs: {}, volume: {}}]
+    x-routes: [{tls: {}}]
 ";
 
 /// Keys that are resolved while the files are loaded, before the model is read.

@@ -25,6 +25,12 @@ pub struct UpArgs {
     /// one store]
     #[arg(long)]
     pub separate_images: bool,
+    /// Encrypt the traffic between the nodes of a new cluster with WireGuard
+    #[arg(long)]
+    pub encrypt: bool,
+    /// UDP port for container traffic between the nodes of a new cluster [default: 4789]
+    #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
+    pub data_path_port: Option<u16>,
     /// Extra argument for every daemon, such as --daemon-arg=--log-level=debug
     #[arg(long = "daemon-arg", value_name = "ARG", allow_hyphen_values = true)]
     pub daemon_args: Vec<String>,

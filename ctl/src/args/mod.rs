@@ -26,6 +26,7 @@ pub mod port_forward;
 mod reference;
 pub mod registry;
 pub mod resources;
+pub mod route;
 pub mod run;
 pub mod service;
 pub mod stack;
@@ -145,6 +146,15 @@ pub enum Command {
     /// Manage networks
     #[command(subcommand)]
     Network(network::NetworkCommand),
+    /// List the HTTP routes of services
+    #[command(
+        subcommand,
+        after_help = "Add routes with 'shoal service create --route', 'shoal service update --route-add' or x-routes."
+    )]
+    Route(route::RouteCommand),
+    /// Manage the TLS certificates of routes
+    #[command(subcommand)]
+    Cert(route::CertCommand),
     /// Manage secrets
     #[command(subcommand)]
     Secret(payload::SecretCommand),

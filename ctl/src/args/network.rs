@@ -75,8 +75,8 @@ pub struct CreateArgs {
     /// otherwise local]
     #[arg(long)]
     pub scope: Option<String>,
-    /// Set a driver option: mtu=BYTES; for macvlan, parent=INTERFACE[.VLAN] and
-    /// macvlan_mode=bridge|private|vepa|passthru
+    /// Set a driver option: mtu=BYTES; for overlay, encrypted (requires 'swarm update --encrypt'); for
+    /// macvlan, parent=INTERFACE[.VLAN] and macvlan_mode=bridge|private|vepa|passthru
     #[arg(short, long = "opt", value_name = "OPTION")]
     pub options: Vec<String>,
     /// Network name

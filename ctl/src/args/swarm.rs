@@ -1,6 +1,7 @@
 //! Arguments of `shoal swarm`, which creates, joins and manages the cluster.
 
 pub mod backup;
+pub mod edge;
 pub mod join_token;
 pub mod rebalance;
 
@@ -128,6 +129,12 @@ pub struct ClusterArgs {
     /// Automatic rebalancing settings.
     #[command(flatten)]
     pub rebalance: rebalance::RebalanceSettings,
+    /// Encryption settings.
+    #[command(flatten)]
+    pub encryption: edge::EncryptionSettings,
+    /// Settings for routes.
+    #[command(flatten)]
+    pub edge: edge::EdgeSettings,
 }
 
 /// Options of `swarm init`.
@@ -139,6 +146,9 @@ pub struct InitArgs {
     /// managers that come back rejoin as workers.
     #[arg(long)]
     pub force_new_cluster: bool,
+    /// UDP port for container traffic between nodes, from 1024 to 65535; cannot be changed later [default: 4789]
+    #[arg(long, value_name = "PORT")]
+    pub data_path_port: Option<String>,
     /// Node options.
     #[command(flatten)]
     pub member: MemberArgs,
@@ -177,6 +187,12 @@ pub struct UpdateArgs {
     /// Cluster settings.
     #[command(flatten)]
     pub cluster: ClusterArgs,
+    /// Replace the WireGuard keys of all nodes, one node at a time
+    #[arg(long)]
+    pub rotate_wireguard_keys: bool,
+    /// Return immediately instead of waiting for --encrypt or --rotate-wireguard-keys to complete
+    #[arg(short, long)]
+    pub detach: bool,
 }
 
 /// Options of `swarm unlock-key`.

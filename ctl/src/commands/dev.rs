@@ -21,6 +21,8 @@ pub async fn up(session: &Session, args: UpArgs) -> Result<(), CliError> {
     options.workers = args.workers;
     options.host_link = !args.no_host_link;
     options.separate_images = args.separate_images;
+    options.encrypt = args.encrypt;
+    options.data_path_port = args.data_path_port;
     options.daemon_args = args.daemon_args;
     if let Some(subnet) = &args.subnet {
         let mut problems = Problems::default();

@@ -3,6 +3,8 @@
 pub mod attach;
 pub mod build;
 pub mod builder;
+mod cert;
+mod cluster_support;
 pub mod completion;
 mod confirmation;
 pub mod container;
@@ -27,6 +29,7 @@ pub mod port_forward;
 pub mod registry;
 mod resolve_target;
 mod retry;
+mod route;
 pub mod run;
 pub mod service;
 mod several;
@@ -105,6 +108,8 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Container(command) => run(session, command.into()),
         Command::Stack(command) => stack::run(session, command).boxed_local(),
         Command::Network(command) => network::run(session, command).boxed_local(),
+        Command::Route(command) => route::run(session, command).boxed_local(),
+        Command::Cert(command) => cert::run(session, command).boxed_local(),
         Command::Secret(command) => payload::secret(session, command).boxed_local(),
         Command::Config(command) => payload::config(session, command).boxed_local(),
         Command::Image(command) => image::run(session, command).boxed_local(),

@@ -1,6 +1,6 @@
 //! `status`: fetches what the health summary needs, and prints it.
 
-use super::{Session, inspection};
+use super::{Session, inspection, route};
 use crate::{
     args::status::StatusArgs,
     client::Client,
@@ -36,7 +36,7 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
 }
 
 async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
-    let (cluster, nodes, services, images) = tokio::try_join!(
+    let (cluster, nodes, services, images, routes) = tokio::try_join!(
         async { client.control().get_cluster(GetClusterRequest {}).await },
         async { client.control().list_nodes(ListNodesRequest {}).await },
         async { client.control().list_services(ListServicesRequest {}).await },
@@ -47,6 +47,13 @@ async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
                 listed => listed.map(tonic::Response::into_inner),
             }
         },
+        async {
+            match route::list(client).await {
+                // Older managers have no routes.
+                Err(error) if error.code() == Code::Unimplemented => Ok(Default::default()),
+                listed => listed,
+            }
+        },
     )?;
     let mut observed = Observed {
         root_ca: pki::validity(&cluster.get_ref().root_ca_pem),
@@ -54,6 +61,8 @@ async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
         services: services.into_inner().services,
         tasks: Vec::new(),
         images,
+        routes,
+        encryption: cluster.into_inner().encryption,
     };
     // One request per service: a service that is removed meanwhile must not hide the others' tasks.
     for service in observed.services.iter().filter(|service| needs_tasks(service)) {

@@ -1,8 +1,12 @@
 //! The cluster's settings for people: what `swarm update` can change.
 
-use super::sizes;
-use crate::parse::duration::go_text;
-use proto::wire::{ClusterSpec, rebalance::Mode};
+use super::{quote, sizes};
+use crate::parse::{duration::go_text, route::print_tls};
+use docker_core::cluster::data_path_port;
+use proto::{
+    model::edge::DEFAULT_ACME_DIRECTORY,
+    wire::{AcmeSpec, ClusterSpec, EdgeSpec, rebalance::Mode},
+};
 
 /// Writes a line for each setting that the managers have told of.
 pub fn lines(settings: &ClusterSpec) -> Vec<String> {
@@ -47,13 +51,54 @@ pub fn lines(settings: &ClusterSpec) -> Vec<String> {
     lines.extend(constraints.map(|constraint| format!("Build Constraint: {constraint}")));
     let authorities = settings.external_cas.iter().flat_map(|authorities| &authorities.list);
     lines.extend(authorities.map(|authority| format!("External CA: {}", authority.url)));
+    lines.extend(settings.edge.iter().flat_map(edge_lines));
+    lines.extend(settings.data_path.map(|_| format!("Data Path Port: {}", data_path_port(settings))));
     lines
+}
+
+/// Returns a line for each setting for routes that is not the default.
+fn edge_lines(edge: &EdgeSpec) -> Vec<String> {
+    let acme = edge.acme.clone().unwrap_or_default();
+    let text_if = |is_set: bool, text: &str| if is_set { text.to_owned() } else { String::new() };
+    let mut settings: Vec<_> =
+        edge.constraints.iter().map(|text| ("Edge Constraint", text.clone())).collect();
+    settings.extend([
+        ("Trusted Proxies", edge.trusted_proxies.join(" ")),
+        ("PROXY Protocol", text_if(edge.proxy_protocol, "true")),
+        ("Shared Hosts", edge.shared_hosts.join(" ")),
+        ("Traefik Labels", text_if(edge.traefik_labels, "true")),
+        ("Registry Host", edge.registry_host.clone()),
+        ("Registry TLS", edge.registry_tls.as_ref().map(print_tls).unwrap_or_default()),
+        ("ACME Directory", acme.directory.clone()),
+        ("ACME Terms", text_if(acme != AcmeSpec::default(), terms(&acme))),
+        ("ACME Email", acme.email),
+        ("ACME CA", text_if(!acme.ca_pem.is_empty(), "custom")),
+        ("ACME EAB ID", acme.eab_id),
+        ("ACME EAB Secret", acme.eab_from),
+    ]);
+    let set = settings.into_iter().filter(|(_, value)| !value.is_empty());
+    set.map(|(name, value)| format!("{name}: {}", quote::escaped(&value))).collect()
+}
+
+fn terms(acme: &AcmeSpec) -> &'static str {
+    let directory = if acme.directory.is_empty() { DEFAULT_ACME_DIRECTORY } else { acme.directory.as_str() };
+    if acme.accepted_directory == directory { "accepted" } else { "not accepted" }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use proto::wire::{BuildConstraints, ExternalCa, ExternalCas, Rebalance};
+
+    #[test]
+    fn only_the_settings_for_routes_that_are_set_have_a_line() {
+        assert_eq!(edge_lines(&EdgeSpec::default()), [""; 0]);
+        let acme = AcmeSpec { directory: "https://ca.test/dir".into(), ..Default::default() };
+        let edge = EdgeSpec { acme: Some(acme), traefik_labels: true, ..Default::default() };
+        let expected =
+            ["Traefik Labels: true", "ACME Directory: https://ca.test/dir", "ACME Terms: not accepted"];
+        assert_eq!(edge_lines(&edge), expected);
+    }
 
     #[test]
     fn each_setting_is_a_line() {

@@ -7,10 +7,11 @@ use proto::wire::{DesiredState, Task, TaskState};
 /// How many tasks are told of one by one.
 const TASKS_TOLD: usize = 10;
 
-/// The tasks that are still on their node.
+/// Returns the tasks that are still on their node, except proxies, which stay if no other node can run one.
 pub fn left(mut tasks: Vec<Task>) -> Vec<Task> {
     let is_there = |state| (TaskState::Assigned..TaskState::Complete).contains(&state);
-    tasks.retain(|task| is_there(tasks::status(task).state()));
+    let is_proxy = |task: &Task| task.spec.iter().flat_map(|spec| &spec.task).any(|spec| spec.edge);
+    tasks.retain(|task| !is_proxy(task) && is_there(tasks::status(task).state()));
     tasks
 }
 
@@ -92,6 +93,13 @@ mod tests {
             left(all.into()).iter().map(|task| tasks::status(task).state()).collect::<Vec<_>>(),
             [Assigned, Running]
         );
+    }
+
+    #[test]
+    fn a_proxy_is_not_waited_for() {
+        let mut proxy = task("1", 0, TaskState::Running, DesiredState::Running);
+        proxy.spec.get_or_insert_default().task.get_or_insert_default().edge = true;
+        assert!(left(vec![proxy]).is_empty());
     }
 
     #[test]

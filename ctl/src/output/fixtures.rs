@@ -70,6 +70,8 @@ pub fn web() -> wire::Service {
         order: wire::rollout_config::Order::StartFirst.into(),
         progress_deadline_ms: Some(600_000),
         canary: 1,
+        canary_weight: None,
+        max_error_rise: None,
     };
     spec.update = Some(rollout);
     spec.rollback = Some(wire::RolloutConfig {
@@ -222,6 +224,7 @@ pub fn node(number: u32) -> wire::Node {
         replaces: None,
         taint_ages: Vec::new(),
         renewable_from: None,
+        tunnel: None,
         id: id(&format!("node{number}")),
         version: 9,
         spec_version: 9,
@@ -256,4 +259,41 @@ pub fn node(number: u32) -> wire::Node {
             reachable: true,
         }),
     }
+}
+
+/// A certificate from an ACME server. A valid one has 60 of its 90 days left.
+pub fn certificate(host: &str, state: wire::site_certificate::State) -> wire::SiteCertificate {
+    let is_valid = state == wire::site_certificate::State::Valid;
+    let after_days = |days: i64| is_valid.then_some(NOW_MS + days * 86_400_000);
+    wire::SiteCertificate {
+        host: host.into(),
+        source: wire::site_certificate::Source::Acme.into(),
+        state: state.into(),
+        serial: if is_valid { "0a".into() } else { String::new() },
+        not_before: after_days(-30),
+        not_after: after_days(60),
+        renew_at: after_days(30),
+        in_use: true,
+        directory: "https://ca.test/dir".into(),
+        ..Default::default()
+    }
+}
+
+/// A route of [`web`], whose certificate is in the given state.
+pub fn listed_route(text: &str, state: wire::site_certificate::State) -> wire::ListedRoute {
+    let route = crate::parse::route::parse(text).expect("well formed");
+    let is_plain = route.tls.as_ref().is_some_and(|tls| tls.mode() == wire::route_tls::Mode::Off);
+    wire::ListedRoute {
+        certificate: (!is_plain).then(|| certificate(&route.host, state)),
+        route: Some(route),
+        service_id: web().id,
+        service: "web".into(),
+        ready_tasks: 3,
+        ..Default::default()
+    }
+}
+
+/// A list of routes, with three running proxies.
+pub fn route_list(routes: Vec<wire::ListedRoute>) -> wire::ListRoutesResponse {
+    wire::ListRoutesResponse { routes, skipped: Vec::new(), proxies_running: 3, proxies_desired: 3 }
 }

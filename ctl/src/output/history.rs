@@ -38,7 +38,6 @@ pub fn rows(revisions: &[ServiceRevision], filters: &Filters, now_ms: i64) -> Ve
 fn row(revision: &ServiceRevision, now_ms: i64) -> Row {
     let rollout = revision.rollout.clone().unwrap_or_default();
     let task = revision.spec.clone().unwrap_or_default().task.unwrap_or_default();
-    let image = task.container.unwrap_or_default().image;
     let origin = match revision.restores {
         0 => None,
         restored => Some(format!("revision {restored} again")),
@@ -50,7 +49,7 @@ fn row(revision: &ServiceRevision, now_ms: i64) -> Row {
         ("CreatedAt", Value::from(rfc3339(revision.since))),
         ("Created", Value::from(times::ago(revision.since, now_ms))),
         ("State", Value::from(words::rollout(rollout.state()))),
-        ("Image", Value::from(services::image_word(&image))),
+        ("Image", Value::from(services::image_word(services::image(&task)))),
         ("Changed", Value::from(revision.changed.join(", "))),
         ("Message", Value::from(message.join("; "))),
     ])

@@ -1,7 +1,12 @@
 //! What a node is, and which versions talk to each other.
 
-use super::{cluster_settings, quote, sizes};
-use docker_core::{cluster_spec::Settings, info::RemoteManager, words};
+use super::{cluster_settings, encryption, quote, sizes};
+use docker_core::{
+    cluster::{Encryption, data_path_port},
+    cluster_spec::Settings,
+    info::RemoteManager,
+    words,
+};
 use proto::wire::{self, InfoResponse, Role};
 use serde::Serialize;
 
@@ -52,13 +57,15 @@ struct Cluster {
     allowed: Vec<String>,
     node_access: bool,
     build_constraints: Vec<String>,
+    data_path_port: u32,
+    encryption: Option<Encryption>,
     spec: Settings,
 }
 
 impl Info {
     /// Describes a node, with the settings of its cluster if they are known.
-    pub fn new(info: InfoResponse, settings: Option<&wire::ClusterSpec>) -> Self {
-        let settings = settings.cloned().unwrap_or_default();
+    pub fn new(info: InfoResponse, cluster: Option<&wire::Cluster>) -> Self {
+        let settings = cluster.and_then(|cluster| cluster.spec.clone()).unwrap_or_default();
         let control_available =
             info.role() == Role::Manager && info.state == "active" && info.error.is_empty();
         let description = info.description.unwrap_or_default();
@@ -88,6 +95,8 @@ impl Info {
                     .collect(),
                 cluster: Cluster {
                     id: info.cluster_id,
+                    data_path_port: cluster.map_or(0, |_| data_path_port(&settings)),
+                    encryption: cluster.and_then(|cluster| cluster.encryption.clone()).map(Into::into),
                     spec: settings.clone().into(),
                     default_addr_pool: settings.default_addr_pools,
                     subnet_size: settings.default_addr_pool_mask_length.unwrap_or_default(),
@@ -102,7 +111,7 @@ impl Info {
 }
 
 /// Writes a node for people, with the settings of its cluster if they are known.
-pub fn text(info: &InfoResponse, settings: Option<&wire::ClusterSpec>) -> String {
+pub fn text(info: &InfoResponse, cluster: Option<&wire::Cluster>) -> String {
     let description = info.description.clone().unwrap_or_default();
     let mut lines = vec![
         format!("Name: {}", description.hostname),
@@ -129,8 +138,12 @@ pub fn text(info: &InfoResponse, settings: Option<&wire::ClusterSpec>) -> String
             if info.leader { " (leader)" } else { "" }
         ));
         lines.push(format!(" ClusterID: {}", info.cluster_id));
-        if let Some(settings) = settings {
+        if let Some(wire::Cluster { spec: Some(settings), encryption: status, .. }) = cluster {
             lines.extend(cluster_settings::lines(settings).iter().map(|line| format!(" {line}")));
+            lines.push(format!(
+                " Encryption: {}",
+                status.as_ref().map_or_else(|| "off".to_owned(), encryption::summary)
+            ));
         }
         lines.push(format!(" Node Address: {}", info.advertise_addr));
         lines.push(" Manager Addresses:".into());
@@ -213,14 +226,16 @@ mod tests {
         }
     }
 
-    fn settings() -> wire::ClusterSpec {
-        wire::ClusterSpec {
+    fn settings() -> wire::Cluster {
+        let spec = wire::ClusterSpec {
+            data_path: Some(wire::DataPathSpec { port: 7789, ..Default::default() }),
             default_addr_pools: vec!["10.20.0.0/16".into(), "fd00:20::/48".into()],
             default_addr_pool_mask_length: Some(26),
             allowed: vec!["devices".into(), "privileged".into()],
             autolock: Some(true),
             ..Default::default()
-        }
+        };
+        wire::Cluster { spec: Some(spec), ..Default::default() }
     }
 
     #[test]
@@ -245,6 +260,8 @@ Swarm: active
  SubnetSize: 26
  Allowed: devices,privileged
  Autolock Managers: true
+ Data Path Port: 7789
+ Encryption: off
  Node Address: 10.0.0.1:2377
  Manager Addresses:
   10.0.0.1:2377
@@ -262,6 +279,7 @@ Swarm: active
         let text = json::compact(&value);
         assert!(text.contains(r#""NCPU":4"#) && text.contains(r#""ControlAvailable":true"#), "{text}");
         assert!(text.contains(r#""DefaultAddrPool":["10.20.0.0/16","fd00:20::/48"]"#), "{text}");
+        assert!(text.contains(r#""DataPathPort":7789"#), "{text}");
         assert!(text.contains(r#""SubnetSize":26"#), "{text}");
         assert!(text.contains(r#""EncryptionConfig":{"AutoLockManagers":true}"#), "{text}");
     }

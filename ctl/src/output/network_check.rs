@@ -103,6 +103,7 @@ pub fn text(nodes: &[CheckedNode], asked: &str, now_ms: i64) -> String {
         let ids: BTreeSet<(&str, &str)> = nodes
             .iter()
             .flat_map(|node| &node.networks)
+            .filter(|found| !is_wireguard(found))
             .map(|found| (found.network_id.as_str(), found.name.as_str()))
             .collect();
         let (networks, nodes) = (count(ids.len(), "network"), count(nodes.len(), "node"));
@@ -116,9 +117,15 @@ fn name(node: &CheckedNode) -> &str {
     if node.hostname.is_empty() { &node.node_id } else { &node.hostname }
 }
 
+/// Returns whether a finding is about the node's WireGuard device, which has a name but no network ID.
+fn is_wireguard(found: &NetworkFinding) -> bool {
+    found.network_id.is_empty() && !found.name.is_empty()
+}
+
 fn title(found: &NetworkFinding) -> String {
     match (found.name.as_str(), found.network_id.as_str()) {
         ("", "") => "the node's local network".to_owned(),
+        (_, "") => "WireGuard".to_owned(),
         ("", id) => format!("network {id}"),
         (name, _) => format!("network {name}"),
     }
@@ -154,6 +161,16 @@ mod tests {
                         1 network is in sync on 2 nodes\n";
         assert_eq!(text(&nodes, "front", 1_005_000), expected);
         assert_eq!(differ(&nodes), None);
+    }
+
+    #[test]
+    fn the_wireguard_device_is_named_but_not_counted_as_a_network() {
+        let device = NetworkFinding { name: "wireguard".into(), ..Default::default() };
+        let mut nodes = [node(&[], 0)];
+        nodes[0].networks.push(device);
+        assert_eq!(text(&nodes, "", 0), "1 network is in sync on 1 node\n");
+        nodes[0].networks[1].differences.push("no handshake".into());
+        assert_eq!(text(&nodes, "", 0), "node w1: WireGuard: no handshake\n");
     }
 
     #[test]

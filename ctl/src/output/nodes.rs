@@ -10,7 +10,7 @@ use docker_core::filters::Filters;
 use docker_core::matching;
 use docker_core::{
     generic_resource::{offered, texts},
-    node::{hostname, pressure},
+    node::{WireGuard, hostname, pressure},
     words,
 };
 use gotmpl::Value;
@@ -35,17 +35,19 @@ pub const LISTING: Listing = Listing {
         ("GenericResources", "GENERIC RESOURCES"),
         ("Labels", "LABELS"),
         ("Taints", "TAINTS"),
+        ("WireGuard", "WIREGUARD"),
     ],
     table: "{{.ID}} {{if .Self}}*{{else}} {{end}}\t{{.Hostname}}\t{{.Status}}\t{{.Availability}}\t{{.ManagerStatus}}\t{{.EngineVersion}}",
     quiet: "{{.ID}}",
 };
 
-/// How the list is shown: docker's way, with a column more if nodes have devices or other generic resources.
+/// Chooses the format. The default table is Docker's, plus columns for generic resources and WireGuard if a node has them.
 pub fn format(format: Option<&str>, quiet: bool, rows: &[Row]) -> Format {
-    let has_some = |row: &Row| row["GenericResources"] != Value::from("");
+    let is_used = |field: &&str| rows.iter().any(|row| row[*field] != Value::from(""));
     match Format::choose(&LISTING, format, quiet) {
-        Format::Table(table) if table == LISTING.table && rows.iter().any(has_some) => {
-            Format::Table(format!("{table}\t{{{{.GenericResources}}}}"))
+        Format::Table(table) if table == LISTING.table => {
+            let extra = ["GenericResources", "WireGuard"].into_iter().filter(is_used);
+            Format::Table(extra.fold(table, |table, field| format!("{table}\t{{{{.{field}}}}}")))
         }
         chosen => chosen,
     }
@@ -118,6 +120,10 @@ fn row(node: &Node, me: &str, cluster: &Cluster) -> Row {
         ("GenericResources", Value::from(generic)),
         ("Labels", Value::from(label_cell(&spec.labels))),
         ("Taints", Value::from(spec.taints.unwrap_or_default().list.join(","))),
+        (
+            "WireGuard",
+            Value::from(node.tunnel.as_ref().map_or("", |tunnel| WireGuard::from(tunnel).implementation)),
+        ),
     ])
 }
 
@@ -162,6 +168,15 @@ node200000000000000000000     host-2     Ready     Active                       
         let shown = render(&LISTING, &super::format(None, false, &rows), rows).unwrap();
         let ends: Vec<&str> = shown.lines().map(|line| line.rsplit("   ").next().unwrap()).collect();
         assert_eq!(ends, ["GENERIC RESOURCES", "a.example/card=0 a.example/card=1"]);
+    }
+
+    #[test]
+    fn an_encrypted_cluster_has_a_column_for_wireguard() {
+        let tunnel = wire::NodeTunnel { index: 1, userspace: true, ..Default::default() };
+        let node = Node { tunnel: Some(tunnel), ..fixtures::node(1) };
+        let rows = rows(vec![node], "", &Cluster::default(), &Filters::new([]));
+        let shown = render(&LISTING, &super::format(None, false, &rows), rows).unwrap();
+        assert!(shown.contains("   WIREGUARD\n") && shown.ends_with("   userspace\n"), "{shown}");
     }
 
     #[test]

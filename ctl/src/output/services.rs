@@ -8,7 +8,10 @@ use crate::parse::choice;
 use docker_core::filters::Filters;
 use docker_core::{matching, words};
 use gotmpl::Value;
-use proto::{model::Problems, wire::Service};
+use proto::{
+    model::Problems,
+    wire::{Service, TaskSpec},
+};
 
 /// What a list of services shows.
 pub const LISTING: Listing = Listing {
@@ -43,6 +46,11 @@ fn name(service: &Service) -> &str {
     service.spec.as_ref().map_or("", |spec| &spec.name)
 }
 
+/// Returns the image of a task. The edge proxies have none: they run the node's own binary.
+pub fn image(task: &TaskSpec) -> &str {
+    if task.edge { "(built-in)" } else { task.container.as_ref().map_or("", |container| &container.image) }
+}
+
 /// An image's name as lists show it: without the digest if it has a tag too.
 pub fn image_word(image: &str) -> &str {
     match image.split_once('@') {
@@ -61,13 +69,12 @@ fn row(service: &Service) -> Row {
     if task.max_replicas_per_node > 0 {
         replicas.push_str(&format!(" (max {} per node)", task.max_replicas_per_node));
     }
-    let image = task.container.unwrap_or_default().image;
     Row::from([
         ("ID", Value::from(quote::id(&service.id, true))),
         ("Name", Value::from(spec.name.as_str())),
         ("Mode", Value::from(words::mode(spec.mode).replace('-', " "))),
         ("Replicas", Value::from(replicas)),
-        ("Image", Value::from(image_word(&image))),
+        ("Image", Value::from(image_word(image(&task)))),
         ("Ports", Value::from(ports::in_words(&service.ports))),
     ])
 }

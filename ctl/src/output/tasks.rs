@@ -148,9 +148,8 @@ fn row(
     moved: Option<&String>,
     style: Style,
 ) -> Row {
-    let spec = task.spec.clone().unwrap_or_default();
-    let image = spec.task.and_then(|task| task.container).unwrap_or_default().image;
-    let image = if style.shorten { services::image_word(&image).to_owned() } else { image };
+    let image = task.spec.as_ref().and_then(|spec| spec.task.as_ref()).map_or("", services::image);
+    let image = if style.shorten { services::image_word(image) } else { image };
     let node = match hostnames.get(task.node_id.as_str()) {
         Some(hostname) if style.resolve => hostname,
         _ => task.node_id.as_str(),

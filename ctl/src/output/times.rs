@@ -22,6 +22,11 @@ pub fn ahead(at_ms: i64, now_ms: i64) -> String {
     format!("in {}", in_words(Duration::from_millis(span)).to_lowercase())
 }
 
+/// Formats a time in the future or the past for the middle of a line: `in 5 minutes`, `about an hour ago`.
+pub fn relative(at_ms: i64, now_ms: i64) -> String {
+    if at_ms > now_ms { ahead(at_ms, now_ms) } else { ago(at_ms, now_ms).to_lowercase() }
+}
+
 /// The time as Go prints it: `2026-11-23 07:50:59.123 +0000 UTC`.
 pub fn go_text(at_ms: i64) -> String {
     format!("{} +0000 UTC", rfc3339(at_ms).replacen('T', " ", 1).trim_end_matches('Z'))

@@ -5,7 +5,6 @@ pub mod attachment;
 pub mod build;
 pub mod choice;
 pub mod cpus;
-pub mod csv;
 pub mod disk_rate;
 pub mod duration;
 pub mod endpoint;
@@ -18,10 +17,11 @@ pub mod pairs;
 pub mod payload_use;
 pub mod probe;
 pub mod publish;
+pub mod route;
 pub mod since;
 pub mod standalone;
 
-pub use compose::words;
+pub use compose::{csv, words};
 pub use docker_core::options::{bind, bytes, entrypoint, log_driver, log_options, number, tmpfs};
 
 #[cfg(test)]

@@ -19,18 +19,12 @@ pub enum ScopeError {
 /// Says why an option of the driver can't be used.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum OptionError {
-    /// Encryption, which must not be thought to be there.
-    #[error(
-        "encryption of traffic between nodes is not supported yet: omit `encrypted` if the underlying network is \
-         trusted with plaintext"
-    )]
-    Encrypted,
     /// A size that is none.
     #[error("mtu: {0}")]
     Mtu(NumberError),
     /// No such option.
     #[error(
-        "unknown driver option `{0}`: expected mtu=BYTES, or for macvlan parent=LINK and macvlan_mode=MODE"
+        "unknown driver option `{0}`: expected mtu=BYTES, encrypted, or for macvlan parent=LINK and macvlan_mode=MODE"
     )]
     Unknown(String),
 }
@@ -67,8 +61,10 @@ pub fn apply_option(text: &str, spec: &mut NetworkSpec) -> Result<(), OptionErro
             spec.options.insert(key.to_owned(), value.to_owned());
             Ok(())
         }
-        ("encrypted", "false") => Ok(()),
-        ("encrypted", _) => Err(OptionError::Encrypted),
+        ("encrypted", value) => {
+            spec.encrypted = value != "false";
+            Ok(())
+        }
         (key, _) => Err(OptionError::Unknown(shown(key))),
     }
 }
@@ -114,15 +110,20 @@ mod tests {
         };
         assert_eq!(applied("mtu=1400"), Ok(Some(1400)));
         assert_eq!(applied("com.docker.network.driver.mtu=9000"), Ok(Some(9000)));
-        assert_eq!(applied("encrypted=false"), Ok(None));
         for (bad, says) in [
             ("mtu", "mtu: `` is not a count"),
-            ("encrypted", "plaintext"),
-            ("encrypted=true", "plaintext"),
             ("com.docker.network.driver.overlay.vxlanid_list=5000", "expected mtu=BYTES"),
         ] {
             let error = applied(bad).unwrap_err().to_string();
             assert!(error.contains(says), "{bad}: {error}");
+        }
+    }
+
+    #[test]
+    fn a_network_is_encrypted_unless_the_option_is_false() {
+        for (text, expected) in [("encrypted", true), ("encrypted=1", true), ("encrypted=false", false)] {
+            let mut spec = NetworkSpec::default();
+            assert_eq!(apply_option(text, &mut spec).map(|()| spec.encrypted), Ok(expected), "{text}");
         }
     }
 

@@ -40,6 +40,8 @@ fn options_of(line: &str) -> Result<AutoscaleOptions, String> {
             "cpu" => &mut options.cpu,
             "memory" => &mut options.memory,
             "connections" => &mut options.connections,
+            "requests" => &mut options.requests,
+            "concurrency" => &mut options.concurrency,
             "query" => &mut options.query,
             "url" => &mut options.url,
             "login" => &mut options.login,
@@ -50,17 +52,10 @@ fn options_of(line: &str) -> Result<AutoscaleOptions, String> {
             "up-step" => &mut options.up_step,
             "down-step" => &mut options.down_step,
             "idle" => &mut options.idle,
-            "requests" => {
-                return Err(
-                    "nodes do not count requests: use connections for new connections per second, or query, url and \
-                     target for a request metric from Prometheus"
-                        .to_owned(),
-                );
-            }
             _ => {
                 return Err(format!(
-                    "unknown key `{key}`: expected min, max, cpu, memory, connections, query, url, login, target, \
-                     tolerance, up-window, down-window, up-step, down-step or idle"
+                    "unknown key `{key}`: expected min, max, cpu, memory, connections, requests, concurrency, \
+                     query, url, login, target, tolerance, up-window, down-window, up-step, down-step or idle"
                 ));
             }
         };
@@ -95,7 +90,13 @@ pub fn apply(
     let value = |text: &str| {
         text.parse().map_err(|_| format!("invalid number `{text}`: expected a value such as 100 or 0.5"))
     };
-    set(problems, &option("connections"), &options.connections, value, |read| autoscale.connections = read);
+    for (name, given, target) in [
+        ("connections", &options.connections, &mut autoscale.connections),
+        ("requests", &options.requests, &mut autoscale.requests),
+        ("concurrency", &options.concurrency, &mut autoscale.concurrency),
+    ] {
+        set(problems, &option(name), given, value, |read| *target = read);
+    }
     let tolerance = |text: &str| number::count(without_percent(text));
     set(problems, &option("tolerance"), &options.tolerance, tolerance, |read| {
         autoscale.tolerance_percent = Some(read);
@@ -183,11 +184,17 @@ mod tests {
     }
 
     #[test]
+    fn requests_and_concurrency_are_set_and_disabled_separately() {
+        let autoscale = applied(&["max=9,requests=50,concurrency=2.5", "requests=0"]).unwrap().unwrap();
+        assert_eq!((autoscale.requests, autoscale.concurrency), (0.0, 2.5));
+    }
+
+    #[test]
     fn what_is_wrong_with_a_line_is_said_with_what_would_be_right() {
         for (line, says) in [
             ("on", "such as min=2,max=10,cpu=70"),
             ("replicas=3", "unknown key `replicas`"),
-            ("max=9,requests=50", "use connections for new connections per second, or query"),
+            ("requests=many", "invalid number `many`"),
             ("max=many", "`many` is not a count"),
             ("connections=many", "invalid number `many`"),
             ("up-step=few", "invalid step"),

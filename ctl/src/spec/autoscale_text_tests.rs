@@ -31,6 +31,8 @@ fn write_line(autoscale: &Option<Autoscale>) -> String {
         given("cpu", autoscale.cpu_percent),
         given("memory", autoscale.memory_percent),
         given("connections", autoscale.connections),
+        given("requests", autoscale.requests),
+        given("concurrency", autoscale.concurrency),
         autoscale.tolerance_percent.map(|percent| format!("tolerance={percent}")),
         given("idle", duration::go_text(autoscale.idle_ms)),
     ];

@@ -1,6 +1,6 @@
 //! The cluster's settings from the options of `swarm init` and `swarm update`.
 
-use super::{add_refused, given, rebalance};
+use super::{add_refused, edge, given, rebalance};
 use crate::{
     args::swarm::ClusterArgs,
     parse::{bytes, duration, external_ca, number},
@@ -68,6 +68,8 @@ pub fn set_cluster(args: &ClusterArgs, spec: &mut wire::ClusterSpec, problems: &
         spec.build_constraints = Some(wire::BuildConstraints { list });
     }
     rebalance::apply(&args.rebalance, spec, problems);
+    edge::apply_encryption(&args.encryption, &mut spec.data_path, problems);
+    edge::apply(&args.edge, &mut spec.edge, problems);
     add_refused(problems, || ClusterSpec::try_from(spec.clone()));
 }
 

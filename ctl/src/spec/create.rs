@@ -1,8 +1,8 @@
 //! The spec of a new service, from the options of `service create`.
 
 use super::{
-    add_refused, attachments, confinement, each, given, image_updates, lists, payloads, placement, schedule,
-    task,
+    add_refused, attachments, confinement, each, given, image_updates, lists, payloads, placement, routes,
+    schedule, task,
 };
 use crate::{
     args::service::{ContainerLists, CreateArgs},
@@ -38,6 +38,8 @@ pub fn create(args: &CreateArgs, surroundings: &Surroundings) -> Result<wire::Se
     schedule::check_labels(&args.task, &spec.labels, &mut problems);
     let ports = each(&mut problems, "--publish", &args.publish, publish::parse);
     spec.ports = ports.into_iter().flatten().collect();
+    // Never absent, which would keep the routes that a stack's service already has.
+    spec.routes = Some(wire::Routes { list: routes::read("--route", &args.routes, &mut problems) });
 
     let task = spec.task.get_or_insert_default();
     let constraints = each(&mut problems, "--constraint", &args.constraints, str::parse::<Constraint>);

@@ -182,7 +182,7 @@ mod tests {
     fn every_problem_is_said_at_once() {
         let problems = created(
             "--subnet 10.5.0.0/24,10.6.0.1/24 --gateway 10.7.0.1 --gateway first --ip-range 10.5.0.0/16 \
-             -d macvlan --scope galaxy --ipv4=false -o encrypted -o mtu=big -o mtu=60 --label =x front.",
+             -d macvlan --scope galaxy --ipv4=false -o mtu=big -o mtu=60 --label =x front.",
         )
         .unwrap_err();
         let expected = "\
@@ -192,7 +192,6 @@ NETWORK: `front.` is not a valid name: use letters, digits, `-`, `_` and single 
 --gateway: invalid address `first`: expected an IP address such as 10.0.9.1 or fd00:9::1
 --gateway: 10.7.0.1 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
 --ip-range: 10.5.0.0/16 is outside every subnet: it must be within 10.5.0.0/24 or 10.6.0.1/24
---opt: encryption of traffic between nodes is not supported yet: omit `encrypted` if the underlying network is trusted with plaintext
 --opt: mtu: `big` is not a count: expected an integer from 0 to 4294967295
 --label: `=x` has no key: expected KEY=VALUE, or KEY alone for an empty value
 --subnet: 10.6.0.1/24 has host bits set: use 10.6.0.0/24

@@ -1,6 +1,6 @@
 //! How updates and rollbacks go, from the options that begin with `--update-` and `--rollback-`.
 
-use super::given;
+use super::{given, task::bound};
 use crate::{
     args::service::{RollbackArgs, RolloutArgs},
     parse::{choice, duration, number},
@@ -22,6 +22,8 @@ fn default_config() -> RolloutConfig {
         order: rollout_config::Order::StopFirst.into(),
         progress_deadline_ms: Some(default.progress_deadline.as_millis() as u64),
         canary: 0,
+        canary_weight: None,
+        max_error_rise: None,
     }
 }
 
@@ -36,11 +38,15 @@ struct Given {
     order: Option<rollout_config::Order>,
     progress_deadline_ms: Option<u64>,
     canary: Option<u32>,
+    /// `Some(None)` unsets it, as it does the next field.
+    canary_weight: Option<Option<u32>>,
+    max_error_rise: Option<Option<u32>>,
 }
 
 /// Changes how updates go.
 pub fn apply_update(args: &RolloutArgs, config: &mut Option<RolloutConfig>, problems: &mut Problems) {
     let action = choice::update_failure_action;
+    let percent = |text: &str| number::count(text.strip_suffix('%').unwrap_or(text));
     let given = Given {
         parallelism: given(problems, "--update-parallelism", &args.update_parallelism, number::count),
         delay_ms: given(problems, "--update-delay", &args.update_delay, duration::parse_ms),
@@ -60,6 +66,13 @@ pub fn apply_update(args: &RolloutArgs, config: &mut Option<RolloutConfig>, prob
             duration::parse_ms,
         ),
         canary: given(problems, "--update-canary", &args.update_canary, number::count),
+        canary_weight: given(problems, "--update-canary-weight", &args.update_canary_weight, bound(percent)),
+        max_error_rise: given(
+            problems,
+            "--update-max-error-rise",
+            &args.update_max_error_rise,
+            bound(percent),
+        ),
     };
     given.apply(config);
 }
@@ -77,7 +90,7 @@ pub fn apply_rollback(args: &RollbackArgs, config: &mut Option<RolloutConfig>, p
         max_failure_ratio: given(problems, "--rollback-max-failure-ratio", ratio, number::ratio),
         order: given(problems, "--rollback-order", &args.rollback_order, choice::order),
         progress_deadline_ms: given(problems, "--rollback-progress-deadline", deadline, duration::parse_ms),
-        canary: None,
+        ..Given::default()
     };
     given.apply(config);
 }
@@ -98,6 +111,8 @@ impl Given {
             order,
             progress_deadline_ms,
             canary,
+            canary_weight,
+            max_error_rise,
         } = self;
         let old = config.take().unwrap_or_else(default_config);
         *config = Some(RolloutConfig {
@@ -109,6 +124,9 @@ impl Given {
             order: order.map_or(old.order, Into::into),
             progress_deadline_ms: progress_deadline_ms.or(old.progress_deadline_ms),
             canary: canary.unwrap_or(old.canary),
+            // A weight needs canaries, so removing them removes it.
+            canary_weight: canary_weight.unwrap_or(old.canary_weight.filter(|_| canary != Some(0))),
+            max_error_rise: max_error_rise.unwrap_or(old.max_error_rise),
         });
     }
 }
@@ -126,5 +144,26 @@ mod tests {
         apply_update(&args, &mut config, &mut problems);
         assert_eq!(config, Some(RolloutConfig { delay_ms: 10_000, ..default_config() }));
         assert_eq!(default_config().parallelism, 1, "zero would be all at once");
+    }
+
+    #[test]
+    fn the_canary_weight_and_the_error_rise_stay_until_they_are_unset() {
+        let text = |text: &str| Some(text.to_owned());
+        let old =
+            RolloutConfig { canary: 1, canary_weight: Some(5), max_error_rise: Some(9), ..default_config() };
+        let applied = |args: RolloutArgs| {
+            let mut config = Some(old);
+            apply_update(&args, &mut config, &mut Problems::default());
+            config.map(|config| (config.canary_weight, config.max_error_rise)).unwrap()
+        };
+        assert_eq!(
+            applied(RolloutArgs { update_canary_weight: text("20%"), ..Default::default() }),
+            (Some(20), Some(9))
+        );
+        assert_eq!(
+            applied(RolloutArgs { update_max_error_rise: text("none"), ..Default::default() }),
+            (Some(5), None)
+        );
+        assert_eq!(applied(RolloutArgs { update_canary: text("0"), ..Default::default() }), (None, Some(9)));
     }
 }

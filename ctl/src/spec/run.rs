@@ -116,6 +116,7 @@ fn as_service(
         preferences: Vec::new(),
         generic_resources: Vec::new(),
         publish: args.network.publish.iter().map(|text| standalone::ephemeral_port(text).0).collect(),
+        routes: Vec::new(),
         networks: Vec::new(),
         task: TaskArgs { container: args.container.clone(), limit_memory, process, ..Default::default() },
         wait: WaitArgs { detach: None, quiet: false },

@@ -4,7 +4,7 @@ use super::{
     attachments::{self, NetworkIds},
     confinement, each, given, lists, payloads,
     placement::{edit_devices, put_generic},
-    schedule, task,
+    routes, schedule, task,
 };
 use crate::{
     args::service::UpdateArgs,
@@ -39,6 +39,7 @@ pub fn edit(
     lists::put_labels(&mut spec.labels, "--label-add", &args.label_add, &mut problems);
     schedule::check_labels(&args.task, &spec.labels, &mut problems);
     ports(args, &mut spec.ports, &mut problems);
+    routes::edit(&mut spec.routes, &args.route_rm, &args.route_add, &mut problems);
     let task = spec.task.get_or_insert_default();
     if args.force {
         task.force_update += 1;

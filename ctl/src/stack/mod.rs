@@ -11,6 +11,7 @@ mod options;
 mod payloads;
 pub mod ports;
 pub mod rejected;
+mod routes;
 mod rules;
 mod service;
 mod spec;
@@ -24,5 +25,7 @@ mod compatibility_tests;
 mod docker_tests;
 #[cfg(test)]
 mod engine_keys_tests;
+#[cfg(test)]
+mod routes_tests;
 #[cfg(test)]
 mod tests;

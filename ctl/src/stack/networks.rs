@@ -166,7 +166,7 @@ fn network_spec(network: &Network, stack: &str, report: &Report) -> Option<wire:
     for (key, value) in &network.driver_opts {
         let option = format!("{key}={}", value.value);
         if let Err(OptionError::Unknown(_)) = apply_option(&option, &mut wire::NetworkSpec::default()) {
-            let message = "ignored: the supported driver options are mtu, parent and macvlan_mode";
+            let message = "ignored: the supported driver options are mtu, encrypted, parent and macvlan_mode";
             report.warn(&value.place, &value.path, message);
         } else {
             set("--opt", option, value.clone());

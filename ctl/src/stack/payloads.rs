@@ -27,7 +27,7 @@ fn own(project: &Project) -> impl Iterator<Item = (PayloadKind, &FileObject)> {
     all.filter(|(_, object)| !object.external)
 }
 
-/// Returns the secrets that no service mounts, and that a service without an `image` uses in its build.
+/// Returns the secrets that no service mounts or reads in a route, and that a service without an `image` uses in its build.
 fn build_only_secrets(project: &Project) -> BTreeSet<&str> {
     let services = project.services.values().chain(project.build_only.values());
     let builds =
@@ -36,6 +36,10 @@ fn build_only_secrets(project: &Project) -> BTreeSet<&str> {
         builds.flat_map(|build| &build.secrets).map(|(_, key)| key.as_str()).collect();
     for secret in project.services.values().flat_map(|service| &service.secrets) {
         keys.remove(secret.source.as_str());
+    }
+    let routes = project.services.values().flat_map(|service| &service.routes);
+    for secret in routes.flat_map(|route| route.secrets()) {
+        keys.remove(secret.as_str());
     }
     keys
 }

@@ -6,7 +6,7 @@ use super::{
     options::Options,
     payloads,
     ports::ChosenPorts,
-    rules,
+    routes, rules,
     spec::{NAMESPACE, scoped},
 };
 use crate::parse::{csv, duration, entrypoint, log_driver, words};
@@ -65,6 +65,7 @@ pub fn service_spec(
         options.set("--mount", mount_text(mount, stack, project), &mount.target);
     }
     ports.publish(service, &mut options, report);
+    routes::set(service, stack, project, &mut options, report);
     if let Some(extra) = service.networks.get(NETWORKS_MAX) {
         let message = format!("a service can have at most {NETWORKS_MAX} networks: remove some");
         report.error(&extra.network.place, &extra.network.path, message);
@@ -252,7 +253,7 @@ fn deploy(service: &Service, options: &mut Options, report: &Report) {
     }
     for (family, config) in [("update", &deploy.update_config), ("rollback", &deploy.rollback_config)] {
         if let Some(config) = config {
-            rollout(family, config, options);
+            rollout(family, config, options, report);
         }
     }
 }
@@ -288,7 +289,7 @@ fn restart_policy(policy: &RestartPolicy, options: &mut Options) {
     options.set_text("--restart-window", policy.window.as_ref());
 }
 
-fn rollout(family: &str, config: &UpdateConfig, options: &mut Options) {
+fn rollout(family: &str, config: &UpdateConfig, options: &mut Options, report: &Report) {
     options.set_number(&format!("--{family}-parallelism"), config.parallelism.as_ref());
     options.set_text(&format!("--{family}-delay"), config.delay.as_ref());
     options.set_text(&format!("--{family}-failure-action"), config.failure_action.as_ref());
@@ -297,6 +298,17 @@ fn rollout(family: &str, config: &UpdateConfig, options: &mut Options) {
     options.set_text(&format!("--{family}-order"), config.order.as_ref());
     options.set_text(&format!("--{family}-progress-deadline"), config.progress_deadline.as_ref());
     options.set_number(&format!("--{family}-canary"), config.canary.as_ref());
+    for (option, value) in [
+        ("--update-canary-weight", &config.canary_weight),
+        ("--update-max-error-rise", &config.max_error_rise),
+    ] {
+        match value {
+            Some(value) if family != "update" => {
+                report.error(&value.place, &value.path, "applies only to updates: move it to update_config");
+            }
+            _ => options.set_text(option, value.as_ref()),
+        }
+    }
 }
 
 fn mount_text(mount: &Mount, stack: &str, project: &Project) -> String {

@@ -1,10 +1,11 @@
 //! A daemon that answers as a test tells it to, and remembers what it was asked.
 
-use crate::{fake_builds::BuildScript, fake_engine::EngineScript};
+use crate::{fake_builds::BuildScript, fake_engine::EngineScript, fake_ingress::IngressScript};
 use proto::wire::{
     UnlockRequest, UnlockResponse,
     builds_server::BuildsServer,
     control_server::{Control, ControlServer},
+    ingress_server::IngressServer,
     node_engine_server::NodeEngineServer,
     node_local_server::{NodeLocal, NodeLocalServer},
     *,
@@ -58,6 +59,12 @@ pub struct Script {
     pub builds: BuildScript,
     /// The container engine.
     pub engine: EngineScript,
+    /// The routes and certificates.
+    pub ingress: IngressScript,
+    /// The cluster object. Without one, its RPCs are unimplemented.
+    pub cluster: Option<Cluster>,
+    /// The states of encryption that successive reads show once it is requested.
+    pub encryption: VecDeque<EncryptionStatus>,
 }
 
 impl Script {
@@ -87,6 +94,7 @@ impl Fake {
         let router = Server::builder()
             .add_service(BuildsServer::new(Daemon(script.clone())))
             .add_service(ControlServer::new(Daemon(script.clone())))
+            .add_service(IngressServer::new(Daemon(script.clone())))
             .add_service(NodeEngineServer::new(Daemon(script.clone())))
             .add_service(NodeLocalServer::new(Daemon(script.clone())));
         let server = tokio::spawn(async move {
@@ -183,6 +191,25 @@ impl Control for Daemon {
     type WatchServiceStream = Answers<ServiceView>;
     type LogsStream = Answers<LogChunk>;
     type WatchEventsStream = Answers<ClusterEvents>;
+
+    async fn get_cluster(&self, _: Request<GetClusterRequest>) -> RpcResult<Cluster> {
+        let script = &mut *self.script();
+        let cluster = script.cluster.as_mut().ok_or_else(|| Status::unimplemented("get_cluster"))?;
+        let data_path = cluster.spec.as_ref().and_then(|spec| spec.data_path).unwrap_or_default();
+        if data_path.encrypted
+            && let Some(next) = script.encryption.pop_front()
+        {
+            cluster.encryption = Some(next);
+        }
+        Ok(Response::new(cluster.clone()))
+    }
+
+    async fn update_cluster(&self, request: Request<UpdateClusterRequest>) -> RpcResult<Cluster> {
+        let mut script = self.called("update_cluster")?;
+        let cluster = script.cluster.as_mut().ok_or_else(|| Status::unimplemented("update_cluster"))?;
+        cluster.spec = request.into_inner().spec;
+        Ok(Response::new(cluster.clone()))
+    }
 
     async fn list_services(&self, _: Request<ListServicesRequest>) -> RpcResult<ListServicesResponse> {
         let services = vec![self.called("list_services")?.service.clone()];
@@ -307,8 +334,6 @@ impl Control for Daemon {
         set_registry_login(SetRegistryLoginRequest) -> SharedLogin;
         list_registry_logins(ListRegistryLoginsRequest) -> ListRegistryLoginsResponse;
         remove_registry_login(RemoveRegistryLoginRequest) -> RemoveRegistryLoginResponse;
-        get_cluster(GetClusterRequest) -> Cluster;
-        update_cluster(UpdateClusterRequest) -> Cluster;
         get_join_tokens(GetJoinTokensRequest) -> JoinTokensResponse;
         rotate_join_token(RotateJoinTokenRequest) -> JoinTokensResponse;
         list_nodes(ListNodesRequest) -> ListNodesResponse;

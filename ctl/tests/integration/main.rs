@@ -7,6 +7,8 @@ mod containers;
 mod fake;
 mod fake_builds;
 mod fake_engine;
+mod fake_ingress;
 mod networks;
+mod routes;
 mod stacks;
 mod text_files;

@@ -1,14 +1,16 @@
 //! `autoscale`, or `x-autoscale`: what the number of a service's tasks follows. Compose has no key for it.
 
-use crate::{fields::Fields, place::At};
+use crate::{csv, fields::Fields, place::At};
 
 /// The keys, and what each is called in the line.
-const KEYS: [(&str, &str); 15] = [
+const KEYS: [(&str, &str); 17] = [
     ("min", "min"),
     ("max", "max"),
     ("cpu", "cpu"),
     ("memory", "memory"),
     ("connections", "connections"),
+    ("requests", "requests"),
+    ("concurrency", "concurrency"),
     ("query", "query"),
     ("url", "url"),
     ("login", "login"),
@@ -45,7 +47,7 @@ impl Autoscale {
 }
 
 fn schedule(fields: Fields) -> At<String> {
-    let times = fields.text("cron").map(|cron| field(cron.value));
+    let times = fields.text("cron").map(|cron| csv::field(&cron.value));
     let parts: Vec<String> = times.into_iter().chain(given(&fields, &SCHEDULE_KEYS)).collect();
     let line = at(&fields, parts.join(","));
     fields.finish();
@@ -53,15 +55,10 @@ fn schedule(fields: Fields) -> At<String> {
 }
 
 fn given(fields: &Fields, keys: &[(&'static str, &str)]) -> Vec<String> {
-    let given = keys
-        .iter()
-        .filter_map(|&(key, name)| Some(field(format!("{name}={}", fields.text_or_number(key)?.value))));
+    let given = keys.iter().filter_map(|&(key, name)| {
+        Some(csv::field(&format!("{name}={}", fields.text_or_number(key)?.value)))
+    });
     given.collect()
-}
-
-/// As in any line of fields with commas between.
-fn field(text: String) -> String {
-    if text.contains([',', '"']) { format!("\"{}\"", text.replace('"', "\"\"")) } else { text }
 }
 
 fn at(fields: &Fields, value: String) -> At<String> {

@@ -79,6 +79,9 @@ impl Project {
                 }
             }
             service.secrets.iter().for_each(|secret| known(&self.secrets, "secret", &secret.source, report));
+            for secret in service.routes.iter().flat_map(|route| route.secrets()) {
+                known(&self.secrets, "secret", secret, report);
+            }
             service.configs.iter().for_each(|config| known(&self.configs, "config", &config.source, report));
             for dependency in service.depends_on.iter().filter(|dependency| dependency.required) {
                 known(&self.services, "service", &dependency.service, report);

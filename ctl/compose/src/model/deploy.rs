@@ -112,6 +112,10 @@ pub struct UpdateConfig {
     pub order: Option<At<String>>,
     /// Tasks that are updated first, by `x-canary`.
     pub canary: Option<At<u32>>,
+    /// The percentage of routed requests that the canaries get, from `x-canary-weight`.
+    pub canary_weight: Option<At<String>>,
+    /// The tolerated rise in the share of 5xx responses in percentage points, from `x-max-error-rise`.
+    pub max_error_rise: Option<At<String>>,
     /// Time a new task has until it runs, by `x-progress-deadline`.
     pub progress_deadline: Option<At<String>>,
 }
@@ -245,6 +249,8 @@ fn update_config(fields: Fields) -> UpdateConfig {
         max_failure_ratio: fields.float("max_failure_ratio"),
         order: fields.text("order"),
         canary: fields.count("x-canary"),
+        canary_weight: fields.text_or_number("x-canary-weight"),
+        max_error_rise: fields.text_or_number("x-max-error-rise"),
         progress_deadline: fields.text("x-progress-deadline"),
     };
     fields.finish();

@@ -2,8 +2,8 @@
 
 use super::{
     Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Link, Mount, Port,
-    PullPolicy, VolumesFrom, confinement, device_requests, disks, links, mounts, network, references,
-    volumes_from,
+    PullPolicy, Route, VolumesFrom, confinement, device_requests, disks, links, mounts, network, references,
+    routes, volumes_from,
 };
 use crate::{
     fields::Fields,
@@ -93,6 +93,8 @@ pub struct Service {
     pub network_mode: Option<At<NetworkMode>>,
     /// Its ports.
     pub ports: Vec<Port>,
+    /// Its HTTP routes, from `x-routes`.
+    pub routes: Vec<Route>,
     /// How its output is kept.
     pub logging: Option<Logging>,
     /// How it runs in the cluster.
@@ -226,6 +228,7 @@ impl Service {
             networks: network::attachments(&fields),
             network_mode: network_mode(&fields),
             ports: references::ports(&fields),
+            routes: routes::read(&fields),
             logging: fields.fields("logging").map(logging),
             deploy,
             restart: fields.nonempty_text("restart"),

@@ -21,9 +21,15 @@ pub struct AutoscaleOptions {
     #[arg(long, value_name = "PERCENT")]
     pub memory: Option<String>,
     /// Target new connections per second per task, counted at the service's VIP and ingress ports; 0 disables
-    /// this metric. Requests on persistent connections are not counted; use --query for those
+    /// this metric. Requests on persistent connections are not counted; use --requests for those
     #[arg(long, value_name = "COUNT")]
     pub connections: Option<String>,
+    /// Target requests per second per task, counted on the service's routes; 0 disables this metric
+    #[arg(long, value_name = "COUNT")]
+    pub requests: Option<String>,
+    /// Target requests in flight per task, counted on the service's routes; 0 disables this metric
+    #[arg(long, value_name = "COUNT")]
+    pub concurrency: Option<String>,
     /// Scale on a cron schedule, such as '0 8 * * 1-5,for=10h,min=5,time-zone=Europe/Berlin'; also accepts
     /// max=TASKS. Replaces all existing schedules; 'none' removes them
     #[arg(long, value_name = "SCHEDULE")]
@@ -57,8 +63,8 @@ pub struct AutoscaleOptions {
     /// Maximum tasks removed per 15s, in --up-step syntax; 0 disables scaling down [default: 100%]
     #[arg(long, value_name = "STEPS")]
     pub down_step: Option<String>,
-    /// Scale to zero after this long without connections; a new connection then waits for the first task to
-    /// start; 0s disables scaling to zero
+    /// Scale to zero after this long without connections or routed requests; the next one then waits for the
+    /// first task to start; 0s disables scaling to zero
     #[arg(long, value_name = "DURATION")]
     pub idle: Option<String>,
 }

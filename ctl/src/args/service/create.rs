@@ -10,7 +10,10 @@ The defaults apply to a new service; in an update, omitted options keep their cu
 Waits until all tasks are running and any rollout is complete, then up to one more second to verify
 that new tasks stay up. Exits with code 1 if the rollout is paused or rolled back, if a task is
 rejected 3 times or fails 5 times, or if the restart policy allows no more attempts. If no node fits,
-it prints the reason and keeps waiting. Ctrl-C stops waiting but does not cancel the operation.";
+it prints the reason and keeps waiting. Ctrl-C stops waiting but does not cancel the operation.
+
+For a service with routes, it then waits up to a minute for the proxies and certificates, and prints
+each URL or the reason why it is not served yet.";
 
 /// Options of `service create`.
 #[derive(Debug, Args)]
@@ -74,6 +77,18 @@ pub struct CreateArgs {
     /// tasks while any of them is ready, and otherwise to all tasks, as with traffic=cluster.
     #[arg(short, long, value_name = "PORT")]
     pub publish: Vec<String>,
+    /// Serve a container port over HTTPS at a host name: HOST[/PATH]:PORT[,KEY=VALUE...]
+    ///
+    /// The cluster's proxies listen on ports 80 and 443, obtain a certificate and redirect HTTP to HTTPS. HOST
+    /// may start with '*.', and PATH matches whole segments. The keys are exact-path, strip-path,
+    /// protocol=http|h2c, tls=auto|internal|off, tls-secret=SECRET, tls-key-secret=SECRET, redirect=URL (instead
+    /// of PORT), redirect-status=CODE, basic-auth=USER:HASH, basic-auth-secret=SECRET, allow=CIDR,
+    /// request-header=NAME:VALUE, response-header=NAME:VALUE, sticky-cookie=NAME, max-body=SIZE,
+    /// timeout=DURATION, rate-limit=COUNT (per second and client address) and max-requests=COUNT (concurrent).
+    /// basic-auth, allow and the headers are repeatable, and an empty VALUE removes a header. Put a field that
+    /// contains a comma in double quotes.
+    #[arg(long = "route", value_name = "ROUTE")]
+    pub routes: Vec<String>,
     /// Attach the service to a network (NETWORK, or name=NETWORK,alias=NAME); host and none cannot be
     /// combined with other networks
     #[arg(long = "network", value_name = "NETWORK")]

@@ -124,6 +124,16 @@ pub struct RolloutArgs {
     /// Number of canary tasks to update first; the rest wait for 'service promote' [default: 0]
     #[arg(long, value_name = "COUNT")]
     pub update_canary: Option<String>,
+    /// Percentage of routed requests that the canaries receive, or 'none' to balance them like other tasks
+    /// [default: none]
+    ///
+    /// The request header 'X-Shoal-Canary: always' or 'never' selects a side.
+    #[arg(long, value_name = "PERCENT")]
+    pub update_canary_weight: Option<String>,
+    /// Percentage points by which the new tasks' share of 5xx responses on routes may exceed the old tasks'
+    /// before the update fails; 100 disables the check, and 'none' restores the default [default: 5]
+    #[arg(long, value_name = "POINTS")]
+    pub update_max_error_rise: Option<String>,
     /// Time allowed for an updated task to start running before it counts as failed; 0s means no deadline
     /// [default: 10m]
     #[arg(long, value_name = "DURATION")]

@@ -121,6 +121,12 @@ pub struct UpdateArgs {
     /// Unpublish a port by target port (TARGET[/PROTOCOL])
     #[arg(long, value_name = "TARGET")]
     pub publish_rm: Vec<String>,
+    /// Add a route, or replace the one with the same host and path (see 'service create --route')
+    #[arg(long, value_name = "ROUTE")]
+    pub route_add: Vec<String>,
+    /// Remove the routes with this host and path (HOST[/PATH][:PORT][,exact-path[=BOOL]])
+    #[arg(long, value_name = "ROUTE")]
+    pub route_rm: Vec<String>,
     /// Image to update the service to
     #[arg(long)]
     pub image: Option<String>,

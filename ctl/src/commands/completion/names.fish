@@ -17,7 +17,7 @@ function __shoal_has_names
         end
         set -l list
         switch $word
-            case service job stack network secret config user node volume context image
+            case service job stack network secret config user cert node volume context image
                 # The verb comes first.
                 set -q words[1]; and not contains -- "$word $words[1]" 'image build' 'image import'
                 or return 1
@@ -29,7 +29,7 @@ function __shoal_has_names
                 set list $word ls --format '{{.Name}}'
             case node
                 set list node ls --format '{{.Hostname}}'
-            case volume context
+            case volume context cert
                 set list $word ls --quiet
             case image rmi save push tag history
                 set list image ls --format '{{.Repository}}:{{.Tag}}'

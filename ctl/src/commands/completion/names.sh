@@ -17,7 +17,7 @@ _shoal_names() {
             service|logs|exec|attach|top|stats|port-forward|events) list=(service ls --format '{{.Name}}') ;;
             job|stack|network|secret|config|user) list=("$word" ls --format '{{.Name}}') ;;
             node) list=(node ls --format '{{.Hostname}}') ;;
-            volume|context) list=("$word" ls --quiet) ;;
+            volume|context|cert) list=("$word" ls --quiet) ;;
             image|rmi|save|push|tag|history) list=(image ls --format '{{.Repository}}:{{.Tag}}') ;;
             start|stop|rm|wait|rename|update) list=(ps --all --filter is-task=false --format '{{.Names}}') ;;
             inspect|restart|kill|pause|unpause|port|diff|export|commit) list=(ps --all --format '{{.Names}}') ;;

@@ -4,7 +4,7 @@ use super::{Session, display::Display, logs};
 use crate::{
     args::service::WaitArgs,
     client::Client,
-    commands::retry::is_lost,
+    commands::{retry::is_lost, route},
     error::{CliError, NotConverged},
     output::{
         progress::{Failure, Goal, Outcome, Progress},
@@ -37,8 +37,32 @@ pub async fn wait(
     goal: Goal,
     args: &WaitArgs,
 ) -> Result<(), CliError> {
+    follow(session, client, service, goal, args).await.map(drop)
+}
+
+/// Waits for a created or updated service like [`wait`], and then for its routes.
+pub async fn wait_with_routes(
+    session: &Session,
+    client: Client,
+    service: &Service,
+    args: &WaitArgs,
+) -> Result<(), CliError> {
+    match follow(session, client, service, Goal::Spec, args).await? {
+        Some(client) => route::report(session, client, std::slice::from_ref(service), args).await,
+        None => Ok(()),
+    }
+}
+
+/// Shows the progress until the service has converged. Returns the current connection, or `None` after Ctrl-C.
+async fn follow(
+    session: &Session,
+    client: Client,
+    service: &Service,
+    goal: Goal,
+    args: &WaitArgs,
+) -> Result<Option<Client>, CliError> {
     if args.is_detached() {
-        return Ok(());
+        return Ok(Some(client));
     }
     let hostnames = hostnames(session, &client, service).await?;
     let mut progress = Progress::new(goal, service, hostnames);
@@ -58,7 +82,7 @@ pub async fn wait(
                     "shoal: stopped waiting; service {0} continues to converge in the background. Check it with: shoal service ps {0}",
                     name(service)
                 ));
-                return Ok(());
+                return Ok(None);
             }
         };
         let Some(step) = step else { continue };
@@ -68,14 +92,14 @@ pub async fn wait(
             None => {}
             Some(Outcome::Converged) => {
                 display.done(&format!("verify: Service {} converged", name(service)));
-                return Ok(());
+                return Ok(Some(watch.client));
             }
             Some(Outcome::Held(message)) => {
                 display.done(&format!(
                     "verify: {message}\n  shoal service promote {0}\n  shoal service rollback {0}",
                     name(service)
                 ));
-                return Ok(());
+                return Ok(Some(watch.client));
             }
             Some(Outcome::Failed(failure)) => {
                 return Err(not_converged(&watch.client, service, failure).await.into());

@@ -4,12 +4,12 @@ use super::{Session, converge, own_variable};
 use crate::{
     args::service::CreateArgs,
     client::Client,
-    commands::image::resolve,
+    commands::{cluster_support, image::resolve},
     error::CliError,
-    output::{ports, progress::Goal},
+    output::ports,
     spec::{self, Surroundings},
 };
-use docker_core::names;
+use docker_core::{feature_level, names};
 use proto::{
     model::Problems,
     network_promotion::promote_for,
@@ -30,7 +30,7 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     if let Some(notice) = ports::start_first_notice(&service) {
         session.printer.note(&notice);
     }
-    converge::wait(session, client, &service, Goal::Spec, &args.wait).await
+    converge::wait_with_routes(session, client, &service, &args.wait).await
 }
 
 /// The spec that the options make.
@@ -46,6 +46,7 @@ pub async fn made(
     mut spec: ServiceSpec,
     registry_login: Option<RegistryLogin>,
 ) -> Result<Service, CliError> {
+    cluster_support::require(client, &feature_level::of_service(&spec)).await?;
     promote_for(&mut client.engine(), &mut client.control(), &mut spec).await.map_err(CliError::cluster)?;
     let request = CreateServiceRequest { spec: Some(spec), registry_login };
     match is_named {

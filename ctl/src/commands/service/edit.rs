@@ -1,6 +1,11 @@
 //! Changes of a service: read, edit, send with the version that was read.
 
-use crate::{client::Client, commands::retry, error::CliError};
+use crate::{
+    client::Client,
+    commands::{cluster_support, retry},
+    error::CliError,
+};
+use docker_core::feature_level;
 use proto::{
     model::Problems,
     wire::{GetServiceRequest, RegistryLogin, Service, ServiceSpec, UpdateServiceRequest},
@@ -27,7 +32,11 @@ pub async fn edit_with(
         let request = GetServiceRequest { service: service.to_owned() };
         let found = control.get_service(request).await.map_err(CliError::cluster)?.into_inner();
         let mut spec = found.spec.unwrap_or_default();
+        let is_supported = !feature_level::of_service(&spec).is_empty();
         change(&mut spec)?;
+        if !is_supported {
+            cluster_support::require(client, &feature_level::of_service(&spec)).await?;
+        }
         let (service, version, registry_login) = (found.id, found.version, registry_login.clone());
         let request = UpdateServiceRequest { service, version, spec: Some(spec), registry_login };
         Ok(control.update_service(request).await.map_err(CliError::cluster)?.into_inner())

@@ -6,7 +6,7 @@ use crate::{
     client::Client,
     commands::image::resolve,
     error::CliError,
-    output::{ports, progress::Goal},
+    output::ports,
     spec::{self, NetworkIds},
 };
 use proto::{
@@ -62,7 +62,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
     if let Some(notice) = ports::start_first_notice(&service) {
         session.printer.note(&notice);
     }
-    converge::wait(session, client, &service, Goal::Spec, &args.wait).await
+    converge::wait_with_routes(session, client, &service, &args.wait).await
 }
 
 /// The login for the registry of the image that the service is to have, or has.
@@ -137,6 +137,8 @@ mod tests {
             &["--rollback", "--replicas", "2"],
             &["--rollback", "--network-add", "bridge"],
             &["--rollback", "--network-rm", "front"],
+            &["--rollback", "--route-rm", "a.test"],
+            &["--rollback", "--route-add", "a.test:80"],
             &["--rollback", "--endpoint-mode", "vip"],
         ] {
             assert!(only_rollback(&args(options)).is_err(), "{options:?}");

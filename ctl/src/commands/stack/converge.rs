@@ -2,10 +2,14 @@
 
 use super::Session;
 use crate::{
+    args::service::WaitArgs,
     client::Client,
-    commands::service::{
-        converge::{Watch, hostnames, not_converged, sleep_until},
-        display::Display,
+    commands::{
+        route,
+        service::{
+            converge::{Watch, hostnames, not_converged, sleep_until},
+            display::Display,
+        },
     },
     error::{CliError, StackNotConverged},
     output::{
@@ -21,13 +25,13 @@ use std::{pin::pin, time::Duration};
 /// How long the others are looked at after one service has failed, so that what fails for the same reason is told too.
 const FURTHER_FAILURES: Duration = Duration::from_secs(2);
 
-/// Waits for all services.
+/// Waits for all services, and then for their routes.
 pub async fn wait(
     session: &Session,
     client: Client,
     stack: &str,
     services: &[Service],
-    quiet: bool,
+    args: &WaitArgs,
 ) -> Result<(), CliError> {
     let mut parts = Vec::new();
     for service in services {
@@ -46,7 +50,7 @@ pub async fn wait(
         Box::pin(views)
     });
     let mut views = stream::select_all(watches);
-    let mut display = Display::new(&session.printer, quiet);
+    let mut display = Display::new(&session.printer, args.quiet);
     let mut interrupted = pin!(tokio::signal::ctrl_c());
     let mut failures: Vec<(usize, Failure)> = Vec::new();
     let mut give_up_ms: Option<i64> = None;
@@ -91,7 +95,7 @@ pub async fn wait(
                 }
             }
             display.done(&format!("verify: Stack {stack} converged"));
-            return Ok(());
+            return route::report(session, client.clone(), services, args).await;
         }
         if !failures.is_empty() {
             let until =

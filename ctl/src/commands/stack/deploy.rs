@@ -9,7 +9,7 @@ use crate::{
     args::stack::DeployArgs,
     builds::ProgressMode,
     client::Client,
-    commands::image::resolve,
+    commands::{cluster_support, image::resolve, route},
     error::CliError,
     output::{ports, stack_changes},
 };
@@ -24,6 +24,8 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
+    cluster_support::require_for_stack(&client, request.spec.get_or_insert_default()).await?;
+    cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
     if args.with_registry_auth {
         request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
     }
@@ -71,10 +73,10 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         left_over::tell(session, &client, &applied).await?;
     }
     if args.wait.is_detached() {
-        return Ok(());
+        return route::report(session, client, &applied.services, &args.wait).await;
     }
     let name = applied.stack.and_then(|stack| stack.spec).unwrap_or_default().name;
-    converge::wait(session, client, &name, &applied.services, args.wait.quiet).await
+    converge::wait(session, client, &name, &applied.services, &args.wait).await
 }
 
 /// Converts the stack's external networks to cluster networks if they are local to this node.

@@ -4,6 +4,7 @@ use super::{Session, build::Plan, images, left_over, project};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
+    commands::cluster_support,
     error::CliError,
     output::{quote, stack_changes},
 };
@@ -27,6 +28,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
+    cluster_support::require_for_stack(&client, request.spec.get_or_insert_default()).await?;
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();

@@ -4,17 +4,16 @@ use super::{Session, root_settings, update};
 use crate::{
     args::swarm::{CaArgs, ClusterArgs},
     client::Client,
-    commands::retry::until_over,
+    commands::{cluster_support, retry::until_over},
     error::CliError,
     output::root_rotation::{self, COMMAND},
     parse::{csv, duration},
 };
 use proto::{
     model::Problems,
-    wire::{Cluster, ClusterSpec, GetClusterRequest, RotateRootRequest, UpdateClusterRequest},
+    wire::{Cluster, ClusterSpec, RotateRootRequest, UpdateClusterRequest},
 };
 use std::pin::pin;
-use tonic::Status;
 
 /// Shows the root certificate, or puts another one in its place.
 pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
@@ -31,7 +30,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
     problems.finish(())?;
     let client = session.client().await?;
     if !args.rotate {
-        let cluster = look(&client).await.map_err(CliError::cluster)?;
+        let cluster = cluster_support::cluster(&client).await.map_err(CliError::cluster)?;
         if let Some(rotation) = &cluster.root_rotation {
             session.printer.note(&format!(
                 "shoal: root CA rotation in progress: {}. Wait for it with: {COMMAND}",
@@ -40,7 +39,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
         }
         return Ok(session.printer.data(cluster.root_ca_pem)?);
     }
-    let before = look(&client).await.map_err(CliError::cluster)?;
+    let before = cluster_support::cluster(&client).await.map_err(CliError::cluster)?;
     let has_settings = settings.cert_expiry.is_some() || !settings.external_cas.is_empty();
     if has_settings {
         update::change(&client, |cluster| root_settings::changed(cluster, &settings)).await?;
@@ -81,7 +80,7 @@ pub async fn run(session: &Session, args: CaArgs) -> Result<(), CliError> {
 /// Undoes settings that came with a root certificate which the managers refuse. They do no harm if that fails, and why the
 /// certificate is refused is what matters.
 async fn put_back(client: &Client, spec: Option<ClusterSpec>) {
-    if let Ok(Cluster { version, .. }) = look(client).await {
+    if let Ok(Cluster { version, .. }) = cluster_support::cluster(client).await {
         let _ = client.control().update_cluster(UpdateClusterRequest { version, spec }).await;
     }
 }
@@ -114,7 +113,7 @@ fn for_root(cas: Vec<String>, ca_cert: Option<&str>) -> Vec<String> {
 async fn wait(session: &Session, mut client: Client, quiet: bool) -> Result<Cluster, CliError> {
     let mut before = String::new();
     let cluster = until_over(session, &mut client, async |client| {
-        let cluster = look(client).await?;
+        let cluster = cluster_support::cluster(client).await?;
         let Some(rotation) = &cluster.root_rotation else { return Ok(Some(cluster)) };
         let line = root_rotation::line(rotation);
         if line != before && !quiet {
@@ -127,8 +126,4 @@ async fn wait(session: &Session, mut client: Client, quiet: bool) -> Result<Clus
     // So that a context does not trust the old root any more either.
     client.renew_certificate(&session.host).await?;
     Ok(cluster)
-}
-
-async fn look(client: &Client) -> Result<Cluster, Status> {
-    Ok(client.control().get_cluster(GetClusterRequest {}).await?.into_inner())
 }

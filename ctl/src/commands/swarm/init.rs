@@ -2,16 +2,19 @@
 
 use super::{Session, availability, instructions, unlock_key, update::check_feature_level};
 use crate::{args::swarm::InitArgs, error::CliError, spec};
+use docker_core::feature_level;
 use proto::{
     model::Problems,
     wire::{ClusterSpec, GetClusterRequest, InitRequest},
 };
 
 /// Makes a cluster.
-pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
+pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> {
     let mut problems = Problems::default();
     let availability = availability(&args.member, &mut problems);
     let mut spec = ClusterSpec::default();
+    spec::read_acme_ca(&mut args.cluster.edge, |path| compose::text::read(path), &mut problems);
+    spec::set_data_path_port(&args.data_path_port, &mut spec.data_path, &mut problems);
     spec::set_cluster(&args.cluster, &mut spec, &mut problems);
     let only_locks = ClusterSpec { autolock: spec.autolock.filter(|locks| *locks), ..Default::default() };
     if args.force_new_cluster && spec != only_locks {
@@ -49,7 +52,10 @@ pub async fn run(session: &Session, args: InitArgs) -> Result<(), CliError> {
         );
     }
     // An older daemon creates the cluster without the setting.
-    if spec.node_access == Some(true) || spec.build_constraints.is_some() {
+    if spec.node_access == Some(true)
+        || spec.build_constraints.is_some()
+        || !feature_level::of_cluster(&spec).is_empty()
+    {
         let cluster = client.control().get_cluster(GetClusterRequest {}).await.map_err(CliError::cluster)?;
         check_feature_level(&spec, cluster.into_inner().feature_level)?;
     }

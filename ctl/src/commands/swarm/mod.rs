@@ -3,6 +3,7 @@
 mod audit;
 mod backup;
 mod ca;
+mod encryption;
 mod init;
 mod join;
 mod join_token;

@@ -1,13 +1,14 @@
 //! `swarm update`.
 
-use super::{Session, unlock_key};
+use super::{Session, encryption, unlock_key};
 use crate::{
     args::swarm::{ClusterArgs, UpdateArgs},
     client::Client,
-    commands::retry,
+    commands::{cluster_support, retry},
     error::CliError,
-    spec,
+    output, spec,
 };
+use docker_core::feature_level;
 use proto::{
     model::{
         Problems,
@@ -17,13 +18,41 @@ use proto::{
 };
 
 /// Changes the cluster's settings.
-pub async fn run(session: &Session, args: UpdateArgs) -> Result<(), CliError> {
-    check(&args.cluster)?;
+pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError> {
+    let mut problems = Problems::default();
+    spec::read_acme_ca(&mut args.cluster.edge, |path| compose::text::read(path), &mut problems);
+    spec::set_cluster(&args.cluster, &mut ClusterSpec::default(), &mut problems);
+    problems.finish(())?;
     let client = session.client().await?;
-    change(&client, |cluster| changed(cluster, &args.cluster)).await?;
+    let wanted = |cluster: &Cluster| {
+        let mut spec = changed(cluster, &args.cluster);
+        if args.rotate_wireguard_keys {
+            let data_path = spec.data_path.get_or_insert_default();
+            data_path.key_epoch = data_path.key_epoch.saturating_add(1);
+        }
+        spec
+    };
+    let encrypt = args.cluster.encryption.encrypt;
+    let mut is_switching = false;
+    if let Some(encrypt) = encrypt {
+        let before = cluster_support::cluster(&client).await.map_err(CliError::cluster)?;
+        is_switching = encrypt != before.encryption.is_some();
+        let spec = wanted(&before);
+        check_feature_level(&spec, before.feature_level)?;
+        if encrypt && is_switching {
+            session.printer.note(&output::encryption::port_notice(&spec.data_path.unwrap_or_default()));
+        }
+    }
+    change(&client, wanted).await?;
     session.printer.line("Swarm updated.")?;
     if args.cluster.autolock == Some(true) {
         session.printer.data(unlock_key::told(&client).await?)?;
+    }
+    if encrypt == Some(false) && is_switching {
+        session.printer.note(output::encryption::TURNED_OFF);
+    }
+    if !args.detach && (encrypt == Some(true) || args.rotate_wireguard_keys) {
+        encryption::wait(session, client, is_switching, args.rotate_wireguard_keys).await?;
     }
     Ok(())
 }
@@ -64,5 +93,8 @@ pub fn check_feature_level(spec: &ClusterSpec, feature_level: u32) -> Result<(),
     problems.take("--node-access", check_node_access(spec.node_access.unwrap_or_default(), feature_level));
     let constraints = spec.build_constraints.as_ref().map_or(0, |constraints| constraints.list.len());
     problems.take("--build-constraint", check_build_constraints(constraints, feature_level));
+    if let Err(more) = feature_level::check(&feature_level::of_cluster(spec), feature_level) {
+        problems.0.extend(more.0);
+    }
     problems.finish(())
 }

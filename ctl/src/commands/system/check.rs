@@ -1,9 +1,14 @@
 //! `system check`.
 
 use super::Session;
-use crate::{args::system::CheckArgs, commands::inspection, error::CliError, host::Host};
+use crate::{
+    args::system::CheckArgs,
+    commands::{cluster_support, inspection},
+    error::CliError,
+    host::Host,
+};
 use preflight::Options;
-use proto::model::Problems;
+use proto::model::{Problems, data_path::DATA_PATH_PORT};
 use proto::wire::{InfoRequest, ListNodesRequest, Role};
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
@@ -12,13 +17,17 @@ use tokio::time::timeout;
 /// How long to wait for the local daemon. The check also works without it.
 const DAEMON_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// The addresses that the local daemon reports.
+/// The addresses and ports that the local daemon reports.
 #[derive(Debug, Default)]
 struct Membership {
     /// This node's advertised port.
     port: Option<u16>,
     /// Addresses of this and other nodes.
     nodes: Vec<IpAddr>,
+    /// The cluster's VXLAN port.
+    data_path_port: Option<u16>,
+    /// The cluster's WireGuard port, while encryption is on.
+    wireguard_port: Option<u16>,
 }
 
 /// Checks this host against the requirements for a node, and fails if one is not met.
@@ -39,8 +48,14 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
     if let (None, Some(port)) = (&args.listen_addr, membership.port) {
         listen_addr.set_port(port);
     }
-    let options =
-        Options { data_dir: args.data_dir, listen_addr, nft_program: "nft".into(), nodes: membership.nodes };
+    let options = Options {
+        data_dir: args.data_dir,
+        listen_addr,
+        nft_program: "nft".into(),
+        nodes: membership.nodes,
+        data_path_port: membership.data_path_port.unwrap_or(DATA_PATH_PORT),
+        wireguard_port: membership.wireguard_port,
+    };
     let checks = preflight::run(&options).await;
     match args.format.as_deref() {
         None => session.printer.data(preflight::table(&checks))?,
@@ -49,7 +64,7 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
     preflight::unfit(&checks).map_or(Ok(()), |unfit| Err(unfit.into()))
 }
 
-/// Collects the addresses of this node and the managers and, on a manager, of all nodes.
+/// Collects the addresses of this node and the managers and, on a manager, those of all nodes and the cluster's ports.
 async fn ask_daemon(session: &Session, membership: &mut Membership) -> Option<()> {
     let client = session.client().await.ok()?;
     let info = client.node().info(InfoRequest {}).await.ok()?.into_inner();
@@ -63,6 +78,10 @@ async fn ask_daemon(session: &Session, membership: &mut Membership) -> Option<()
             membership.nodes.extend(node.status.and_then(|status| ip_of(&status.addr)));
             membership.nodes.extend(node.description.and_then(|other| ip_of(&other.data_path_addr)));
         }
+        let cluster = cluster_support::cluster(&client).await.ok()?;
+        let port = docker_core::cluster::data_path_port(&cluster.spec.unwrap_or_default());
+        membership.data_path_port = u16::try_from(port).ok();
+        membership.wireguard_port = cluster.encryption.and_then(|status| u16::try_from(status.port).ok());
     }
     Some(())
 }

@@ -8,7 +8,7 @@ use crate::{
     error::CliError,
     output::info::{Info, text},
 };
-use proto::wire::{ClusterSpec, GetClusterRequest, InfoRequest, Role};
+use proto::wire::{Cluster, GetClusterRequest, InfoRequest, Role};
 use std::time::Duration;
 use tokio::time::timeout;
 
@@ -19,25 +19,25 @@ const PATIENCE: Duration = Duration::from_secs(2);
 pub async fn run(session: &Session, args: InfoArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let mut info = client.node().info(InfoRequest {}).await.map_err(CliError::node)?.into_inner();
-    let mut settings = None;
+    let mut cluster = None;
     if info.state == "active" && info.role() == Role::Manager && info.error.is_empty() {
-        match self::settings(&client).await {
-            Ok(told) => settings = Some(told),
+        match self::cluster(&client).await {
+            Ok(found) => cluster = Some(found),
             // What the node says of itself is shown in any case.
             Err(reason) => info.error = reason,
         }
     }
     match args.format.as_deref() {
-        None => Ok(session.printer.data(text(&info, settings.as_ref()))?),
-        format => inspection::print(session, &[Info::new(info, settings.as_ref())], format),
+        None => Ok(session.printer.data(text(&info, cluster.as_ref()))?),
+        format => inspection::print(session, &[Info::new(info, cluster.as_ref())], format),
     }
 }
 
-/// The cluster's settings, or why the managers don't tell them.
-async fn settings(client: &Client) -> Result<ClusterSpec, String> {
+/// Fetches the cluster object, or returns why it is unavailable.
+async fn cluster(client: &Client) -> Result<Cluster, String> {
     let mut control = client.control();
     match timeout(PATIENCE, control.get_cluster(GetClusterRequest {})).await {
-        Ok(Ok(cluster)) => Ok(cluster.into_inner().spec.unwrap_or_default()),
+        Ok(Ok(cluster)) => Ok(cluster.into_inner()),
         Ok(Err(status)) => Err(status.message().to_owned()),
         Err(_) => Err(format!(
             "the cluster has no leader, or the leader did not respond within {PATIENCE:?}: quorum requires more than \

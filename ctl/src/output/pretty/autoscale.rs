@@ -14,6 +14,12 @@ pub(super) fn autoscale(by: &Autoscale, service: &Service, now_ms: i64) -> Strin
     if by.connections != 0.0 {
         text += &format!(" Connections:\t{} new per second per task\n", by.connections);
     }
+    if by.requests != 0.0 {
+        text += &format!(" Requests:\t{} per second per task\n", by.requests);
+    }
+    if by.concurrency != 0.0 {
+        text += &format!(" Concurrency:\t{} requests in flight per task\n", by.concurrency);
+    }
     if let Some(asked) = &by.query {
         text += &format!(" Query:\t\t{} per task of {} at {}\n", asked.target, asked.query, asked.url);
     }
@@ -83,6 +89,7 @@ mod tests {
             max: 9,
             cpu_percent: 70,
             connections: 50.0,
+            requests: 20.0,
             schedules: vec![morning],
             up,
             down,
@@ -96,6 +103,7 @@ Autoscale:
  Replicas:\t3 of 2 to 9
  CPU:\t\t70%
  Connections:\t50 new per second per task
+ Requests:\t20 per second per task
  Schedule:\tat least 5 for 2h0m0s starting at 0 8 * * 1-5 (UTC)
  Up:\t\tby 4 in 1m0s and 100% in 15s, after 5m0s
  Down:\t\tnever

@@ -3,7 +3,7 @@
 use super::label_lines;
 use crate::output::{quote, sizes, times};
 use docker_core::generic_resource;
-use docker_core::node::{pressure, reachability};
+use docker_core::node::{WireGuard, pressure, reachability};
 use docker_core::words;
 use proto::wire::Node;
 
@@ -45,6 +45,12 @@ pub fn node(node: &Node) -> String {
             "Manager Status:\n Address:\t\t{}\n Raft Status:\t\t{reachability}\n Leader:\t\t{leader}\n",
             manager.addr
         );
+    }
+    if let Some(WireGuard { implementation, public_key, address, mtu }) =
+        node.tunnel.as_ref().map(WireGuard::from)
+    {
+        text += &format!("WireGuard:\n Implementation:\t{implementation}\n Public Key:\t\t{public_key}\n");
+        text += &format!(" Address:\t\t{address}\n MTU:\t\t\t{mtu}\n");
     }
     text += &format!(
         "Platform:\n Operating System:\t{}\n Architecture:\t\t{}\n",

@@ -5,16 +5,16 @@ use crate::{
     output::{
         networks,
         quote::{escaped, escaped_lines},
-        sizes, times,
+        services, sizes, times,
     },
-    parse::duration,
+    parse::{duration, route},
 };
 use docker_core::generic_resource;
 use docker_core::words;
 use proto::wire::{
     ContainerSpec, ImageUpdates, ImageWatch, IoLimits, JobStatus, Mount, Network, PublishedPort, Resources,
-    RolloutConfig, RolloutState, RolloutStatus, Service, TaskNetwork, TaskSpec, io_limits::device_rate::Kind,
-    service_spec::Mode,
+    RolloutConfig, RolloutState, RolloutStatus, Route, Service, TaskNetwork, TaskSpec,
+    io_limits::device_rate::Kind, service_spec::Mode,
 };
 use std::collections::BTreeMap;
 
@@ -61,13 +61,23 @@ pub fn service(service: &Service, networks: &[Network], now_ms: i64) -> String {
     for (config, word) in rollouts.iter().filter(|_| service.job.is_none() && spec.schedule.is_none()) {
         text += &config.as_ref().map(|config| rollout_config(config, word)).unwrap_or_default();
     }
-    text += &container(&task.container.clone().unwrap_or_default());
+    text += &container(&task.container.clone().unwrap_or_default(), services::image(&task));
     text += &log(&task);
     text += &resources(&task);
     text += &network_names(&task, networks);
     text += &format!("Endpoint Mode:\t{}\n", words::endpoint_mode(endpoint_mode));
     text += &ports(&service.ports);
+    text += &routes(&spec.routes.unwrap_or_default().list);
     escaped_lines(&text)
+}
+
+fn routes(routes: &[Route]) -> String {
+    let line = |route: &Route| match route.traefik_router.as_str() {
+        "" => format!(" {}\n", escaped(&route::print(route))),
+        router => format!(" {} (Traefik router {})\n", escaped(&route::print(route)), escaped(router)),
+    };
+    let lines: String = routes.iter().map(line).collect();
+    if lines.is_empty() { lines } else { format!("Routes:\n{lines}") }
 }
 
 fn job(run: &JobStatus, now_ms: i64) -> String {
@@ -158,6 +168,12 @@ fn rollout_config(config: &RolloutConfig, word: &str) -> String {
     if config.canary > 0 {
         text += &format!(" Canaries:\t{}\n", config.canary);
     }
+    if let Some(weight) = config.canary_weight {
+        text += &format!(" Canary weight:\t{weight}%\n");
+    }
+    if let Some(rise) = config.max_error_rise {
+        text += &format!(" Max error rise:    {rise}\n");
+    }
     let order = format!("{word} order:");
     text + &format!(
         " Max failure ratio: {}\n {order:<18} {}\n",
@@ -166,8 +182,8 @@ fn rollout_config(config: &RolloutConfig, word: &str) -> String {
     )
 }
 
-fn container(container: &ContainerSpec) -> String {
-    let mut text = format!("ContainerSpec:\n Image:\t\t{}\n", container.image);
+fn container(container: &ContainerSpec, image: &str) -> String {
+    let mut text = format!("ContainerSpec:\n Image:\t\t{image}\n");
     if !container.args.is_empty() {
         text += &format!(" Args:\t\t{} \n", escaped(&container.args.join(" ")));
     }

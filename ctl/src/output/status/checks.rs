@@ -12,10 +12,10 @@ use std::collections::{BTreeMap, BTreeSet};
 /// How long before its expiry the root CA is reported: 90 days. Only an operator can rotate it.
 const ROOT_CA_NOTICE_MS: i64 = 90 * 24 * 3_600_000;
 
-/// A node certificate is reported in the last tenth of its lifetime. Nodes renew before the last fifth.
-const NODE_NOTICE_DIVISOR: i64 = 10;
+/// A certificate of a node or route is reported in the last tenth of its lifetime. Renewal is due well before that.
+pub(super) const NOTICE_DIVISOR: i64 = 10;
 
-fn problem(name: &str, reason: String) -> Problem {
+pub(super) fn problem(name: &str, reason: String) -> Problem {
     Problem { name: name.to_owned(), reason }
 }
 
@@ -183,16 +183,18 @@ pub(super) fn images(listed: &ListClusterImagesResponse) -> Option<Check> {
     (!images.is_empty()).then(|| Check::new(summary, images.iter().filter_map(check).collect()))
 }
 
+/// Formats `expires in 3 days` or `expired 2 hours ago`.
+pub(super) fn expiry(expires_at: i64, now_ms: i64) -> String {
+    let verb = if expires_at > now_ms { "expires" } else { "expired" };
+    format!("{verb} {}", times::relative(expires_at, now_ms))
+}
+
 pub(super) fn certificates(root_ca: Option<CertificateValidity>, nodes: &[Node], now_ms: i64) -> Check {
-    let expiry = |expires_at: i64| match expires_at > now_ms {
-        true => format!("expires {}", times::ahead(expires_at, now_ms)),
-        false => format!("expired {}", times::ago(expires_at, now_ms).to_lowercase()),
-    };
     let expires_within =
         |validity: CertificateValidity, ms: i64| validity.expires_at.saturating_sub(now_ms) < ms;
     let mut problems = Vec::new();
     let mut summary = match root_ca {
-        Some(root) => format!("root CA {}", expiry(root.expires_at)),
+        Some(root) => format!("root CA {}", expiry(root.expires_at, now_ms)),
         None => "root CA cannot be parsed".to_owned(),
     };
     if root_ca.is_none_or(|root| expires_within(root, ROOT_CA_NOTICE_MS)) {
@@ -201,19 +203,16 @@ pub(super) fn certificates(root_ca: Option<CertificateValidity>, nodes: &[Node],
     // A node that is down is reported as such, and renews when it returns.
     let reported = || nodes.iter().filter(is_ready).filter_map(|node| Some((node, node.certificate?)));
     for (node, validity) in reported() {
-        if expires_within(
-            validity,
-            validity.expires_at.saturating_sub(validity.issued_at) / NODE_NOTICE_DIVISOR,
-        ) {
+        if expires_within(validity, validity.expires_at.saturating_sub(validity.issued_at) / NOTICE_DIVISOR) {
             let reason = format!(
                 "certificate {}, and renewal is overdue; see the node's log",
-                expiry(validity.expires_at)
+                expiry(validity.expires_at, now_ms)
             );
             problems.push(problem(hostname(node), reason));
         }
     }
     if let Some(first) = reported().map(|(_, validity)| validity.expires_at).min() {
-        summary += &format!("; next node certificate {}", expiry(first));
+        summary += &format!("; next node certificate {}", expiry(first, now_ms));
     }
     Check::new(summary, problems)
 }

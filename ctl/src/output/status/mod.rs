@@ -1,13 +1,16 @@
 //! The health summary of `shoal status`.
 
 mod checks;
+mod ingress;
 #[cfg(test)]
 mod tests;
 
 pub use checks::needs_tasks;
 
 use super::quote;
-use proto::wire::{CertificateValidity, ListClusterImagesResponse, Node, Service, Task};
+use proto::wire::{
+    CertificateValidity, EncryptionStatus, ListClusterImagesResponse, ListRoutesResponse, Node, Service, Task,
+};
 use serde::Serialize;
 use std::fmt;
 
@@ -27,6 +30,10 @@ pub struct Observed {
     pub tasks: Vec<Task>,
     /// The images that the cluster stores.
     pub images: ListClusterImagesResponse,
+    /// The routes, with their certificates and proxies.
+    pub routes: ListRoutesResponse,
+    /// The state of data path encryption; `None` while it is off.
+    pub encryption: Option<EncryptionStatus>,
 }
 
 /// The health of a cluster. Without quorum, the other checks cannot run and are `None`.
@@ -42,6 +49,10 @@ pub struct Status {
     certificates: Option<Check>,
     /// Also `None` if the cluster stores no images.
     images: Option<Check>,
+    /// Also `None` without routes.
+    routes: Option<Check>,
+    /// Also `None` while encryption is off.
+    encryption: Option<Check>,
 }
 
 /// The result of checking one kind of object.
@@ -76,10 +87,15 @@ impl Status {
         let services = checks::services(&observed.services, &observed.tasks);
         let rollouts = checks::rollouts(&observed.services);
         let certificates = checks::certificates(observed.root_ca, &observed.nodes, now_ms);
+        let certificates = ingress::add_certificates(certificates, &observed.routes, now_ms);
         let images = checks::images(&observed.images);
+        let routes = ingress::routes(&observed.routes);
+        let encryption = observed.encryption.as_ref().map(ingress::wireguard);
         let healthy = [&quorum, &nodes, &services, &rollouts, &certificates]
             .into_iter()
             .chain(&images)
+            .chain(&routes)
+            .chain(&encryption)
             .all(|check| check.healthy);
         Self {
             healthy,
@@ -89,6 +105,8 @@ impl Status {
             rollouts: Some(rollouts),
             certificates: Some(certificates),
             images,
+            routes,
+            encryption,
         }
     }
 
@@ -104,13 +122,20 @@ impl Status {
             rollouts: None,
             certificates: None,
             images: None,
+            routes: None,
+            encryption: None,
         }
     }
 }
 
 impl fmt::Display for Status {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let images = self.images.as_ref().map(|images| ("Images", Some(images)));
+        let optional = [
+            ("Images", self.images.as_ref()),
+            ("Routes", self.routes.as_ref()),
+            ("Encryption", self.encryption.as_ref()),
+        ];
+        let in_use = optional.into_iter().filter(|(_, check)| check.is_some());
         let always = [
             ("Quorum", Some(&self.quorum)),
             ("Nodes", self.nodes.as_ref()),
@@ -118,7 +143,7 @@ impl fmt::Display for Status {
             ("Rollouts", self.rollouts.as_ref()),
             ("Certificates", self.certificates.as_ref()),
         ];
-        for (title, check) in always.into_iter().chain(images) {
+        for (title, check) in always.into_iter().chain(in_use) {
             let Some(check) = check else {
                 writeln!(f, "{title:<14}unknown")?;
                 continue;

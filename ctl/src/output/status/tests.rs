@@ -1,8 +1,10 @@
 use super::*;
-use crate::output::fixtures::{NOW_MS, node, task, web};
+use crate::output::fixtures::{NOW_MS, listed_route, node, route_list, task, web};
 use proto::wire::{
-    Availability, ClusterImage, DesiredState, JobStatus, ManagerStatus, NodeState, RolloutState,
-    RolloutStatus, TaskState, service_spec::Mode,
+    Availability, ClusterImage, DesiredState, EncryptionStage, JobStatus, ManagerStatus, NodeState,
+    RolloutState, RolloutStatus, TaskState,
+    service_spec::Mode,
+    site_certificate::{Source, State},
 };
 
 const DAY_MS: i64 = 86_400_000;
@@ -218,6 +220,59 @@ fn an_image_with_too_few_copies_is_a_problem_unless_it_is_new() {
         [
             "shoal.internal/app:1: 2 of 3 copies; check that nodes are up, reachable and have free disk space",
             "shoal.internal/app:2: no copy on a running node; start its nodes, or load or push it again",
+        ]
+    );
+}
+
+#[test]
+fn routes_and_encryption_have_rows_where_they_are_used() {
+    let routes =
+        route_list(vec![listed_route("a.test:80", State::Valid), listed_route("b.test:80", State::Pending)]);
+    let on =
+        EncryptionStatus { stage: EncryptionStage::On.into(), port: 4789, mtu: 1390, ..Default::default() };
+    let status = Status::of(&Observed { routes, encryption: Some(on), ..healthy() }, NOW_MS);
+    let expected = "; next route certificate expires in 2 months\n\
+                    Routes        ok       2 routes, 3 of 3 proxies running\n\
+                    Encryption    ok       on (WireGuard on UDP port 4789, MTU 1390)\n";
+    assert!(status.healthy && status.to_string().ends_with(expected), "{status}");
+}
+
+#[test]
+fn a_certificate_of_a_route_is_reported_once_for_its_host() {
+    let of = |state, edit: fn(&mut proto::wire::SiteCertificate)| {
+        let mut routes = vec![listed_route("a.test:80", state), listed_route("a.test/api:80", state)];
+        routes.iter_mut().filter_map(|route| route.certificate.as_mut()).for_each(edit);
+        problems(|observed| observed.routes = route_list(routes))
+    };
+    assert_eq!(
+        of(State::NeedsTerms, |_| {}),
+        [
+            "a.test: the terms of service of the CA have not been accepted; run 'shoal swarm update --acme-accept-terms'"
+        ]
+    );
+    assert_eq!(
+        of(State::Valid, |it| it.error = "rate limited".into()),
+        ["a.test: certificate expires in 2 months: rate limited"]
+    );
+    assert_eq!(
+        of(State::Valid, |it| (it.source, it.not_after) = (Source::Secret.into(), Some(NOW_MS + 2 * DAY_MS))),
+        ["a.test: certificate expires in 2 days; run 'shoal secret update'"]
+    );
+}
+
+#[test]
+fn a_missing_proxy_and_a_blocked_switch_are_problems() {
+    let lines = problems(|observed| {
+        observed.routes = route_list(vec![listed_route("a.test:80", State::Valid)]);
+        observed.routes.proxies_running = 2;
+        let waiting = vec!["no handshake".to_owned(), "not waiting for node c".to_owned()];
+        observed.encryption = Some(EncryptionStatus { waiting, ..Default::default() });
+    });
+    assert_eq!(
+        lines,
+        [
+            "shoal-edge: only 2 of 3 proxies are running; see 'shoal service ps --no-trunc shoal-edge'",
+            "WireGuard: no handshake",
         ]
     );
 }

@@ -1,0 +1,69 @@
+//! Arguments of `shoal route` and `shoal cert`.
+
+use super::list::{ListArgs, filter_keys};
+use crate::output::{certificates, routes};
+use clap::{Args, Subcommand};
+
+/// Subcommands of `route`.
+#[derive(Debug, Subcommand)]
+pub enum RouteCommand {
+    /// List routes with their ready tasks and certificates
+    #[command(visible_alias = "list")]
+    Ls(RouteLsArgs),
+}
+
+/// Options of `route ls`.
+#[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(routes::FILTERS)), mut_arg("quiet", |arg| arg.help("Print only URLs")))]
+pub struct RouteLsArgs {
+    /// Common list options.
+    #[command(flatten)]
+    pub list: ListArgs,
+}
+
+/// Subcommands of `cert`.
+#[derive(Debug, Subcommand)]
+pub enum CertCommand {
+    /// List the certificates of routes
+    #[command(visible_alias = "list")]
+    Ls(CertLsArgs),
+    /// Print the certificate of the internal CA, in PEM format
+    ///
+    /// The internal CA issues the certificates of routes with tls=internal, and of names under .localhost,
+    /// .internal and .test. Clients must trust it. It is separate from the root CA of the nodes.
+    Ca,
+    /// Replace certificates now, regardless of their renewal time and of earlier failures
+    Renew(RenewArgs),
+    /// Remove certificates that no route uses, without revoking them
+    #[command(visible_alias = "remove")]
+    Rm(CertRmArgs),
+}
+
+/// Options of `cert ls`.
+#[derive(Debug, Args)]
+#[command(mut_arg("filters", filter_keys(certificates::FILTERS)))]
+#[command(mut_arg("quiet", |arg| arg.help("Print only hosts")))]
+pub struct CertLsArgs {
+    /// Common list options.
+    #[command(flatten)]
+    pub list: ListArgs,
+}
+
+/// Options of `cert renew`.
+#[derive(Debug, Args)]
+pub struct RenewArgs {
+    /// Return immediately instead of waiting up to a minute for the new certificates
+    #[arg(short, long)]
+    pub detach: bool,
+    /// Host names, as in 'cert ls'
+    #[arg(required = true, value_name = "HOST")]
+    pub hosts: Vec<String>,
+}
+
+/// Options of `cert rm`.
+#[derive(Debug, Args)]
+pub struct CertRmArgs {
+    /// Host names, as in 'cert ls'
+    #[arg(required = true, value_name = "HOST")]
+    pub hosts: Vec<String>,
+}

@@ -1,0 +1,74 @@
+//! The cluster's settings for routes, certificates and encryption.
+
+use clap::Args;
+
+/// Settings for the proxies and their certificates.
+#[derive(Debug, Default, Args)]
+pub struct EdgeSettings {
+    /// Placement constraint for the nodes that run a proxy for routes, or none [default: none, so the managers
+    /// do]
+    ///
+    /// Repeat the option to list several constraints, which must all hold and replace the current list. A node
+    /// with a proxy receives the private keys of all routes.
+    #[arg(long = "edge-constraint", value_name = "CONSTRAINT")]
+    pub edge_constraints: Vec<String>,
+    /// Addresses or subnets of load balancers whose X-Forwarded-* headers are trusted, or none; replaces the
+    /// current list [default: none]
+    #[arg(long = "trusted-proxy", value_name = "CIDR", value_delimiter = ',')]
+    pub trusted_proxies: Vec<String>,
+    /// Expect a PROXY protocol header on connections from trusted proxies
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    #[arg(hide_possible_values = true, value_name = "BOOL")]
+    pub proxy_protocol: Option<bool>,
+    /// Hosts on which several stacks may have routes, or none; replaces the current list [default: none]
+    #[arg(long = "shared-host", value_name = "HOST", value_delimiter = ',')]
+    pub shared_hosts: Vec<String>,
+    /// Translate the Traefik labels of services into routes
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    #[arg(hide_possible_values = true, value_name = "BOOL")]
+    pub traefik_labels: Option<bool>,
+    /// Serve the built-in registry over HTTPS at this host, or none [default: none]
+    #[arg(long, value_name = "HOST")]
+    pub registry_host: Option<String>,
+    /// Source of the certificate for --registry-host: auto, internal or secret=SECRET[,key-secret=SECRET]
+    /// [default: auto]
+    #[arg(long, value_name = "SOURCE")]
+    pub registry_tls: Option<String>,
+    /// Accept the terms of service of the ACME server; no certificate is ordered before that
+    ///
+    /// The acceptance applies to the directory that is in effect after this command. Another directory needs a
+    /// new one.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    #[arg(hide_possible_values = true, value_name = "BOOL")]
+    pub acme_accept_terms: Option<bool>,
+    /// Directory URL of the ACME server, or none for the default [default: Let's Encrypt]
+    #[arg(long, value_name = "URL")]
+    pub acme_directory: Option<String>,
+    /// Contact address of the ACME account, or none
+    #[arg(long, value_name = "ADDRESS")]
+    pub acme_email: Option<String>,
+    /// PEM file with additional root certificates for connections to the ACME server, or none
+    #[arg(long, value_name = "FILE")]
+    pub acme_ca: Option<String>,
+    /// Key ID for external account binding, which some CAs require, or none
+    #[arg(long, value_name = "ID")]
+    pub acme_eab_id: Option<String>,
+    /// Secret with the base64url key for external account binding, or none
+    #[arg(long, value_name = "SECRET")]
+    pub acme_eab_secret: Option<String>,
+}
+
+/// Settings for the encryption of container traffic between nodes.
+#[derive(Debug, Default, Args)]
+pub struct EncryptionSettings {
+    /// Encrypt the traffic of overlay networks and published ports between nodes with WireGuard
+    ///
+    /// A new cluster uses the data path port. Switching a running cluster needs a second UDP port between all
+    /// nodes (--wireguard-port); connections pause briefly, and are not reset.
+    #[arg(long, num_args = 0..=1, require_equals = true, default_missing_value = "true", action = clap::ArgAction::Set)]
+    #[arg(hide_possible_values = true, value_name = "BOOL")]
+    pub encrypt: Option<bool>,
+    /// UDP port of WireGuard [default: the data path port in a new cluster, otherwise 51820]
+    #[arg(long, value_name = "PORT")]
+    pub wireguard_port: Option<String>,
+}

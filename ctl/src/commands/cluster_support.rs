@@ -1,0 +1,44 @@
+//! Checks of a request against the cluster's feature level and encryption. They make no RPC for requests that they do not concern.
+
+use super::Session;
+use crate::{client::Client, error::CliError, output::encryption};
+use docker_core::feature_level;
+use proto::wire::{Cluster, GetClusterRequest, NetworkSpec, StackSpec};
+use tonic::Status;
+
+/// Fetches the cluster object.
+pub async fn cluster(client: &Client) -> Result<Cluster, Status> {
+    Ok(client.control().get_cluster(GetClusterRequest {}).await?.into_inner())
+}
+
+/// Rejects options of feature level 12 below that level. An older leader would ignore them silently.
+pub async fn require(client: &Client, options: &[&str]) -> Result<(), CliError> {
+    if options.is_empty() {
+        return Ok(());
+    }
+    let level = cluster(client).await.map_err(CliError::cluster)?.feature_level;
+    Ok(feature_level::check(options, level)?)
+}
+
+/// Calls [`require`] for the services and networks of a stack.
+pub async fn require_for_stack(client: &Client, stack: &StackSpec) -> Result<(), CliError> {
+    let services = stack.services.iter().filter_map(|service| service.spec.as_ref());
+    let of_networks = stack.networks.iter().flat_map(feature_level::of_network);
+    let mut options: Vec<&str> = services.flat_map(feature_level::of_service).chain(of_networks).collect();
+    options.sort_unstable();
+    options.dedup();
+    require(client, &options).await
+}
+
+/// Warns about networks whose MTU does not fit into the cluster's tunnels.
+pub async fn warn_of_mtus(session: &Session, client: &Client, networks: &[NetworkSpec]) {
+    if networks.iter().all(|network| network.mtu.is_none()) {
+        return;
+    }
+    // The warning is advisory: if the managers are unreachable, the request itself reports it.
+    if let Ok(Cluster { encryption: Some(status), .. }) = cluster(client).await {
+        for warning in networks.iter().filter_map(|network| encryption::mtu_warning(network, &status)) {
+            session.printer.warning(&warning);
+        }
+    }
+}
