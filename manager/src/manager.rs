@@ -281,7 +281,7 @@ impl Manager {
             .add_service(
                 ClusterImagesService { store: store.clone(), clock, images: images.clone() }.server(),
             )
-            .add_service(IngressService::server(store.clone()))
+            .add_service(IngressService::server(store.clone(), hub.clone()))
             .add_service(people.server())
             .add_service(trust.server());
         let gate = AuthLayer::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);

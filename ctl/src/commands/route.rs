@@ -56,7 +56,7 @@ pub async fn report(
     let polling = until_over(session, &mut client, async |client| {
         let listed = route_report::of_services(list(client).await?, services);
         let is_ready = !route_report::is_pending(&listed);
-        // The proxies apply a change shortly after it is committed, so one more poll precedes the URLs.
+        // The list waits for the proxies, but not for other nodes to publish their ports, so one more poll precedes the URLs.
         let is_over = !waits || (is_ready && was_ready);
         was_ready = is_ready;
         last = Some(listed);

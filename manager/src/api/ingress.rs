@@ -7,6 +7,7 @@ use crate::{
         author::Author,
         store::{ProposeError, Store},
     },
+    dispatcher::Hub,
     rpc::status::{author_of, of_certificate, of_propose},
 };
 use manager_core::{
@@ -23,19 +24,23 @@ use proto::{
         RenewCertificateRequest, SiteCertificate, ingress_server,
     },
 };
-use std::sync::Arc;
+use std::{sync::Arc, time::Duration};
 use tonic::{Request, Response, Status};
 use tracing::info;
+
+/// How long a list of routes waits for the proxies to apply it.
+const PROXIES_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Serves the `Ingress` RPCs. They read the whole state, and filter their responses by the caller's stacks.
 pub struct IngressService {
     store: Store,
+    hub: Hub,
 }
 
 impl IngressService {
     /// Returns the service for a listener.
-    pub fn server(store: Store) -> ingress_server::IngressServer<Self> {
-        ingress_server::IngressServer::new(Self { store })
+    pub fn server(store: Store, hub: Hub) -> ingress_server::IngressServer<Self> {
+        ingress_server::IngressServer::new(Self { store, hub })
     }
 
     async fn state(&self) -> Result<State, Status> {
@@ -89,6 +94,8 @@ impl ingress_server::Ingress for IngressService {
     ) -> Result<Response<ListRoutesResponse>, Status> {
         let author = author_of(&request)?;
         let (state, user) = (self.state().await?, author.person.as_ref());
+        // Clients send requests to a route as soon as it is listed with a certificate and ready tasks.
+        self.hub.proxies_catch_up(&state, PROXIES_TIMEOUT).await;
         Ok(Response::new(shown(routes::list(&state, user, Clock::wall()), user)))
     }
 

@@ -43,6 +43,8 @@ struct Subscriber {
     session: u64,
     /// The version of the configuration that the node's proxies serve.
     acknowledged: Option<u64>,
+    /// The state version whose networks the node has applied. That includes its proxies' backends.
+    networks: u64,
 }
 
 impl EdgeSessions {
@@ -63,7 +65,7 @@ impl EdgeSessions {
         let mut shared = self.lock();
         // A session that was replaced may not have noticed yet.
         if shared.subscribers.get(&node).is_none_or(|known| known.session < session) {
-            shared.subscribers.insert(node, Subscriber { session, acknowledged: None });
+            shared.subscribers.insert(node, Subscriber { session, acknowledged: None, networks: 0 });
         }
         shared.config.detached()
     }
@@ -85,6 +87,36 @@ impl EdgeSessions {
         {
             known.acknowledged = known.acknowledged.max(Some(version));
             self.acks.send_replace(());
+        }
+    }
+
+    /// Records that a node has applied the networks of a state version, if it is a subscriber.
+    pub fn acknowledge_networks(&self, node: NodeId, version: u64) {
+        let mut shared = self.lock();
+        if let Some(known) = shared.subscribers.get_mut(&node).filter(|known| known.networks < version) {
+            known.networks = version;
+            self.acks.send_replace(());
+        }
+    }
+
+    /// Returns those of the nodes that are subscribers, and lack the configuration or the backends of a followed state version.
+    pub fn behind(&self, nodes: &BTreeSet<NodeId>, version: u64) -> BTreeSet<NodeId> {
+        let shared = self.lock();
+        let config = Some(shared.config.version().min(version));
+        let is_behind = |known: &Subscriber| known.acknowledged < config || known.networks < version;
+        nodes.iter().copied().filter(|node| shared.subscribers.get(node).is_some_and(is_behind)).collect()
+    }
+
+    /// Waits until none of the nodes is [behind](Self::behind), or for the timeout. Cancel safe.
+    pub async fn catch_up(&self, nodes: &BTreeSet<NodeId>, version: u64, timeout: Duration) {
+        let mut acks = self.acks.subscribe();
+        let mut deadline = std::pin::pin!(sleep(timeout));
+        while !self.behind(nodes, version).is_empty() {
+            tokio::select! {
+                // Both are cancel safe.
+                () = &mut deadline => return,
+                Ok(()) = acks.changed() => {}
+            }
         }
     }
 
@@ -206,6 +238,20 @@ mod tests {
         harness.edit_node(second, |node| node.status.state = NodeState::Down);
         states.send_replace(harness.state.clone());
         assert_eq!(served.await, Ok(()));
+    }
+
+    #[tokio::test]
+    async fn a_subscriber_catches_up_with_both_the_configuration_and_the_backends() {
+        let (harness, [first, second], sessions) = subscribed();
+        let (nodes, version) = (BTreeSet::from([first, second]), harness.state.version());
+        let mut caught_up = pin!(sessions.catch_up(&nodes, version, HOUR));
+        sessions.acknowledge(first, 1, sessions.version());
+        sessions.acknowledge_networks(second, version);
+        assert_eq!(sessions.behind(&nodes, version), nodes);
+        sessions.unsubscribe(second, 1);
+        assert_eq!(caught_up.as_mut().now_or_never(), None);
+        sessions.acknowledge_networks(first, version);
+        assert_eq!(caught_up.now_or_never(), Some(()));
     }
 
     #[tokio::test]

@@ -16,6 +16,7 @@ use crate::{
 use manager_core::{
     dispatch::{
         affected_nodes::{AffectedNodes, Concerned, News},
+        edge_proxies::running_proxies,
         network_acks::Reached,
     },
     encryption::{self, DataPaths},
@@ -304,6 +305,19 @@ impl Hub {
         self.edges.wait_for(self.edges.version().min(version), store.watch(), timeout).await
     }
 
+    /// Waits, for at most `timeout`, until the running proxies have the routes, certificates and backends of a committed state.
+    /// Nodes without a session are skipped. Cancel safe.
+    pub async fn proxies_catch_up(&self, state: &State, timeout: Duration) {
+        let nodes = running_proxies(state);
+        if nodes.is_empty() {
+            return;
+        }
+        self.wake_nodes(self.edges.follow(state));
+        // A session advances its node's version only when it is woken, even if it has nothing to send.
+        self.wake_nodes(self.edges.behind(&nodes, state.version()));
+        self.edges.catch_up(&nodes, state.version(), timeout).await;
+    }
+
     /// Returns the proxies' configuration of a state or a later one, and wakes the session from now on when it changes.
     pub(super) fn edge_config(&self, state: &State, node: NodeId, number: u64) -> EdgeConfig {
         self.wake_nodes(self.edges.follow(state));
@@ -362,8 +376,9 @@ impl Hub {
         (state, tables)
     }
 
-    /// Notes what a node's kernel has of networks.
+    /// Records the networks that a node has applied.
     pub fn carried_out(&self, node: NodeId, reached: &Reached) {
+        self.edges.acknowledge_networks(node, reached.version);
         self.wake_nodes(self.tables.carried_out(node, reached));
     }
 
