@@ -53,8 +53,8 @@ pub async fn run(session: &Session, args: CheckArgs) -> Result<(), CliError> {
         listen_addr,
         nft_program: "nft".into(),
         nodes: membership.nodes,
-        data_path_port: membership.data_path_port.unwrap_or(DATA_PATH_PORT),
-        wireguard_port: membership.wireguard_port,
+        data_path_port: args.data_path_port.or(membership.data_path_port).unwrap_or(DATA_PATH_PORT),
+        wireguard_port: args.wireguard_port.or(membership.wireguard_port),
     };
     let checks = preflight::run(&options).await;
     match args.format.as_deref() {
