@@ -23,8 +23,8 @@ use manager::{
 use pki::Credentials;
 use proto::{
     error_chain::full_chain,
-    model::{Availability, Cluster, Problems, Role},
-    wire::{InitRequest, RestoreOptions},
+    model::{Availability, Cluster, ClusterSpec, Problems, Role},
+    wire::{self, InitRequest, RestoreOptions},
 };
 use std::{
     io::Read,
@@ -36,9 +36,26 @@ use tracing::{info, warn};
 /// How long the only manager may take to lead.
 const LEADING_TIME_MAX: Duration = Duration::from_secs(20);
 
+/// Rejects settings for routes and the data path, because the cluster keeps its own.
+fn check_kept_settings(spec: &wire::ClusterSpec) -> Result<(), Problems> {
+    let wanted = ClusterSpec::try_from(wire::ClusterSpec {
+        edge: spec.edge.clone(),
+        data_path: spec.data_path,
+        ..Default::default()
+    })?;
+    if wanted.edge.is_default() && wanted.data_path.is_default() {
+        return Ok(());
+    }
+    Err(Problems::one(
+        "--force-new-cluster",
+        "cannot change the settings for routes, encryption or the data path port: remove them from the request",
+    ))
+}
+
 impl Node {
     /// Goes on with what this manager has of its cluster, without the other managers. Its agent and containers notice nothing.
     pub async fn refound(&self, request: InitRequest) -> Result<Initialized, NodeError> {
+        request.spec.as_ref().map_or(Ok(()), check_kept_settings)?;
         let _turn = self.turn.lock().await;
         let active = self.active().as_ref().map(|active| (active.parts.clone(), active.manager.clone()));
         let Some((parts, manager)) = active else {

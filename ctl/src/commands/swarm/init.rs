@@ -17,7 +17,8 @@ pub async fn run(session: &Session, mut args: InitArgs) -> Result<(), CliError> 
     spec::set_data_path_port(&args.data_path_port, &mut spec.data_path, &mut problems);
     spec::set_cluster(&args.cluster, &mut spec, &mut problems);
     let only_locks = ClusterSpec { autolock: spec.autolock.filter(|locks| *locks), ..Default::default() };
-    if args.force_new_cluster && spec != only_locks {
+    // `--encrypt=false` is the default, so it does not show in the spec.
+    if args.force_new_cluster && (spec != only_locks || args.cluster.encryption.encrypt.is_some()) {
         problems.add(
             "--force-new-cluster",
             "keeps the existing cluster settings, except for --autolock: change them afterward with 'shoal swarm update'",
