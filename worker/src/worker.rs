@@ -170,9 +170,14 @@ impl Handle {
         ingress.services.get(&id).map(|service| service.name.to_string())
     }
 
-    /// What people are to know of the node: its disk is full.
+    /// Returns the node's warning: its disk is full, or it cannot set up encryption.
     pub fn warning(&self) -> Option<String> {
-        self.node.ledger.check_durable().err().map(|error| error.to_string())
+        if let Err(error) = self.node.ledger.check_durable() {
+            return Some(error.to_string());
+        }
+        let reports = self.node.network.tunnel_report();
+        let error = reports.borrow().as_ref().and_then(|report| report.error.clone());
+        error.map(|error| format!("this node cannot set up encryption: {error}"))
     }
 
     /// Closes the DNS servers and the task store after the worker has ended, so that the next worker can take them over
