@@ -3,7 +3,7 @@
 //! They are found without any help from the daemon, which may have crashed at any point: whoever is
 //! in one of the node's network namespaces is of the node, and so are the descendants of such a
 //! process. What is left after that, as a container without a network whose shim died, is in one of
-//! the node's cgroups.
+//! the node's cgroups. The userspace WireGuard process has a private namespace, and is found by the path of its socket.
 
 use crate::{
     Error, mounts,
@@ -11,8 +11,9 @@ use crate::{
 };
 use std::{
     collections::BTreeSet,
+    ffi::OsStr,
     fs,
-    os::unix::fs::MetadataExt,
+    os::unix::{ffi::OsStrExt, fs::MetadataExt},
     path::{Path, PathBuf},
     time::Duration,
 };
@@ -39,7 +40,7 @@ impl Scope {
     /// Kills every process that belongs to it, and removes its cgroups. Waits for the kernel.
     pub fn end(&self) -> Result<(), Error> {
         let namespaces = self.namespaces()?;
-        process::kill_all(PATIENCE, || members(&namespaces))?;
+        process::kill_all(PATIENCE, || members(&namespaces, &self.paths))?;
         let cgroups = self.cgroups();
         if cgroups.is_empty() {
             return Ok(());
@@ -110,15 +111,25 @@ fn folder_names(folder: &Path) -> Vec<String> {
     folders.filter_map(|entry| entry.file_name().into_string().ok()).collect()
 }
 
-/// The processes in any of the namespaces, and their descendants.
-fn members(namespaces: &BTreeSet<u64>) -> Result<Vec<ProcessId>, ProcessError> {
+/// Returns the processes in any of the namespaces, the WireGuard processes with a socket below `paths`, and their descendants.
+fn members(namespaces: &BTreeSet<u64>, paths: &[PathBuf]) -> Result<Vec<ProcessId>, ProcessError> {
     let seen = Seen::all()?;
-    let inside =
-        |process: &Seen| namespace_of(process.id.pid).is_some_and(|inode| namespaces.contains(&inode));
+    let inside = |process: &Seen| {
+        let pid = process.id.pid;
+        namespace_of(pid).is_some_and(|inode| namespaces.contains(&inode))
+            || fs::read(format!("/proc/{pid}/cmdline")).is_ok_and(|command| is_wireguard(&command, paths))
+    };
     let roots: BTreeSet<i32> =
         seen.iter().filter(|process| inside(process)).map(|process| process.id.pid).collect();
     let own = ancestors(&seen, std::process::id() as i32);
     Ok(with_descendants(&seen, roots).into_iter().filter(|id| !own.contains(&id.pid)).collect())
+}
+
+/// Returns whether a command line is `shoal wireguard LINK PORT SOCKET` with a socket below one of the paths.
+fn is_wireguard(command: &[u8], paths: &[PathBuf]) -> bool {
+    let Some(arguments) = command.strip_prefix(b"shoal\0wireguard\0") else { return false };
+    let socket = arguments.split(|byte| *byte == 0).nth(2).map(|word| Path::new(OsStr::from_bytes(word)));
+    socket.is_some_and(|socket| paths.iter().any(|path| socket.starts_with(path)))
 }
 
 fn with_descendants(seen: &[Seen], mut found: BTreeSet<i32>) -> Vec<ProcessId> {
@@ -158,6 +169,15 @@ mod tests {
 
     fn seen(pid: i32, parent: i32) -> Seen {
         Seen { id: format!("{pid} 1").parse().unwrap(), parent }
+    }
+
+    #[test]
+    fn a_wireguard_process_belongs_to_the_directory_of_its_socket() {
+        let command =
+            ["shoal", "wireguard", "shoal-wg", "4789", "/run/dev/m1/wireguard/control.sock", ""].join("\0");
+        assert!(is_wireguard(command.as_bytes(), &["/run/dev/m1".into()]));
+        assert!(!is_wireguard(command.as_bytes(), &["/run/dev/m".into(), "/run/other".into()]));
+        assert!(!is_wireguard(command.replacen("wireguard", "daemon", 1).as_bytes(), &["/run/dev".into()]));
     }
 
     #[test]
