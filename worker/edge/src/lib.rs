@@ -1,1 +1,98 @@
-//! The HTTP(S) proxy.
+//! The edge proxy: serves the cluster's routes over HTTP and HTTPS. Its rules are in [`worker_core::edge`].
+//!
+//! | Modules | Job |
+//! | --- | --- |
+//! | `process`, `listener` | Signals, ports, and the graceful stop |
+//! | `control`, `configuration`, `table`, `metrics` | The daemon's commands, the state that they produce, and reports |
+//! | `connection`, `client_stream`, `activity`, `tls` | Client connections and their limits |
+//! | `request`, `routing`, `auth`, `headers`, `body`, `rejection` | One request, up to the choice of a task |
+//! | `forward`, `service`, `backend`, `upstream`, `tunnel` | Balancing, retries, and connections to tasks |
+
+mod activity;
+mod auth;
+mod backend;
+mod body;
+mod client_stream;
+mod configuration;
+mod connection;
+mod control;
+mod forward;
+mod headers;
+mod limits;
+mod listener;
+mod log;
+mod metrics;
+mod process;
+mod rejection;
+mod request;
+mod routing;
+mod service;
+mod shared;
+mod table;
+mod tls;
+mod tunnel;
+mod upstream;
+
+pub use limits::Limits;
+pub use listener::Listeners;
+pub use process::main;
+pub use worker_core::edge::{CONTROL_SOCKET, REGISTRY_SOCKET, SOCKET_DIRECTORY};
+
+use configuration::Configuration;
+use control::Control;
+use proto::model::TaskId;
+use shared::Shared;
+use std::{io, path::PathBuf, sync::Arc};
+use tokio_util::sync::CancellationToken;
+
+/// The port for plain HTTP.
+pub const HTTP_PORT: u16 = 80;
+/// The port for HTTPS.
+pub const HTTPS_PORT: u16 = 443;
+
+/// The settings of one proxy. Everything else comes from the daemon.
+#[derive(Debug)]
+pub struct Config {
+    /// The proxy's own task.
+    pub task_id: TaskId,
+    /// The directory with [`CONTROL_SOCKET`] and [`REGISTRY_SOCKET`].
+    pub socket_directory: PathBuf,
+    /// The ports that it serves.
+    pub listeners: Listeners,
+    /// Its limits and timeouts.
+    pub limits: Limits,
+}
+
+/// Error for a proxy that cannot start.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    /// A port that cannot be opened.
+    #[error("cannot listen for {protocol}")]
+    Listen {
+        /// `HTTP` or `HTTPS`.
+        protocol: &'static str,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
+    /// An error of the TLS library.
+    #[error("cannot set up TLS")]
+    Tls(#[source] rustls::Error),
+}
+
+/// Serves from the first complete configuration until `stop`, and then until the open connections end or [`Limits::grace`] passes.
+pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), Error> {
+    let Config { task_id, socket_directory, listeners, limits } = config;
+    let shared = Arc::new(Shared::new(limits));
+    let tls = tls::acceptor(shared.clone()).map_err(Error::Tls)?;
+    let configuration = Configuration::new(shared.clone(), socket_directory.join(REGISTRY_SOCKET));
+    let control = Control::new(task_id, socket_directory.join(CONTROL_SOCKET), shared.clone(), configuration);
+    let finished = CancellationToken::new();
+    let serving = async {
+        let served = listener::serve(&shared, listeners, tls, stop).await;
+        finished.cancel();
+        served
+    };
+    let ((), served) = tokio::join!(control.run(&finished), serving);
+    served
+}

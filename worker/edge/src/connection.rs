@@ -1,0 +1,193 @@
+//! One client connection: its handshake, its HTTP version, its timeouts, and its part in a graceful stop.
+//!
+//! Errors of a connection are not logged. They are the client's, and any client could fill the log with them.
+
+use crate::{
+    activity::Activity,
+    body::ResponseBody,
+    client_stream::ClientStream,
+    headers::address_value,
+    limits::{BUFFER_BYTES_MAX, HEADER_BYTES_MAX, STREAMS_MAX},
+    request,
+    shared::{Shared, now},
+    tls,
+};
+use http::{HeaderValue, Request, Response};
+use hyper::{
+    body::Incoming,
+    server::conn::{http1, http2},
+    service::Service,
+};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use std::{
+    convert::Infallible,
+    future::poll_fn,
+    net::IpAddr,
+    pin::{Pin, pin},
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering::Relaxed},
+    },
+    task::Poll,
+    time::Duration,
+};
+use tokio::{
+    io::{AsyncRead, AsyncWrite},
+    net::TcpStream,
+    sync::OwnedSemaphorePermit,
+    time::{Instant, sleep, timeout_at},
+};
+use tokio_rustls::{TlsAcceptor, server::TlsStream};
+use worker_core::edge::watchdog::{Timeouts, Verdict, Watchdog};
+
+/// The HTTP/2 receive window of a stream. The connection's is twice that, so that one stalled upload does not block the others.
+const STREAM_WINDOW_BYTES: u32 = 1 << 20;
+
+/// The properties of a connection that its requests need.
+pub(crate) struct Client {
+    pub shared: Arc<Shared>,
+    pub peer: IpAddr,
+    /// `peer` as a header value.
+    pub peer_value: HeaderValue,
+    /// The name in the TLS handshake; `None` for plain HTTP.
+    pub server_name: Option<String>,
+    /// Whether the proxy is stopping.
+    pub is_closing: AtomicBool,
+    activity: Arc<Activity>,
+    resets_max: u32,
+}
+
+impl Client {
+    fn new(shared: Arc<Shared>, stream: &ClientStream, server_name: Option<&str>) -> Arc<Self> {
+        Arc::new(Self {
+            // A trusted proxy forwards the cancellations of many clients.
+            resets_max: if stream.is_trusted { u32::MAX } else { shared.limits.resets },
+            shared,
+            peer: stream.peer,
+            peer_value: address_value(stream.peer),
+            server_name: server_name.map(str::to_owned),
+            is_closing: AtomicBool::new(false),
+            activity: stream.activity.clone(),
+        })
+    }
+}
+
+/// Serves a connection until it ends or becomes a tunnel.
+pub(crate) async fn serve(
+    shared: Arc<Shared>,
+    socket: TcpStream,
+    peer: IpAddr,
+    tls: Option<TlsAcceptor>,
+    slot: OwnedSemaphorePermit,
+) {
+    let deadline = Instant::now() + shared.limits.handshake;
+    let Ok(Some(stream)) = timeout_at(deadline, ClientStream::admit(&shared, socket, peer, slot)).await
+    else {
+        return;
+    };
+    // The futures are boxed, so that a connection does not have the size of all protocols' states.
+    let Some(acceptor) = tls else {
+        let client = Client::new(shared, &stream, None);
+        return Box::pin(serve_http1(client, stream)).await;
+    };
+    let Ok(Ok(stream)) = Box::pin(timeout_at(deadline, acceptor.accept(stream))).await else { return };
+    let stream = Box::new(stream);
+    let (socket, session) = stream.get_ref();
+    let client = Client::new(shared, socket, session.server_name());
+    let is_validation = session.alpn_protocol() == Some(tls::ACME_PROTOCOL);
+    if session.alpn_protocol() == Some(tls::HTTP2_PROTOCOL) {
+        Box::pin(serve_http2(client, stream)).await;
+    } else if !is_validation {
+        Box::pin(serve_http1(client, stream)).await;
+    }
+}
+
+async fn serve_http1<S>(client: Arc<Client>, stream: S)
+where
+    S: AsyncRead + AsyncWrite + Unpin + Send + 'static,
+{
+    let connection = http1::Builder::new()
+        .header_read_timeout(None::<Duration>)
+        .max_header_size(HEADER_BYTES_MAX as usize)
+        .max_buf_size(BUFFER_BYTES_MAX)
+        .serve_connection(TokioIo::new(stream), Handler(client.clone()))
+        .with_upgrades();
+    supervise(&client, false, pin!(connection), |connection| connection.graceful_shutdown()).await;
+}
+
+async fn serve_http2(client: Arc<Client>, stream: Box<TlsStream<ClientStream>>) {
+    let connection = http2::Builder::new(TokioExecutor::new())
+        .max_concurrent_streams(STREAMS_MAX)
+        .max_pending_accept_reset_streams(STREAMS_MAX as usize)
+        .max_header_list_size(HEADER_BYTES_MAX)
+        .max_send_buf_size(BUFFER_BYTES_MAX)
+        .initial_stream_window_size(STREAM_WINDOW_BYTES)
+        .initial_connection_window_size(2 * STREAM_WINDOW_BYTES)
+        .serve_connection(TokioIo::new(stream), Handler(client.clone()));
+    supervise(&client, true, pin!(connection), |connection| connection.graceful_shutdown()).await;
+}
+
+/// Drives a connection until it ends, times out, or outlives the grace period.
+///
+/// In a stop, HTTP/2 gets a GOAWAY. HTTP/1 has no such message, and closing an idle connection would fail a request that is on its
+/// way. So its next response has `Connection: close`, and it is closed without one only after a quiet period.
+async fn supervise<C: Future>(
+    client: &Client,
+    is_http2: bool,
+    mut connection: Pin<&mut C>,
+    shut_down: fn(Pin<&mut C>),
+) {
+    let (shared, activity) = (&*client.shared, &*client.activity);
+    let limits = &shared.limits;
+    let mut timeouts =
+        Timeouts { first_request: limits.first_request, idle: limits.idle, stall: limits.stall };
+    let mut watchdog = Watchdog::new(now());
+    let mut tick = pin!(sleep(timeouts.period()));
+    // A child token has its own lock, so connections do not contend when they poll it.
+    let mut signal = pin!(shared.stopping.child_token().cancelled_owned());
+    loop {
+        // It needs no waker: the frames of a flood wake this task.
+        let flood =
+            poll_fn(|_| if activity.resets() > client.resets_max { Poll::Ready(()) } else { Poll::Pending });
+        // All futures but `flood` outlive the loop, and that one has no state.
+        tokio::select! {
+            biased;
+            () = &mut signal => {
+                if client.is_closing.swap(true, Relaxed) {
+                    return;
+                }
+                signal.set(shared.aborted.child_token().cancelled_owned());
+                timeouts.first_request = timeouts.first_request.min(limits.stop_idle);
+                if !is_http2 {
+                    timeouts.idle = timeouts.idle.min(limits.stop_idle);
+                }
+            }
+            () = &mut tick => match watchdog.check(activity.sample(), now(), &timeouts) {
+                Verdict::Keep => {}
+                Verdict::Shutdown => shut_down(connection.as_mut()),
+                Verdict::Abort => return,
+            },
+            () = flood => return,
+            _ = &mut connection => return,
+        }
+        // A client that gets a GOAWAY before its first request may fail that request instead of reconnecting.
+        if is_http2 && client.is_closing.load(Relaxed) && activity.has_requests() {
+            shut_down(connection.as_mut());
+        }
+        tick.as_mut().reset(Instant::now() + timeouts.period());
+    }
+}
+
+/// Passes the requests of a connection to [`request::handle`].
+struct Handler(Arc<Client>);
+
+impl Service<Request<Incoming>> for Handler {
+    type Response = Response<ResponseBody>;
+    type Error = Infallible;
+    type Future = Pin<Box<dyn Future<Output = Result<Response<ResponseBody>, Infallible>> + Send>>;
+
+    fn call(&self, request: Request<Incoming>) -> Self::Future {
+        let (client, guard) = (self.0.clone(), self.0.activity.begin());
+        Box::pin(async move { Ok(request::handle(&client, guard, request).await) })
+    }
+}

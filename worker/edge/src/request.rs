@@ -1,0 +1,170 @@
+//! One request: the options of its route in the order in which they apply, and its response.
+
+use crate::{
+    activity::RequestGuard,
+    backend::Lease,
+    body::{Content, RequestBody, ResponseBody},
+    connection::Client,
+    forward::forward,
+    headers,
+    metrics::Measurement,
+    rejection::Rejection,
+    routing::{self, Destination, Matched},
+    service::Preference,
+    shared::lock,
+    tunnel::Tunnel,
+};
+use http::{
+    HeaderValue, Method, Request, Response, StatusCode, Version,
+    header::{AUTHORIZATION, CONNECTION, CONTENT_TYPE, LOCATION, SET_COOKIE},
+    request::Parts,
+};
+use http_body::Body;
+use hyper::{body::Incoming, upgrade};
+use proto::model::{RouteAction, RouteProtocol, RouteTls};
+use std::{sync::atomic::Ordering::Relaxed, time::Duration};
+use tokio::sync::OwnedSemaphorePermit;
+use worker_core::edge::{forwarded::is_listed, matching::host_name, rewrite};
+
+/// The resources that a request holds until its response or its tunnel ends.
+pub(crate) struct Exchange {
+    pub guard: RequestGuard,
+    pub measurement: Measurement,
+    /// The task that responds.
+    pub lease: Option<Lease>,
+    /// Its share of the route's `max_requests`.
+    _slot: Option<OwnedSemaphorePermit>,
+    tunnel: Option<Tunnel>,
+    /// The `Set-Cookie` header that pins the client to another task than it asked for.
+    cookie: Option<HeaderValue>,
+}
+
+/// Returns the response to a request.
+pub(crate) async fn handle(
+    client: &Client,
+    guard: RequestGuard,
+    request: Request<Incoming>,
+) -> Response<ResponseBody> {
+    let (head, body) = request.into_parts();
+    let (is_head, is_http2) = (head.method == Method::HEAD, head.version == Version::HTTP_2);
+    let destination = routing::resolve(client, &head);
+    let meter = match &destination {
+        Ok(Destination::Route(matched)) => matched.route.meter.clone(),
+        _ => client.shared.unmatched.clone(),
+    };
+    let mut exchange = Exchange {
+        guard,
+        measurement: Measurement::start(meter),
+        lease: None,
+        _slot: None,
+        tunnel: None,
+        cookie: None,
+    };
+    let mut response = match destination {
+        Ok(Destination::Route(matched)) => {
+            let mut response =
+                serve(client, &matched, head, body, &mut exchange).await.unwrap_or_else(Rejection::response);
+            matched.route.response_headers.apply(response.headers_mut());
+            response
+        }
+        Ok(Destination::Challenge(authorization)) => {
+            let mut response = Response::new(Content::Text(authorization));
+            response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/octet-stream"));
+            response
+        }
+        Err(rejection) => rejection.response(),
+    };
+    exchange.guard.answer();
+    exchange.measurement.respond(response.status());
+    if let Some(cookie) = exchange.cookie.take() {
+        response.headers_mut().append(SET_COOKIE, cookie);
+    }
+    if let Some(tunnel) = exchange.tunnel.take() {
+        tunnel.spawn(&client.shared, exchange);
+        return response.map(|_| ResponseBody::new(Content::Empty, None));
+    }
+    if !is_http2 && client.is_closing.load(Relaxed) {
+        response.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    }
+    response.map(|content| ResponseBody::new(if is_head { Content::Empty } else { content }, Some(exchange)))
+}
+
+async fn serve(
+    client: &Client,
+    matched: &Matched,
+    mut head: Parts,
+    body: Incoming,
+    exchange: &mut Exchange,
+) -> Result<Response<Content>, Rejection> {
+    let (shared, route) = (&*client.shared, &*matched.route);
+    let spec = &route.spec;
+    // First, so that a browser is never asked for a password in clear.
+    if !matched.is_secure && spec.tls != RouteTls::Off {
+        return redirect_to_https(matched, &head);
+    }
+    if !spec.allow.is_empty() && !is_listed(&spec.allow, matched.address) {
+        return Err(Rejection::Forbidden);
+    }
+    // Before authentication, so that it also limits guessing.
+    if route
+        .rate
+        .as_ref()
+        .is_some_and(|rate| !lock(rate).admit(matched.address, exchange.measurement.started))
+    {
+        return Err(Rejection::TooManyRequests);
+    }
+    if let Some(auth) = &spec.basic_auth {
+        let header = head.headers.get(AUTHORIZATION).ok_or(Rejection::Unauthenticated)?;
+        route.verified.check(&auth.users, header.as_bytes(), &shared.password_checks).await?;
+    }
+    let port = match &spec.action {
+        RouteAction::Forward(port) => port.get(),
+        RouteAction::Redirect { to, status } => {
+            let status = StatusCode::from_u16(*status).unwrap_or(StatusCode::PERMANENT_REDIRECT);
+            return redirect(status, rewrite::location(to, matched.path(&head), head.uri.query()));
+        }
+    };
+    if spec.limits.max_body.is_some_and(|limit| body.size_hint().lower() > limit.get()) {
+        return Err(Rejection::LargeBody);
+    }
+    if let Some(slots) = &route.slots {
+        exchange._slot = Some(slots.clone().try_acquire_owned().map_err(|_| Rejection::TooManyRequests)?);
+    }
+
+    let preference = Preference::new(spec, &head.headers);
+    let client_upgrade = headers::prepare_request(&mut head, &body, client, matched)?;
+    // A gRPC stream may be quiet for as long as it likes.
+    let stall: Option<Duration> = (spec.protocol == RouteProtocol::Http).then_some(shared.limits.stall);
+    let request = Request::from_parts(head, RequestBody::new(body, spec.limits.max_body, stall));
+    let mut response = forward(shared, route, port, &preference, request, exchange).await?;
+
+    headers::prepare_response(&mut response)?;
+    if response.status() == StatusCode::SWITCHING_PROTOCOLS {
+        let client = client_upgrade.ok_or(Rejection::BadResponse)?;
+        exchange.tunnel = Some(Tunnel { client, task: upgrade::on(&mut response) });
+    }
+    if let (Some(name), Some(lease)) = (&spec.sticky_cookie, &exchange.lease)
+        && !preference.pins.contains(&lease.backend.affinity)
+    {
+        let cookie = lease.backend.affinity.set_cookie(name, &spec.path, matched.is_secure);
+        exchange.cookie = Some(
+            HeaderValue::try_from(cookie).expect("a cookie's name and a normalized path are visible ASCII"),
+        );
+    }
+    Ok(response.map(Content::Upstream))
+}
+
+fn redirect_to_https(matched: &Matched, head: &Parts) -> Result<Response<Content>, Rejection> {
+    let host = matched.authority.to_str().ok().and_then(host_name).ok_or(Rejection::BadHost)?;
+    redirect(
+        StatusCode::PERMANENT_REDIRECT,
+        rewrite::https_location(&host, matched.path(head), head.uri.query()),
+    )
+}
+
+fn redirect(status: StatusCode, location: String) -> Result<Response<Content>, Rejection> {
+    let mut response = Response::new(Content::Empty);
+    *response.status_mut() = status;
+    response.headers_mut().insert(LOCATION, HeaderValue::try_from(location).map_err(|_| Rejection::BadPath)?);
+    Ok(response)
+}

@@ -1,0 +1,180 @@
+//! The choice of a task: load, retries, drains, lost tasks, canaries and idle services.
+
+use crate::harness::*;
+use edge::Limits;
+use http::Response;
+use http_body_util::BodyExt;
+use proto::{
+    model::{Route, RouteProtocol},
+    wire,
+};
+use std::collections::BTreeSet;
+
+fn pair() -> [Task; 2] {
+    let mut pair = tasks::<2>();
+    for task in &mut pair {
+        task.listen();
+    }
+    pair
+}
+
+fn with_service(service: wire::EdgeService, task: &Task) -> wire::EdgeUpdate {
+    wire::EdgeUpdate { put_services: vec![service], ..update(&[site(vec![plain("/", task)])]) }
+}
+
+/// Returns the distinct values of a response header in 64 requests on one connection.
+async fn distinct(proxy: &Proxy, name: &str, headers: &[(&'static str, &str)]) -> Vec<String> {
+    let mut connection = proxy.connect().await;
+    let mut values = BTreeSet::new();
+    for _ in 0..64 {
+        let response = connection.fetch(get("/", headers)).await;
+        assert_eq!(response.status(), 200);
+        values.insert(header(&response, name).to_owned());
+    }
+    values.into_iter().collect()
+}
+
+#[tokio::test]
+async fn the_requests_of_one_connection_are_spread_and_avoid_a_busy_task() {
+    let [mut one, two] = pair();
+    let mut proxy = Proxy::serving(vec![plain("/", &one)], &[&one, &two]).await;
+    assert_eq!(distinct(&proxy, "task", &[]).await, ["1", "2"]);
+
+    proxy.daemon.list(vec![one.backend()]).await;
+    let mut connection = proxy.connect().await;
+    let _pending = connection.start(get("/manual", &[])).await;
+    let _call = one.call().await;
+    proxy.daemon.list(vec![one.backend(), two.backend()]).await;
+    assert_eq!(distinct(&proxy, "task", &[]).await, ["2"]);
+}
+
+#[tokio::test]
+async fn connections_to_tasks_are_reused() {
+    let task = Task::start();
+    for protocol in [RouteProtocol::Http, RouteProtocol::H2c] {
+        let proxy = Proxy::serving(vec![Route { protocol, ..plain("/", &task) }], &[&task]).await;
+        assert!(distinct(&proxy, "peer-port", &[]).await.len() <= 2, "{protocol:?}");
+    }
+}
+
+#[tokio::test]
+async fn any_request_goes_to_another_task_if_one_refuses_connections() {
+    let [dead, mut live] = tasks();
+    live.listen();
+    let limits = Limits { ejection: std::time::Duration::ZERO, ..Limits::default() };
+    let mut proxy = Proxy::with(limits, with_service(service(), &live), &[&dead, &live]).await;
+    for _ in 0..20 {
+        assert_eq!(proxy.fetch(post("/", text("order"))).await.body(), "order");
+    }
+    proxy.daemon.list(vec![dead.backend()]).await;
+    assert_eq!(proxy.status(get("/", &[])).await, 502);
+}
+
+#[tokio::test]
+async fn a_get_without_a_response_is_retried_elsewhere_and_its_task_is_ejected() {
+    let [mut one, mut two] = pair();
+    let limits = Limits { ejection: LONG, ..Limits::default() };
+    let mut proxy = Proxy::with(limits, with_service(service(), &one), &[&one]).await;
+    let mut connection = proxy.connect().await;
+    let pending = connection.start(get("/manual", &[])).await;
+    let failing = one.call().await;
+    proxy.daemon.list(vec![one.backend(), two.backend()]).await;
+    drop(failing);
+    two.call().await.finish();
+    assert_eq!(pending.status().await, 200);
+    assert_eq!(distinct(&proxy, "task", &[]).await, ["2"]);
+}
+
+#[tokio::test]
+async fn a_post_that_reached_a_task_is_not_sent_again() {
+    let [mut one, two] = pair();
+    let mut proxy = Proxy::serving(vec![plain("/", &one)], &[&one]).await;
+    let mut connection = proxy.connect().await;
+    let pending = connection.start(post("/manual", empty())).await;
+    let failing = one.call().await;
+    proxy.daemon.list(vec![one.backend(), two.backend()]).await;
+    drop(failing);
+    assert_eq!(pending.status().await, 502);
+}
+
+#[tokio::test]
+async fn a_draining_task_finishes_its_requests_and_keeps_no_connection() {
+    for protocol in [RouteProtocol::Http, RouteProtocol::H2c] {
+        let [mut one, two] = pair();
+        let mut proxy = Proxy::serving(vec![Route { protocol, ..plain("/", &one) }], &[&one]).await;
+        let mut connection = proxy.connect().await;
+        let pending = connection.start(get("/manual", &[])).await;
+        let call = one.call().await;
+        assert_eq!(proxy.status(get("/", &[])).await, 200);
+
+        proxy.daemon.list(vec![wire::EdgeBackend { draining: true, ..one.backend() }, two.backend()]).await;
+        assert_eq!(distinct(&proxy, "task", &[]).await, ["2"]);
+        call.finish();
+        assert_eq!(pending.status().await, 200);
+        one.disconnected().await;
+    }
+}
+
+#[tokio::test]
+async fn the_requests_of_a_lost_task_are_aborted() {
+    let mut task = Task::start();
+    let limits = Limits { lost_task: SHORT, ..Limits::default() };
+    let mut proxy = Proxy::with(limits, with_service(service(), &task), &[&task]).await;
+    let (mut first, mut second) = (proxy.connect().await, proxy.connect().await);
+    let waiting = first.start(post("/manual", empty())).await;
+    let _call = task.call().await;
+    let streaming = second.start(get("/manual", &[])).await;
+    let (_feed, body) = streamed();
+    task.call().await.respond(Response::new(body));
+    let body = streaming.response().await.into_body();
+
+    proxy.daemon.list(Vec::new()).await;
+    assert_eq!(waiting.status().await, 502);
+    assert!(within(body.collect()).await.is_err());
+}
+
+#[tokio::test]
+async fn canaries_get_their_weight_unless_a_side_is_forced_or_empty() {
+    let [stable, canary] = pair();
+    for (weight_percent, weighted, alone) in [(0, "1", &canary), (100, "2", &stable)] {
+        let spec = wire::EdgeService {
+            canary: Some(wire::EdgeCanary { task_version: 2, weight_percent }),
+            ..service()
+        };
+        let mut proxy =
+            Proxy::with(Limits::default(), with_service(spec, &stable), &[&stable, &canary]).await;
+        assert_eq!(distinct(&proxy, "task", &[]).await, [weighted]);
+        assert_eq!(distinct(&proxy, "task", &[("x-shoal-canary", "never")]).await, ["1"]);
+        assert_eq!(distinct(&proxy, "task", &[("x-shoal-canary", "always")]).await, ["2"]);
+        proxy.daemon.list(vec![alone.backend()]).await;
+        assert_eq!(proxy.status(get("/", &[])).await, 200);
+    }
+}
+
+#[tokio::test]
+async fn a_request_wakes_an_idle_service_and_waits_until_its_task_listens() {
+    let [mut task] = tasks();
+    let update = with_service(wire::EdgeService { wakes: true, ..service() }, &task);
+    let mut proxy = Proxy::with(Limits { held_requests: 1, ..Limits::default() }, update, &[]).await;
+    let mut connection = proxy.connect().await;
+    let pending = connection.start(post("/", text("order"))).await;
+    proxy.daemon.wait(|reports| reports.waiting == [SERVICE.to_string()]).await;
+    assert_eq!(proxy.status(get("/", &[])).await, 503);
+
+    proxy.daemon.list(vec![task.backend()]).await;
+    proxy
+        .daemon
+        .wait(|reports| reports.waiting.is_empty() && reports.has(HOST, 1, |series| series.active == 1))
+        .await;
+    task.listen();
+    assert_eq!(pending.status().await, 200);
+    task.disconnected().await;
+}
+
+#[tokio::test]
+async fn a_held_request_gets_503_if_no_task_starts() {
+    let task = Task::start();
+    let update = with_service(wire::EdgeService { wakes: true, ..service() }, &task);
+    let proxy = Proxy::with(Limits { hold: SHORT, ..Limits::default() }, update, &[]).await;
+    assert_eq!(proxy.status(get("/", &[])).await, 503);
+}

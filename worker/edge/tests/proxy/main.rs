@@ -1,0 +1,13 @@
+//! The proxy on loopback, between real clients, fake tasks and a fake daemon.
+
+#![allow(clippy::unwrap_used, reason = "the helpers of tests fail by panicking")]
+
+mod balancing;
+mod bounds;
+mod control;
+mod harness;
+mod options;
+mod protocols;
+mod routing;
+mod stopping;
+mod tls;

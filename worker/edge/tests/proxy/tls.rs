@@ -1,0 +1,88 @@
+//! Certificates, the redirect to HTTPS, and ACME challenges.
+
+use crate::harness::*;
+use edge::Limits;
+use proto::model::{BasicAuth, Challenge, ChallengeKind, EdgeSite, Route};
+use ring::digest::{SHA256, digest};
+use rustls::pki_types::{CertificateDer, pem::PemObject};
+
+fn leaf(site: &EdgeSite) -> Vec<u8> {
+    CertificateDer::from_pem_slice(site.certificate.as_ref().unwrap().chain_pem.as_bytes()).unwrap().to_vec()
+}
+
+/// Returns a site that denies every request and waits for its first certificate.
+fn challenged(kind: ChallengeKind, task: &Task) -> EdgeSite {
+    let challenge =
+        Some(Challenge { kind, token: "token".to_owned(), authorization: "token.print".to_owned() });
+    let route = Route { basic_auth: Some(BasicAuth::default()), ..secure(HOST, task) };
+    EdgeSite { certificate: None, challenge, ..site(vec![route]) }
+}
+
+#[tokio::test]
+async fn https_is_served_in_both_http_versions_and_http_is_redirected() {
+    let task = Task::start();
+    let proxy = Proxy::serving(vec![secure(HOST, &task)], &[&task]).await;
+    for protocol in ["http/1.1", "h2"] {
+        let response =
+            Connection::tls(proxy.https, HOST, protocol).await.unwrap().fetch(post("/", text("hello"))).await;
+        assert_eq!(
+            [response.body().as_str(), header(&response, "seen-x-forwarded-proto")],
+            ["hello", "https"]
+        );
+    }
+    let response =
+        proxy.fetch(get("/a?b", &[("host", "shop.test:80"), ("x-forwarded-proto", "https")])).await;
+    assert_eq!((response.status().as_u16(), header(&response, "location")), (308, "https://shop.test/a?b"));
+}
+
+#[tokio::test]
+async fn a_connection_serves_only_the_site_of_its_certificate() {
+    let task = Task::start();
+    let sites = ["*.shop.test", "own.shop.test"].map(|host| site(vec![secure(host, &task)]));
+    let proxy = Proxy::with(Limits::default(), update(&sites), &[&task]).await;
+    assert_eq!(Connection::certificate(proxy.https, "a.shop.test", "h2").await.unwrap(), leaf(&sites[0]));
+    assert_eq!(Connection::certificate(proxy.https, "own.shop.test", "h2").await.unwrap(), leaf(&sites[1]));
+    assert!(Connection::tls(proxy.https, "other.test", "h2").await.is_err());
+
+    let mut connection = Connection::tls(proxy.https, "a.shop.test", "h2").await.unwrap();
+    for (host, status) in
+        [("a.shop.test", 200), ("b.shop.test", 200), ("own.shop.test", 421), ("other.test", 404)]
+    {
+        assert_eq!(connection.fetch(get("/", &[("host", host)])).await.status().as_u16(), status, "{host}");
+    }
+}
+
+#[tokio::test]
+async fn a_renewal_keeps_connections_and_an_invalid_certificate_is_not_used() {
+    let task = Task::start();
+    let mut proxy = Proxy::serving(vec![secure(HOST, &task)], &[&task]).await;
+    let mut connection = proxy.connect_http2().await;
+    let renewed = site(vec![secure(HOST, &task)]);
+    let (expected, mut mismatched) = (leaf(&renewed), site(vec![secure(HOST, &task)]));
+    mismatched.certificate.as_mut().unwrap().key_pem = renewed.certificate.clone().unwrap().key_pem;
+    for next in [renewed, mismatched] {
+        proxy.daemon.configure(update(&[next])).await;
+        assert_eq!(Connection::certificate(proxy.https, HOST, "h2").await.unwrap(), expected);
+        assert_eq!(connection.fetch(get("/", &[])).await.status(), 200);
+    }
+}
+
+#[tokio::test]
+async fn an_http_challenge_is_served_before_redirects_and_authentication() {
+    let task = Task::start();
+    let proxy = Proxy::with(Limits::default(), update(&[challenged(ChallengeKind::Http, &task)]), &[]).await;
+    assert_eq!(proxy.fetch(get("/.well-known/acme-challenge/token", &[])).await.body(), "token.print");
+    assert_eq!(proxy.status(get("/.well-known/acme-challenge/other", &[])).await, 308);
+    assert!(Connection::certificate(proxy.https, HOST, "acme-tls/1").await.is_err());
+}
+
+#[tokio::test]
+async fn a_tls_alpn_challenge_is_shown_only_to_a_validator() {
+    let task = Task::start();
+    let proxy =
+        Proxy::with(Limits::default(), update(&[challenged(ChallengeKind::TlsAlpn, &task)]), &[]).await;
+    let certificate = Connection::certificate(proxy.https, HOST, "acme-tls/1").await.unwrap();
+    let contains = |part: &[u8]| certificate.windows(part.len()).any(|window| window == part);
+    assert!(contains(digest(&SHA256, b"token.print").as_ref()) && contains(HOST.as_bytes()));
+    assert!(Connection::certificate(proxy.https, HOST, "h2").await.is_err());
+}
