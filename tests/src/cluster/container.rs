@@ -34,8 +34,8 @@ impl TestCluster {
     }
 }
 
-/// Does something in the network namespace that a file leads to.
-pub(super) fn inside<T: Send>(namespace: &Path, work: impl FnOnce() -> T + Send) -> Result<T> {
+/// Runs a closure in a network namespace. Sockets and processes that it creates stay there.
+pub fn inside<T: Send>(namespace: &Path, work: impl FnOnce() -> T + Send) -> Result<T> {
     let file = fs::File::open(namespace).with_context(|| namespace.display().to_string())?;
     // A thread of its own: the others stay where they are.
     std::thread::scope(|scope| {

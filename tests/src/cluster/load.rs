@@ -1,7 +1,7 @@
-//! Load: requests one after the other from threads in one network namespace, each of which has to be
-//! answered.
+//! Load: threads in one network namespace that send one request after the other, each of which must succeed.
 
-use anyhow::{Context, Result, bail, ensure};
+use super::{Response, TlsClient};
+use anyhow::{Context, Result, anyhow};
 use nix::sched::{CloneFlags, setns};
 use std::{
     fs::File,
@@ -16,67 +16,94 @@ use std::{
     time::{Duration, Instant},
 };
 
-/// How long a connection or an answer may take.
-const PATIENCE: Duration = Duration::from_secs(3);
+/// The timeout for connecting and for each read.
+const TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Between two requests of a thread, so that the servers are not what is measured.
+/// The pause between two requests of a thread, so that the servers are not saturated.
 const PAUSE: Duration = Duration::from_millis(2);
 
-/// How a thread asks.
+/// The same with TLS, whose handshakes are slow in a debug build.
+const TLS_PAUSE: Duration = Duration::from_millis(15);
+
+/// How a thread uses connections.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Manner {
     /// A connection for each request.
     Fresh,
-    /// One connection for all. If it is closed before an answer began, the request is sent again on a new
-    /// one, as HTTP clients do (RFC 9112, 9.3.1).
+    /// One connection for all. If it is closed before a response begins, the request is retried on a new one, as HTTP clients do
+    /// (RFC 9112, 9.3.1).
     Kept,
 }
 
-/// Threads that ask until they are told to end.
+/// Threads that send requests until [`Load::end`].
 pub struct Load {
     ended: Arc<AtomicBool>,
     answered: Arc<AtomicUsize>,
     threads: Vec<JoinHandle<Result<Tally>>>,
 }
 
-/// What became of the requests.
+/// The outcome of the requests.
 #[derive(Debug, Default)]
 pub struct Tally {
-    /// How many were answered.
+    /// The number of responses with status 200.
     pub answered: usize,
-    /// What was said of those that were not, with the moment since the begin.
+    /// The errors of the other requests, each with its time since the start.
     pub failed: Vec<(Duration, String)>,
 }
 
+/// The requests of one thread.
+struct Sender {
+    addr: SocketAddr,
+    manner: Manner,
+    host: String,
+    tls: Option<TlsClient>,
+}
+
+trait Stream: Read + Write {}
+
+impl<T: Read + Write> Stream for T {}
+
+type Connection = BufReader<Box<dyn Stream>>;
+
 impl Load {
-    /// Begins to ask every address in both manners, from the namespace that a file leads to.
+    /// Starts sending requests from a network namespace to every address, in both manners.
     pub fn start(namespace: PathBuf, addrs: &[SocketAddr]) -> Self {
+        Self::spawn(namespace, addrs, "web", None)
+    }
+
+    /// Starts the same over HTTPS, for a host.
+    pub fn start_https(namespace: PathBuf, addrs: &[SocketAddr], host: &str, tls: &TlsClient) -> Self {
+        Self::spawn(namespace, addrs, host, Some(tls))
+    }
+
+    fn spawn(namespace: PathBuf, addrs: &[SocketAddr], host: &str, tls: Option<&TlsClient>) -> Self {
         let (ended, answered) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicUsize::new(0)));
         let ways = addrs.iter().flat_map(|addr| [(*addr, Manner::Fresh), (*addr, Manner::Kept)]);
         let threads = ways
             .map(|(addr, manner)| {
+                let sender = Sender { addr, manner, host: host.to_owned(), tls: tls.cloned() };
                 let (ended, answered, namespace) = (ended.clone(), answered.clone(), namespace.clone());
                 std::thread::spawn(move || {
                     let file = File::open(&namespace).with_context(|| namespace.display().to_string())?;
                     setns(file, CloneFlags::CLONE_NEWNET)?;
-                    Ok(ask(addr, manner, &ended, &answered))
+                    Ok(sender.run(&ended, &answered))
                 })
             })
             .collect();
         Self { ended, answered, threads }
     }
 
-    /// How many requests were answered by now.
+    /// Returns the number of successful requests so far.
     pub fn answered(&self) -> usize {
         self.answered.load(Ordering::Relaxed)
     }
 
-    /// Ends it.
+    /// Stops the threads.
     pub fn end(self) -> Result<Tally> {
         self.ended.store(true, Ordering::Relaxed);
         let mut all = Tally::default();
         for thread in self.threads {
-            let one = thread.join().map_err(|_| anyhow::anyhow!("a client panicked"))??;
+            let one = thread.join().map_err(|_| anyhow!("a client panicked"))??;
             all.answered += one.answered;
             all.failed.extend(one.failed);
         }
@@ -84,39 +111,73 @@ impl Load {
     }
 }
 
-fn ask(addr: SocketAddr, manner: Manner, ended: &AtomicBool, answered: &AtomicUsize) -> Tally {
-    let (begin, mut tally) = (Instant::now(), Tally::default());
-    let mut kept: Option<BufReader<TcpStream>> = None;
-    while !ended.load(Ordering::Relaxed) {
-        let is_first = kept.is_none();
-        let asked = Instant::now();
-        let answer = match kept.take() {
-            Some(connection) => request(connection, manner),
-            None => connect(addr).and_then(|connection| request(connection, manner)),
-        };
-        match answer {
-            Ok(connection) => {
-                tally.answered += 1;
-                answered.fetch_add(1, Ordering::Relaxed);
-                kept = connection.filter(|_| manner == Manner::Kept);
+impl Sender {
+    fn run(&self, ended: &AtomicBool, answered: &AtomicUsize) -> Tally {
+        let (begin, mut tally) = (Instant::now(), Tally::default());
+        let mut kept: Option<Connection> = None;
+        while !ended.load(Ordering::Relaxed) {
+            let is_first = kept.is_none();
+            let sent = Instant::now();
+            let outcome = match kept.take() {
+                Some(connection) => self.request(connection),
+                None => self.connect().and_then(|connection| self.request(connection)),
+            };
+            match outcome {
+                Ok(connection) => {
+                    tally.answered += 1;
+                    answered.fetch_add(1, Ordering::Relaxed);
+                    kept = connection.filter(|_| self.manner == Manner::Kept);
+                }
+                Err(Failure::Closed) if !is_first => {}
+                Err(failure) => {
+                    let error =
+                        format!("{:?} {} after {:?}: {failure}", self.manner, self.addr, sent.elapsed());
+                    tally.failed.push((sent - begin, error));
+                }
             }
-            Err(Failure::Closed) if !is_first => {}
-            Err(failure) => {
-                let moment = asked - begin;
-                tally
-                    .failed
-                    .push((moment, format!("{manner:?} {addr} after {:?}: {failure}", asked.elapsed())));
-            }
+            std::thread::sleep(if self.tls.is_some() { TLS_PAUSE } else { PAUSE });
         }
-        std::thread::sleep(PAUSE);
+        tally
     }
-    tally
+
+    fn connect(&self) -> Result<Connection, Failure> {
+        let stream = TcpStream::connect_timeout(&self.addr, TIMEOUT).context("connect")?;
+        stream.set_read_timeout(Some(TIMEOUT))?;
+        stream.set_nodelay(true)?;
+        let stream: Box<dyn Stream> = match &self.tls {
+            Some(tls) => Box::new(tls.handshake(stream, &self.host)?),
+            None => Box::new(stream),
+        };
+        Ok(BufReader::new(stream))
+    }
+
+    /// Sends one request, and returns the connection if it can be reused.
+    fn request(&self, mut connection: Connection) -> Result<Option<Connection>, Failure> {
+        use std::io::ErrorKind::{BrokenPipe, ConnectionReset, UnexpectedEof};
+        let option = if self.manner == Manner::Kept { "keep-alive" } else { "close" };
+        let request = format!("GET / HTTP/1.1\r\nHost: {}\r\nConnection: {option}\r\n\r\n", self.host);
+        let sent = connection.get_mut().write_all(request.as_bytes());
+        match sent.and_then(|()| connection.fill_buf().map(<[u8]>::len)) {
+            Ok(0) => return Err(Failure::Closed),
+            Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset | UnexpectedEof) => {
+                return Err(Failure::Closed);
+            }
+            Err(error) => return Err(anyhow!("no response: {error}").into()),
+            Ok(_) => {}
+        }
+        let response = Response::read(&mut connection)?;
+        if response.status != 200 {
+            return Err(anyhow!("status {}: {}", response.status, response.body.trim()).into());
+        }
+        let is_closing = response.header("connection").is_some_and(|it| it.eq_ignore_ascii_case("close"));
+        Ok((!is_closing).then_some(connection))
+    }
 }
 
-/// Why a request was not answered.
+/// The reason why a request failed.
 #[derive(Debug)]
 enum Failure {
-    /// The connection was closed before an answer began.
+    /// The connection was closed before a response began.
     Closed,
     Other(anyhow::Error),
 }
@@ -124,7 +185,7 @@ enum Failure {
 impl std::fmt::Display for Failure {
     fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
         match self {
-            Self::Closed => f.write_str("closed without an answer"),
+            Self::Closed => f.write_str("closed without a response"),
             Self::Other(error) => write!(f, "{error:#}"),
         }
     }
@@ -134,65 +195,4 @@ impl<E: Into<anyhow::Error>> From<E> for Failure {
     fn from(error: E) -> Self {
         Self::Other(error.into())
     }
-}
-
-fn connect(addr: SocketAddr) -> Result<BufReader<TcpStream>, Failure> {
-    let stream = TcpStream::connect_timeout(&addr, PATIENCE).context("connect")?;
-    stream.set_read_timeout(Some(PATIENCE))?;
-    stream.set_nodelay(true)?;
-    Ok(BufReader::new(stream))
-}
-
-/// Asks; gives the connection back if it may be used again.
-fn request(
-    mut connection: BufReader<TcpStream>,
-    manner: Manner,
-) -> Result<Option<BufReader<TcpStream>>, Failure> {
-    use std::io::ErrorKind::{BrokenPipe, ConnectionReset};
-    let wish = if manner == Manner::Kept { "keep-alive" } else { "close" };
-    let asked = write!(connection.get_mut(), "GET / HTTP/1.1\r\nHost: web\r\nConnection: {wish}\r\n\r\n");
-    let mut first = String::new();
-    match asked.and_then(|()| connection.read_line(&mut first)) {
-        Ok(0) => return Err(Failure::Closed),
-        Err(error) if matches!(error.kind(), BrokenPipe | ConnectionReset) => return Err(Failure::Closed),
-        read => drop(read.context("read the status")?),
-    }
-    answer(connection, &first).map_err(Failure::Other)
-}
-
-fn answer(mut connection: BufReader<TcpStream>, first: &str) -> Result<Option<BufReader<TcpStream>>> {
-    ensure!(first.starts_with("HTTP/1.1 200"), "{}", first.trim());
-    let (mut length, mut stays) = (None, true);
-    loop {
-        let mut line = String::new();
-        connection.read_line(&mut line).context("read a header")?;
-        let line = line.trim().to_ascii_lowercase();
-        match line.split_once(':') {
-            None if line.is_empty() => break,
-            Some(("content-length", value)) => length = Some(value.trim().parse::<usize>()?),
-            Some(("connection", value)) => stays = value.trim() != "close",
-            Some(("transfer-encoding", value)) => ensure!(value.trim() == "chunked", "encoded as {value}"),
-            Some(_) => {}
-            None => bail!("a header without a value: {line}"),
-        }
-    }
-    match length {
-        Some(length) => drop(read_exactly(&mut connection, length)?),
-        None => while read_chunk(&mut connection)? > 0 {},
-    }
-    Ok(stays.then_some(connection))
-}
-
-fn read_chunk(connection: &mut BufReader<TcpStream>) -> Result<usize> {
-    let mut line = String::new();
-    connection.read_line(&mut line).context("read a chunk's length")?;
-    let length = usize::from_str_radix(line.trim(), 16)?;
-    read_exactly(connection, length + 2)?;
-    Ok(length)
-}
-
-fn read_exactly(connection: &mut BufReader<TcpStream>, length: usize) -> Result<Vec<u8>> {
-    let mut body = vec![0; length];
-    connection.read_exact(&mut body).context("read the body")?;
-    Ok(body)
 }

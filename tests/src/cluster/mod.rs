@@ -12,12 +12,14 @@ mod load;
 mod pool;
 mod program;
 mod reach;
+mod response;
 mod standalone;
+mod tls;
 mod usage;
 mod waiter;
 
 pub use clocks::Wrong;
-pub use container::Container;
+pub use container::{Container, inside};
 pub use datagrams::{Asker, Echo};
 pub use http::get;
 pub use lan::Lan;
@@ -26,6 +28,8 @@ pub use load::{Load, Manner, Tally};
 pub use pool::remove_pool;
 pub use program::{program, program_before};
 pub use reach::{answerers, namespace_of};
+pub use response::Response;
+pub use tls::{TlsClient, TlsStream};
 pub use waiter::Waiter;
 
 use crate::images;
@@ -38,6 +42,7 @@ use proto::{
 use serde_json::json;
 use std::{
     collections::BTreeMap,
+    net::Ipv4Addr,
     path::{Path, PathBuf},
     process::{Child, Command, Output, Stdio},
     sync::atomic::{AtomicU32, Ordering},
@@ -180,6 +185,16 @@ impl TestCluster {
     /// The names of all nodes.
     pub fn names(&self) -> Vec<String> {
         self.cluster.nodes().iter().map(|node| node.name().to_owned()).collect()
+    }
+
+    /// Returns the network namespace of the nodes' gateway, which stands in for a host outside the cluster.
+    pub fn outside(&self) -> PathBuf {
+        self.node("m1").namespace().with_file_name("fabric")
+    }
+
+    /// Returns the address of the host [outside](Self::outside) the cluster.
+    pub fn outside_addr(&self) -> Ipv4Addr {
+        self.cluster.subnet().host(1)
     }
 
     /// Does something with a node that takes a runtime.
