@@ -75,7 +75,7 @@ fn a_service_grows_with_its_load_and_shrinks_when_that_is_over() -> Result<()> {
 
     for (options, says) in [
         ("--autoscale max=3,cpu=50", "set --reserve-cpu or --limit-cpu"),
-        ("--autoscale max=3", "set cpu, memory, connections, query or a schedule"),
+        ("--autoscale max=3", "set requests, concurrency, cpu, memory, connections, query or a schedule"),
         ("--name free --autoscale max=3,connections=50", "add --network or --publish"),
         ("--mode global --limit-cpu 1 --autoscale max=3,cpu=50", "only replicated services"),
     ] {

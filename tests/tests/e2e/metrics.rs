@@ -1,12 +1,13 @@
 //! The Prometheus endpoint, and the reference page that is generated from it.
 
+use crate::routes::client::Client;
 use anyhow::{Context, Result, ensure};
 use proto::testing::{assert_generated, markdown_text};
 use std::{
     collections::{BTreeMap, BTreeSet},
     io::{Read, Write},
     net::{SocketAddr, TcpStream},
-    time::Duration,
+    time::{Duration, UNIX_EPOCH},
 };
 use tests::cluster::{SOON, TestCluster};
 
@@ -54,7 +55,8 @@ fn reference(responses: &[&str]) -> String {
     };
     let types = comments("# TYPE ");
     let row = |(name, help): (&str, &str)| {
-        let series = lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix('{'));
+        let suffix = if types[name] == "histogram" { "_count{" } else { "{" };
+        let series = lines().filter_map(|line| line.strip_prefix(name)?.strip_prefix(suffix));
         let labels =
             series.flat_map(|line| line.split("\",")).filter_map(|pair| Some(pair.split_once('=')?.0));
         let is_common =
@@ -116,6 +118,41 @@ fn prometheus_finds_the_cluster_on_managers_and_containers_where_they_run() -> R
     ensure!(value(&of_worker, "engine_daemon_container_states_containers", &["running"])? == 1.0);
     ensure!(ask(&cluster, "w1", "GET /")?.contains("404"));
     ensure!(ask(&cluster, "w1", "POST /metrics")?.contains("405"));
-    assert_generated("docs/reference/metrics.md", &reference(&[&of_manager, &of_worker]));
+    let with_route = scrape_with_route(&cluster)?;
+    assert_generated("docs/reference/metrics.md", &reference(&[&of_manager, &of_worker, &with_route]));
     cluster.finish()
+}
+
+/// Sends requests to a route, checks its metrics and those of its certificate, and returns the manager's response.
+fn scrape_with_route(cluster: &TestCluster) -> Result<String> {
+    let create = "service create -q --name web --route shop.test:8080 test:1 httpd -f -p 8080 -h /etc";
+    cluster.shoal(&Vec::from_iter(create.split(' ')))?;
+    let client = Client::internal(cluster)?;
+    client.await_status("https://shop.test/group", 200)?;
+    for _ in 0..3 {
+        client.expect("https://shop.test/missing", 404, &[])?;
+    }
+
+    let (host, service) = ("host=\"shop.test\"", "service=\"web\"");
+    let mut page = String::new();
+    cluster.wait_until("the requests are counted", SOON, || {
+        page = ask(cluster, "m1", "GET /metrics")?;
+        // A route has a series for each task version, and one for the proxy's own responses.
+        let sum = |name: &str, code: &str| -> Result<f64> {
+            let is_selected =
+                |line: &&str| [name, host, service, code].iter().all(|word| line.contains(word));
+            page.lines().filter(is_selected).map(|line| value(line, name, &[])).sum()
+        };
+        let total = "shoal_edge_requests_total";
+        ensure!(sum(total, "code=\"4xx\"")? == 3.0 && sum(total, "code=\"2xx\"")? == 2.0, "{page}");
+        ensure!(sum("shoal_edge_request_duration_seconds_count", "")? >= 5.0, "{page}");
+        ensure!(sum("shoal_edge_requests_in_flight", "")? == 0.0, "{page}");
+        Ok(true)
+    })?;
+    let certificate = [host, "source=\"internal\""];
+    ensure!(value(&page, "shoal_certificate_valid", &certificate)? == 1.0);
+    ensure!(value(&page, "shoal_certificate_failures", &certificate)? == 0.0);
+    let expiry = value(&page, "shoal_certificate_expiry_timestamp_seconds", &certificate)?;
+    ensure!(expiry > UNIX_EPOCH.elapsed()?.as_secs_f64());
+    Ok(page)
 }

@@ -1,6 +1,7 @@
 //! People who work with a cluster from their own machines.
 
 use super::user_token;
+use crate::routes::authority::{Authority, DAY};
 use anyhow::{Context, Result, ensure};
 use std::{
     io::{self, BufRead, BufReader, Read},
@@ -140,10 +141,57 @@ fn people_do_from_elsewhere_what_they_may_and_it_is_written_down() -> Result<()>
         ensure!(!log.contains(secret) && !audit.contains(secret), "the token of {name} is shown");
     }
 
+    check_routes(&cluster)?;
+
     cluster.shoal(&["user", "rm", "stan"])?;
     refused(&cluster, "service ls", "unknown or revoked user")?;
     done(&cluster, "context rm --force stan")?;
     cluster.finish()
+}
+
+/// Checks the ownership of hosts. The current context is stan's, whose only stack is `shop`; otto operates the whole cluster.
+fn check_routes(cluster: &TestCluster) -> Result<()> {
+    let admin = |line: &str| cluster.shoal(&Vec::from_iter(line.split_whitespace()));
+    let bundle = cluster.dir().join("tls.pem");
+    std::fs::write(&bundle, Authority::new()?.issue("secure.test", 1, DAY)?.bundle())?;
+    for stack in ["shop", "blog"] {
+        let label = format!("--label com.docker.stack.namespace={stack}");
+        admin(&format!("secret create {label} {stack}_tls {}", bundle.display()))?;
+        admin(&format!(
+            "service create -d --replicas 0 {label} --name {stack}_site --route {stack}.test:80 test:1"
+        ))?;
+    }
+    admin("service update -d --route-add *.blog.test:80 blog_site")?;
+    admin("swarm update --registry-host registry.test")?;
+
+    let add = |route: &str| format!("service update -d --route-add {route} shop_site");
+    for (user, route, why) in [
+        ("stan", "blog.test/shop:80", "host blog.test belongs to"),
+        ("otto", "blog.test/shop:80", "host blog.test belongs to stack `blog`"),
+        ("stan", "*.shop.test:80", "only an admin may add the wildcard"),
+        ("otto", "*.shop.test:80", "only an admin may add the wildcard"),
+        ("stan", "shop.blog.test:80", "under another owner's wildcard"),
+        ("stan", "secure.test:80,tls-secret=blog_tls", "blog_tls"),
+        ("stan", "registry.test/shop:80", "reserved for the built-in registry"),
+    ] {
+        refused(cluster, &format!("-c {user} {}", add(route)), why)?;
+    }
+    done(cluster, &add("secure.test:80,tls-secret=shop_tls"))?;
+    let hosts = done(cluster, "route ls --format {{.Host}}")?;
+    ensure!(hosts.contains("secure.test") && !hosts.contains("blog.test"), "{hosts}");
+    let hosts = done(cluster, "cert ls -q")?;
+    ensure!(hosts.contains("shop.test") && !hosts.contains("blog.test"), "{hosts}");
+    done(cluster, "cert renew -d shop.test")?;
+    refused(cluster, "cert renew -d blog.test", "blog.test")?;
+
+    refused(cluster, "-c otto swarm update --shared-host blog.test", "admin")?;
+    refused(cluster, "-c otto service update -d --force shoal-edge", "admin")?;
+    admin("swarm update --shared-host blog.test")?;
+    done(cluster, &add("blog.test/shop:80"))?;
+    refused(cluster, &add("blog.test:80"), "route blog.test is in use")?;
+
+    // The registry's site would keep the proxies running after all services are removed.
+    admin("swarm update --registry-host none").map(drop)
 }
 
 #[test]
