@@ -63,7 +63,7 @@ pub(super) async fn serve(
                 retries.reset_immediately();
                 outcome(device.set_private_key(StaticSecret::from(key)).await)
             }
-            Ok(Request::PutPeers(peers)) => put_peers(&device, peers).await,
+            Ok(Request::PutPeers(peers)) => put_peers(&mut device, peers).await,
             Ok(Request::RemovePeers(keys)) => remove_peers(&device, keys).await,
             Ok(Request::State) => Response::State(state(&device, port).await),
             Ok(Request::Stop) => {
@@ -77,7 +77,7 @@ pub(super) async fn serve(
     }
 }
 
-async fn put_peers(device: &Device, peers: Vec<Peer>) -> Response {
+async fn put_peers(device: &mut Device, peers: Vec<Peer>) -> Response {
     if public_key(device).await.is_none() {
         return Response::Rejected("the device has no key yet".to_owned());
     }

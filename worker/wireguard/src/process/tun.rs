@@ -55,7 +55,10 @@ pub(super) struct Tun {
 
 impl Tun {
     pub(super) fn new(device: Device) -> io::Result<Self> {
-        Ok(Self { device: Arc::new(AsyncFd::with_interest(device, Interest::READABLE)?), buffer: Vec::new() })
+        // SAFETY: `Device` owns its descriptor, and keeps it open and unchanged until it is dropped.
+        #[allow(unsafe_code)]
+        let device = unsafe { AsyncFd::register_with_interest(device, Interest::READABLE) }?;
+        Ok(Self { device: Arc::new(device), buffer: Vec::new() })
     }
 
     /// Waits until the link is deleted, also with its namespace. The kernel reports only `EPOLLERR` then, which wakes no reader.
