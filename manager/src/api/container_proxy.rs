@@ -13,7 +13,7 @@ use manager_core::{
     requests::container::{self, ContainerLocation},
     state::{ObjectId, State},
 };
-use proto::model::{Confinement, TaskId, UserRole};
+use proto::model::{Confinement, TaskId, User, UserRole};
 use proto::wire::{
     ContainerInput, ContainerRequest, StdinEnd, container_input::Kind, container_request::Action,
     containers_server,
@@ -146,10 +146,31 @@ fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result
     // What one that has ended has left can still be read.
     let must_run = !matches!(request.action, Some(Action::Logs(_) | Action::Look(_) | Action::CopyOut(_)));
     let place = container::place(state, &request.task, must_run).map_err(of_container)?;
-    match author.lacks(state, ObjectId::Task(place.task)) {
-        true => Err(Status::permission_denied(format!("container {} is outside your stacks", request.task))),
-        false => Ok(place),
+    if author.lacks(state, ObjectId::Task(place.task)) {
+        return Err(Status::permission_denied(format!("container {} is outside your stacks", request.task)));
     }
+    check_edge_access(author.person.as_ref(), state, place.task, request)?;
+    Ok(place)
+}
+
+/// Limits users other than admins to the logs, processes and usage of an edge proxy, which holds the keys of all sites.
+fn check_edge_access(
+    user: Option<&User>,
+    state: &State,
+    task: TaskId,
+    request: &ContainerRequest,
+) -> Result<(), Status> {
+    let only_observes =
+        matches!(request.action, Some(Action::Logs(_) | Action::Processes(_) | Action::Usage(_)));
+    let is_edge = state.task(task).is_some_and(|task| task.spec.task.edge);
+    if is_edge && !only_observes && user.is_some_and(|user| user.level < UserRole::Admin) {
+        return Err(Status::permission_denied(format!(
+            "cannot access container {}: it is an edge proxy, which requires the admin role; see `shoal service \
+             logs shoal-edge`",
+            request.task
+        )));
+    }
+    Ok(())
 }
 
 /// What the node is told. That the caller says no more is told as the end of standard input: the stream itself ends when
@@ -175,5 +196,47 @@ fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, si
     match silence {
         Silence::Old => Status::failed_precondition(text),
         Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use manager_core::testing::{TestHarness, node, service};
+    use proto::model::{PersonId, Timestamp, TokenDigest};
+
+    #[test]
+    fn only_an_admin_enters_or_signals_an_edge_proxy() {
+        let mut harness = TestHarness::new();
+        harness.add(node(1).manager());
+        let web = harness.create(service("web").route("shop.test", 80));
+        harness.settle();
+        let (proxy, web) = (harness.live(harness.edge())[0].id, harness.live(web)[0].id);
+        let may = |level: UserRole, task: TaskId, action: &Action| {
+            let user = User {
+                id: PersonId::from_bits(1),
+                name: "eve".parse().unwrap(),
+                level,
+                stacks: Default::default(),
+                token: TokenDigest([7; 32]),
+                created_at: Timestamp(0),
+            };
+            let request = ContainerRequest { task: task.to_string(), action: Some(action.clone()) };
+            check_edge_access(Some(&user), &harness.state, task, &request).is_ok()
+        };
+        for action in [
+            Action::Exec(Default::default()),
+            Action::Attach(Default::default()),
+            Action::Signal(Default::default()),
+            Action::Look(Default::default()),
+            Action::CopyOut(Default::default()),
+            Action::CopyIn(Default::default()),
+            Action::Forward(Default::default()),
+        ] {
+            assert!(!may(UserRole::Operator, proxy, &action));
+            assert!(may(UserRole::Operator, web, &action));
+            assert!(may(UserRole::Admin, proxy, &action));
+        }
+        assert!(may(UserRole::Operator, proxy, &Action::Logs(Default::default())));
     }
 }
