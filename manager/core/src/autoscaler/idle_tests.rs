@@ -208,7 +208,8 @@ fn a_service_that_goes_back_to_where_nobody_could_wake_it_has_its_tasks() {
     assert_eq!(web.harness.service(web.web).spec.idle(), Some(Duration::from_secs(30)));
     web.learn(News::Quiet);
     assert_eq!(web.tasks(), 2);
-    assert!(web.reason().contains("publish a port without mode=host"), "{}", web.reason());
+    let advice = "add a route, attach the service to an overlay network, or publish a port without mode=host";
+    assert!(web.reason().contains(advice), "{}", web.reason());
     (0..50).for_each(|_| web.learn(News::Quiet));
     assert_eq!(web.tasks(), 2);
 }

@@ -50,8 +50,8 @@ use readings::MetricKind;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// Why a service has tasks that would have none while nobody connects.
-const UNSEEN: &str = "cannot scale to zero because nodes cannot detect new connections: attach the service to an overlay \
- network, or publish a port without mode=host";
+const UNSEEN: &str = "cannot scale to zero because nodes cannot detect new connections: add a route, attach the \
+ service to an overlay network, or publish a port without mode=host";
 
 /// What Prometheus was asked, and what it has answered, or why it has not.
 pub type QueryResult = (MetricQuery, Result<f64, String>);

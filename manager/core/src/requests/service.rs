@@ -211,9 +211,9 @@ pub enum ServiceError {
     NoConnections,
     /// Nothing would tell that a first task is needed, or that the last one is.
     #[error(
-        "--autoscale: idle requires that nodes can detect connections while no task is running: attach \
-         the service to an overlay network or publish a port without mode=host, and use no macvlan \
-         network; or omit idle"
+        "--autoscale: idle requires that nodes can detect connections while no task is running: add a \
+         route, attach the service to an overlay network or publish a port without mode=host, and use no \
+         macvlan network; or omit idle"
     )]
     ClientsUnseen,
     /// The number is not for people to set.
