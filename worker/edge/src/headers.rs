@@ -38,6 +38,19 @@ impl HeaderEdits {
         Ok(Self(edits))
     }
 
+    /// Removes the edited headers where they are spelled with underscores, which CGI-style servers map to the same variable.
+    fn remove_aliases(&self, headers: &mut HeaderMap) {
+        if self.0.is_empty() {
+            return;
+        }
+        remove_where(headers, |name| {
+            name.contains('_') && {
+                let hyphenated = name.replace('_', "-");
+                self.0.iter().any(|(edited, _)| edited.as_str() == hyphenated.as_str())
+            }
+        });
+    }
+
     pub fn apply(&self, headers: &mut HeaderMap) {
         for (name, value) in &self.0 {
             match value {
@@ -74,6 +87,7 @@ pub(crate) fn prepare_request(
         head.headers.insert(TE, HeaderValue::from_static("trailers"));
     }
     head.version = if is_http1 { Version::HTTP_11 } else { Version::HTTP_2 };
+    matched.route.request_headers.remove_aliases(&mut head.headers);
     matched.route.request_headers.apply(&mut head.headers);
     let Some((protocols, tunnel)) = upgrade else { return Ok(None) };
     set_upgrade(&mut head.headers, protocols);
@@ -121,7 +135,7 @@ pub(crate) fn address_value(address: IpAddr) -> HeaderValue {
 }
 
 /// Removes the headers whose lowercase name is selected.
-pub(crate) fn remove_where(headers: &mut HeaderMap, is_selected: fn(&str) -> bool) {
+pub(crate) fn remove_where(headers: &mut HeaderMap, is_selected: impl Fn(&str) -> bool) {
     let names: Vec<HeaderName> = headers.keys().filter(|name| is_selected(name.as_str())).cloned().collect();
     for name in names {
         headers.remove(name);
@@ -168,6 +182,8 @@ fn set_upgrade(headers: &mut HeaderMap, protocols: HeaderValue) {
 /// Describes the client. The claims of a trusted proxy are kept, and those of anyone else are removed.
 fn set_forwarded(headers: &mut HeaderMap, client: &Client, matched: &Matched) {
     let (chain, address) = if matched.is_trusted {
+        // A load balancer replaces only the spelling with hyphens, so one with underscores is the client's.
+        remove_where(headers, |name| name.contains('_') && is_forwarding_header(name));
         let hops = headers.get_all(&X_FORWARDED_FOR).into_iter().chain([&client.peer_value]);
         (concatenate(hops, ", "), address_value(matched.address))
     } else {

@@ -56,6 +56,15 @@ async fn headers_are_set_and_removed_in_both_directions() {
 }
 
 #[tokio::test]
+async fn a_client_cannot_restore_an_edited_header_with_underscores() {
+    let task = Task::start();
+    let request_headers = [("X-Remote-User".to_owned(), String::new())].into();
+    let proxy = Proxy::serving(vec![Route { request_headers, ..plain("/", &task) }], &[&task]).await;
+    let response = proxy.fetch(get("/", &[("x_remote-user", "admin"), ("x_other", "1")])).await;
+    assert_eq!(["seen-x_remote-user", "seen-x_other"].map(|name| header(&response, name)), ["", "1"]);
+}
+
+#[tokio::test]
 async fn a_sticky_cookie_pins_a_client_until_its_task_leaves() {
     let [mut one, mut two] = tasks();
     one.listen();

@@ -99,6 +99,14 @@ async fn a_trusted_proxy_names_the_client_and_its_scheme() {
 }
 
 #[tokio::test]
+async fn forwarding_headers_with_underscores_are_removed_behind_a_trusted_proxy() {
+    let task = Task::start();
+    let proxy = behind_loopback(false, plain("/", &task), &task).await;
+    let response = proxy.fetch(get("/", &[("x_real_ip", "192.0.2.7"), ("x-forwarded-port", "443")])).await;
+    assert_eq!(["seen-x_real_ip", "seen-x-forwarded-port"].map(|name| header(&response, name)), ["", "443"]);
+}
+
+#[tokio::test]
 async fn the_proxy_protocol_is_required_of_trusted_peers_and_rejected_from_others() {
     const HEADER: &str = "PROXY TCP4 192.0.2.7 192.0.2.1 50000 80\r\n";
     const REQUEST: &str = "GET / HTTP/1.0\r\nHost: shop.test\r\nX-Forwarded-For: 192.0.2.8\r\n\r\n";
