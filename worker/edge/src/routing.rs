@@ -19,6 +19,9 @@ use worker_core::edge::{
 /// The path of HTTP-01 challenges, before the token (RFC 8555, 8.3).
 const CHALLENGE_PATH: &str = "/.well-known/acme-challenge/";
 
+/// The maximum number of ambiguous separators in a path of a host with restricted routes. Each is examined for each such route.
+const AMBIGUOUS_SEPARATORS_MAX: usize = 128;
+
 /// The destination of a valid request.
 pub(crate) enum Destination {
     Route(Matched),
@@ -63,7 +66,9 @@ pub(crate) fn resolve(client: &Client, head: &Parts) -> Result<Destination, Reje
         return Ok(Destination::Challenge(Bytes::from(authorization.clone())));
     }
     let route = site.routes.iter().find(|route| route.spec.matches(&path)).ok_or(Rejection::NoRoute)?;
-    if site.routes.iter().any(|other| other.spec.is_bypassed_by(&path, &route.spec)) {
+    let is_too_costly = site.routes.iter().any(|other| other.spec.is_guarded())
+        && ambiguous_separators(&path) > AMBIGUOUS_SEPARATORS_MAX;
+    if is_too_costly || site.routes.iter().any(|other| other.spec.is_bypassed_by(&path, &route.spec)) {
         return Err(Rejection::BadPath);
     }
     let trusted = &table.options.trusted_proxies;
@@ -90,6 +95,11 @@ pub(crate) fn resolve(client: &Client, head: &Parts) -> Result<Destination, Reje
         is_trusted,
         is_secure,
     }))
+}
+
+/// Counts the semicolons, encoded slashes and backslashes of a normalized path.
+fn ambiguous_separators(path: &str) -> usize {
+    [";", "%3B", "%2F", "%5C"].into_iter().map(|separator| path.matches(separator).count()).sum()
 }
 
 /// Returns the request's only authority. If both the target and `Host` have one, they must name the same host.

@@ -56,6 +56,15 @@ async fn a_path_that_a_task_could_read_as_a_restricted_one_is_rejected() {
 }
 
 #[tokio::test]
+async fn a_host_with_a_restricted_route_limits_ambiguous_separators() {
+    let task = Task::start();
+    let admin = Route { allow: vec!["192.0.2.0/24".parse().unwrap()], ..plain("/admin", &task) };
+    let proxy = Proxy::serving(vec![plain("/", &task), admin], &[&task]).await;
+    assert_eq!(proxy.status(get(&"/;".repeat(128), &[])).await, 200);
+    assert_eq!(proxy.status(get(&"/;".repeat(129), &[])).await, 400);
+}
+
+#[tokio::test]
 async fn a_clients_own_forwarding_and_hop_by_hop_headers_are_removed() {
     let task = Task::start();
     let proxy = Proxy::serving(vec![plain("/", &task)], &[&task]).await;
