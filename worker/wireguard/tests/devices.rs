@@ -182,6 +182,18 @@ async fn a_new_key_replaces_the_old_one_and_keepalives_start_the_handshake() {
 }
 
 #[tokio::test]
+async fn the_process_and_its_peers_survive_many_new_keys() {
+    let (host, a, b) = (Namespace::new(), Node::new(1), Node::new(2));
+    let device = a.start(&host, b.peer()).await;
+    for _ in 0..50 {
+        let key = PrivateKey::generate().unwrap();
+        device.configure(&key, a.port()).await.unwrap();
+        let state = device.state().await.unwrap();
+        assert_eq!((state.key, state.peers.len()), (Some(key.public()), 1));
+    }
+}
+
+#[tokio::test]
 async fn the_process_has_no_privileges_and_no_files() {
     let (host, node) = (Namespace::new(), Node::new(1));
     node.spawn(&host).await.unwrap();

@@ -36,8 +36,7 @@ pub(super) async fn serve(
     let port = udp.local_addr().map_err(cannot("read the UDP port"))?.port();
     let udp = Udp::new(udp).map_err(cannot("poll the UDP socket"))?;
     let tun = Tun::new(tun).map_err(cannot("poll the TUN link"))?;
-    let builder = DeviceBuilder::new().with_udp(udp).with_ip(tun.clone()).with_listen_port(port);
-    let mut device = builder.build().await.map_err(io::Error::other).map_err(cannot("create the device"))?;
+    let mut device = create(&udp, &tun, port).await?;
     let mut retries = interval(RETRY_INTERVAL);
     retries.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
@@ -61,7 +60,17 @@ pub(super) async fn serve(
             Ok(Request::Configure { key, .. }) => {
                 // A new key ends all sessions.
                 retries.reset_immediately();
-                outcome(device.set_private_key(StaticSecret::from(key)).await)
+                let key = StaticSecret::from(key);
+                let wanted = TunnelKey(PublicKey::from(&key).to_bytes());
+                let mut peers = Vec::new();
+                // gotatun restarts its tasks for a new key, and can then report their shutdown as a fatal error. A new
+                // device has no tasks to restart.
+                if public_key(&device).await.is_some_and(|present| present != wanted) {
+                    peers.extend(device.peers().await.into_iter().map(|found| found.peer));
+                    device.stop().await;
+                    device = create(&udp, &tun, port).await?;
+                }
+                outcome(configure(&device, key, peers).await)
             }
             Ok(Request::PutPeers(peers)) => put_peers(&mut device, peers).await,
             Ok(Request::RemovePeers(keys)) => remove_peers(&device, keys).await,
@@ -75,6 +84,25 @@ pub(super) async fn serve(
         // The daemon may have exited, or have connected only to find the process.
         let _ = in_time(protocol::write(&mut stream, &response)).await;
     }
+}
+
+/// Creates a device without a key and without peers.
+async fn create(udp: &Udp, tun: &Tun, port: u16) -> Result<Device, Failure> {
+    let builder = DeviceBuilder::new().with_udp(udp.clone()).with_ip(tun.clone()).with_listen_port(port);
+    builder.build().await.map_err(io::Error::other).map_err(cannot("create the device"))
+}
+
+/// Sets the key, and then adds peers, which need it.
+async fn configure(
+    device: &Device,
+    key: StaticSecret,
+    peers: Vec<device::Peer>,
+) -> Result<(), device::Error> {
+    device.set_private_key(key).await?;
+    for peer in peers {
+        device.add_peer(peer).await?;
+    }
+    Ok(())
 }
 
 async fn put_peers(device: &mut Device, peers: Vec<Peer>) -> Response {
