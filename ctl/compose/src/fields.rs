@@ -11,7 +11,8 @@ use std::{cell::RefCell, collections::BTreeSet};
 
 /// A map whose keys are being read.
 pub struct Fields<'a> {
-    map: &'a Map,
+    /// The entries. Reading them directly does not mark a key as known.
+    pub map: &'a Map,
     /// Where the map stands.
     pub place: &'a SourceLocation,
     /// The keys that lead to it.

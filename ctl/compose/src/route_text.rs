@@ -18,7 +18,9 @@ pub enum SyntaxError {
     #[error("invalid address `{0}`: expected HOST[/PATH]:PORT, such as shop.example.com/api:8000")]
     Address(String),
     /// A field without `=`.
-    #[error("`{0}` has no value: expected KEY=VALUE; put a field that contains a comma in double quotes")]
+    #[error(
+        "invalid option `{0}`: expected KEY=VALUE, strip-path or exact-path; put a field that contains a comma in double quotes"
+    )]
     NoValue(String),
 }
 

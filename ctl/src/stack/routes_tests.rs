@@ -105,6 +105,16 @@ services:
 }
 
 #[test]
+fn an_empty_restriction_is_rejected() {
+    for option in ["allow: []", "allow: null", "basic-auth: []", "basic-auth-secret: null"] {
+        let file =
+            format!("services: {{web: {{image: nginx, x-routes: [{{host: a.test, port: 80, {option}}}]}}}}");
+        let (_, errors, _) = shop_of("f.yml", &[("f.yml", file.as_str())]);
+        assert!(errors.len() == 1 && errors[0].contains("the value is empty"), "{option}: {errors:#?}");
+    }
+}
+
+#[test]
 fn a_secret_of_a_build_is_created_if_a_route_reads_it_too() {
     let stack = stack(
         "

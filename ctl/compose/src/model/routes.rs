@@ -29,6 +29,9 @@ const SCALARS: [&str; 14] = [
 /// The keys whose value is a key of the top-level `secrets`.
 const SECRETS: [&str; 3] = ["tls-secret", "tls-key-secret", "basic-auth-secret"];
 
+/// The keys that protect a route, and therefore cannot be given without a value.
+const PROTECTIONS: [&str; 4] = ["allow", "basic-auth", "basic-auth-secret", "tls-secret"];
+
 type Options = Vec<(String, At<String>)>;
 
 /// A route in either syntax. Its values are not validated yet.
@@ -76,6 +79,16 @@ fn route(node: &Node, path: KeyPath, report: &Report) -> Option<Route> {
 }
 
 fn long_syntax(fields: Fields) -> Options {
+    for key in PROTECTIONS {
+        let is_empty = |node: &&Node| node.is_null() || node.as_list().is_some_and(<[Node]>::is_empty);
+        if let Some(node) = fields.map.get(key).filter(is_empty) {
+            fields.report.error(
+                &node.place,
+                &fields.at(key),
+                "the value is empty: set one, or remove the key",
+            );
+        }
+    }
     let mut options = Options::new();
     for key in SCALARS {
         add(&mut options, key, fields.text_or_number(key));
