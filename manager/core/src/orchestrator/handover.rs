@@ -95,7 +95,9 @@ fn stop_replaced(
     let is_awaited = |task: &Task| {
         let is_newer = is_current(task) && slots::age(task) > slots::age(heir);
         let is_late = awaited_until(task).is_some_and(|at| at <= moment.now);
-        is_newer && task.moved.is_some() && !is_late && !must_leave(state, task)
+        // A node with a new binary gets a second proxy of the same spec, whose startup probe bounds the wait.
+        let is_successor = task.moved.is_some() || task.spec.task.edge;
+        is_newer && is_successor && !is_late && !must_leave(state, task)
     };
     slot.live().filter(|task| is_awaited(task)).filter_map(awaited_until).for_each(|at| decision.wake(at));
     let is_replaced = |task: &&Task| {
