@@ -119,7 +119,7 @@ fn name(node: &CheckedNode) -> &str {
 
 /// Returns whether a finding is about the node's WireGuard device, which has a name but no network ID.
 fn is_wireguard(found: &NetworkFinding) -> bool {
-    found.network_id.is_empty() && !found.name.is_empty()
+    found.network_id.is_empty() && found.name == "wireguard"
 }
 
 fn title(found: &NetworkFinding) -> String {
