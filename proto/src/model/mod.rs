@@ -93,8 +93,7 @@ pub use container::ContainerSpec;
 pub use cron::{Cron, CronOutcome, CronRun};
 pub use data_path::{
     DataPath, DataPathSpec, Encryption, EncryptionStage, NodeTunnel, TunnelConfig, TunnelDevice, TunnelKey,
-    TunnelPeer, TunnelReport,
- tunnel_address,
+    TunnelPeer, TunnelReport, tunnel_address,
 };
 pub use device_choice::{
     ALL_DEVICES, DeviceChoice, DeviceChoiceError, DeviceChoices, device_choice_texts, device_kind,
