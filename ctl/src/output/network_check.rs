@@ -125,7 +125,7 @@ fn is_wireguard(found: &NetworkFinding) -> bool {
 fn title(found: &NetworkFinding) -> String {
     match (found.name.as_str(), found.network_id.as_str()) {
         ("", "") => "the node's local network".to_owned(),
-        (_, "") => "WireGuard".to_owned(),
+        _ if is_wireguard(found) => "WireGuard".to_owned(),
         ("", id) => format!("network {id}"),
         (name, _) => format!("network {name}"),
     }
