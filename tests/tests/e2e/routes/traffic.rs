@@ -84,7 +84,17 @@ fn a_canary_gets_its_weight_and_one_that_responds_with_5xx_is_rolled_back() -> R
         rolled_back?;
         let other = tally.failed.iter().find(|(_, error)| !error.ends_with("status 500: failing"));
         ensure!(other.is_none(), "a request failed for another reason: {other:?}");
-        await_only("new", &["X-Shoal-Canary: always"])
+        await_only("new", &["X-Shoal-Canary: always"])?;
+
+        // The same update completes if any rise is allowed.
+        let load = client.load("shop.test");
+        let promoted =
+            shoal(&cluster, "service update -d --update-max-error-rise 100 --hostname failing web")
+                .and_then(|_| await_output(&cluster, UPDATE_STATUS, &["awaiting_promotion"]))
+                .and_then(|_| shoal(&cluster, "service promote -q web"));
+        load.end()?;
+        promoted?;
+        client.await_status("https://shop.test/", 500)
     })?;
     cluster.finish()
 }
