@@ -4,7 +4,7 @@
 //! binary. [`Proxy::enter`] does what the exec would have done. The process keeps the memory of its fork server, which has an
 //! empty environment, is started for this container alone, and has read nothing but the container's configuration.
 
-use super::os;
+use super::{apparmor::ProfileChange, os};
 use crate::container_dir::ContainerDir;
 use nix::{
     errno::Errno,
@@ -17,7 +17,7 @@ use nix::{
 use oci_spec::runtime::Spec;
 use proto::model::TaskId;
 use rustix::thread::{CapabilitySet, CapabilitySets, set_capabilities};
-use std::{convert::Infallible, ffi::CStr, fs, io, panic, path::PathBuf};
+use std::{convert::Infallible, ffi::CStr, fs, panic, path::PathBuf};
 
 /// The name in process listings.
 const NAME: &CStr = c"shoal-edge";
@@ -53,12 +53,7 @@ impl Proxy {
 
     /// Confines this process and runs the proxy in it. Returns only if the proxy cannot start.
     pub fn enter(self, spec: &Spec, filter: Option<&[u8]>) -> Result<Infallible, String> {
-        if let Some(profile) =
-            spec.process().as_ref().and_then(|process| process.apparmor_profile().as_deref())
-        {
-            change_profile(profile)
-                .map_err(|error| format!("cannot apply AppArmor profile `{profile}`: {error}"))?;
-        }
+        ProfileChange::prepare(spec)?.map_or(Ok(()), ProfileChange::apply)?;
         drop_privileges().map_err(failed("drop the edge proxy's privileges"))?;
         filter.map_or(Ok(()), os::filter_calls).map_err(failed("apply the seccomp filter"))?;
         prctl::set_name(NAME).map_err(failed("name the edge proxy's process"))?;
@@ -79,18 +74,6 @@ pub(super) fn empty_layer(container: &ContainerDir) -> Result<PathBuf, String> {
     let path = container.path().join("empty");
     fs::create_dir_all(&path).map_err(|error| format!("cannot create `{}`: {error}", path.display()))?;
     Ok(path)
-}
-
-/// Switches to an AppArmor profile now. libcontainer requests it only for the next exec.
-fn change_profile(profile: &str) -> io::Result<()> {
-    let command = format!("changeprofile {profile}");
-    // The module has had a directory of its own since Linux 5.8.
-    match fs::write("/proc/self/attr/apparmor/current", &command) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound => {
-            fs::write("/proc/self/attr/current", &command)
-        }
-        written => written,
-    }
 }
 
 /// Clears the capabilities that libcontainer keeps across the change of user, and protects the TLS keys in memory.

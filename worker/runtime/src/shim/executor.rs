@@ -89,10 +89,7 @@ impl Executor for ProgramExecutor {
             return Err(ExecutorError::Other(reason));
         }
         size_terminal(spec);
-        let begin = || {
-            let begun = if self.has_init { init::stay() } else { Ok(()) };
-            begun.map_err(|errno| format!("cannot start the command under init: {}", errno.desc()))
-        };
+        let begin = || if self.has_init { init::fork_program(spec) } else { Ok(()) };
         let reason = match self.take_place(spec).and_then(|()| begin()).and_then(|()| prepare(spec)) {
             Ok(Prepared { program, path, args, env }) => {
                 os::reset_signals();

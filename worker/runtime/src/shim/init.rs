@@ -4,7 +4,7 @@
 //! begins it as a child and stays, which needs no file in the image. It hands on every signal, collects processes that lost
 //! their parents, and ends as the program did.
 
-use super::os;
+use super::{apparmor::ProfileChange, os};
 use nix::{
     errno::Errno,
     sys::{
@@ -14,6 +14,7 @@ use nix::{
     },
     unistd::{ForkResult, Pid, getpgrp, setpgid, tcsetpgrp},
 };
+use oci_spec::runtime::Spec;
 use std::{ffi::CStr, io};
 
 /// What it is called in a list of processes.
@@ -21,18 +22,25 @@ const NAME: &CStr = c"shoal-init";
 /// What shells say of a program that could not be run.
 const NOT_RUN: i32 = 127;
 
-/// Divides the process: returns in the child, which is to become the program. The parent never returns.
-pub(super) fn stay() -> Result<(), Errno> {
-    // Before there is a child, so that no signal is lost, and none ends the init.
-    SigSet::all().thread_block()?;
-    match os::divide()? {
-        ForkResult::Parent { child } => os::end(serve(child).unwrap_or(NOT_RUN)),
+/// Forks, and returns in the child, which execs the program. The parent becomes the init, and returns only an error.
+pub(super) fn fork_program(spec: &Spec) -> Result<(), String> {
+    let failed = |errno: Errno| format!("cannot start the command under init: {}", errno.desc());
+    // Before the fork, so that the program cannot mount something else on /proc first.
+    let profile_change = ProfileChange::prepare(spec)?;
+    // Before the fork, so that no signal is lost or kills the init.
+    SigSet::all().thread_block().map_err(failed)?;
+    match os::divide().map_err(failed)? {
+        ForkResult::Parent { child } => {
+            // After the fork: a confined child would be denied the profile change that is pending for its exec.
+            profile_change.map_or(Ok(()), ProfileChange::apply)?;
+            os::end(serve(child).unwrap_or(NOT_RUN))
+        }
         ForkResult::Child => {
-            // A group of its own, so that what a terminal's keys send reaches the program once.
-            setpgid(Pid::from_raw(0), Pid::from_raw(0))?;
-            // Without a terminal there is nothing to be given.
+            // A separate process group, so that terminal signals reach the program only once.
+            setpgid(Pid::from_raw(0), Pid::from_raw(0)).map_err(failed)?;
+            // Fails if there is no terminal.
             let _ = tcsetpgrp(io::stdin(), getpgrp());
-            SigSet::all().thread_unblock()
+            SigSet::all().thread_unblock().map_err(failed)
         }
     }
 }

@@ -12,6 +12,7 @@
 //!
 //! Whatever goes wrong before the start is told in words and leaves nothing behind.
 
+mod apparmor;
 mod attach_clients;
 mod begin;
 mod build_root;
