@@ -23,7 +23,13 @@ def apply_remedies(rig, node):
     commands = remedies(node)
     assert commands, node.sh(CHECK)
     for command in commands:
-        node.sh(command)
+        try:
+            node.sh(command)
+        except AssertionError as error:
+            # Under emulation, firewalld's reload can outlast the D-Bus timeout.
+            if "Did not receive a reply" not in str(error):
+                raise
+            node.wait("firewall-cmd --state")
     assert not remedies(node), node.sh(CHECK)
     rig.wait_for_traffic()
 
