@@ -53,6 +53,13 @@ impl DataPathStore {
         self.stored().config.clone()
     }
 
+    /// Returns the VXLAN port, and the WireGuard port while encryption is on.
+    pub(crate) fn ports(&self) -> (u16, Option<u16>) {
+        let stored = self.stored();
+        let data_path = &stored.config.data_path;
+        (data_path.port, data_path.encryption.as_ref().map(|tunnel| tunnel.port))
+    }
+
     /// Returns whether this is the stored data path.
     pub(crate) fn has(&self, data_path: &DataPath) -> bool {
         self.stored().config.data_path == *data_path
@@ -136,6 +143,14 @@ mod tests {
 
     fn key_of(config: DataPathConfig) -> (PrivateKey, u64) {
         config.key.map(|key| (key.private, key.epoch)).unwrap()
+    }
+
+    #[test]
+    fn the_wireguard_port_is_reported_after_a_switch_to_encryption() {
+        let store = open(&MemDisk::new(), &Arc::default());
+        assert_eq!(store.ports(), (4789, None));
+        store.store(DataPath { port: 7789, ..encrypted(0) }).unwrap();
+        assert_eq!(store.ports(), (7789, Some(4789)));
     }
 
     #[test]

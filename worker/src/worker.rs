@@ -127,6 +127,7 @@ pub struct Handle {
     own: StandaloneContainers,
     plugins: RunningPlugins,
     node: Arc<Node>,
+    data_path: Arc<DataPathStore>,
     store: StoreCloser,
     clear: mpsc::Sender<()>,
     over: watch::Receiver<bool>,
@@ -161,6 +162,11 @@ impl Handle {
     /// Every task of the node, ended ones included. Waits for the disk.
     pub fn tasks(&self) -> Result<Vec<Task>, LedgerError> {
         self.node.ledger.tasks()
+    }
+
+    /// Returns the VXLAN port, and the WireGuard port while encryption is on.
+    pub fn data_path_ports(&self) -> (u16, Option<u16>) {
+        self.data_path.ports()
     }
 
     /// Returns the request metrics of the node's edge proxies.
@@ -318,6 +324,7 @@ impl Worker {
             own,
             plugins,
             node: node.clone(),
+            data_path: data_path.clone(),
             store,
             clear,
             over: is_over,

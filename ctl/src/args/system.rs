@@ -78,10 +78,10 @@ pub struct CheckArgs {
     /// Address that the node will listen on (ADDRESS[:PORT]) [default: 0.0.0.0:2377]
     #[arg(long, value_name = "ADDRESS")]
     pub listen_addr: Option<String>,
-    /// The cluster's data path port [default: the cluster's on a manager, otherwise 4789]
+    /// The cluster's data path port [default: the cluster's, or 4789 before a join]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1024..))]
     pub data_path_port: Option<u16>,
-    /// The WireGuard port of an encrypted cluster [default: the cluster's on a manager, otherwise none]
+    /// The WireGuard port of an encrypted cluster [default: the cluster's, or none before a join]
     #[arg(long, value_name = "PORT", value_parser = clap::value_parser!(u16).range(1..))]
     pub wireguard_port: Option<u16>,
     /// Output format for each check: 'json' or a Go template

@@ -177,6 +177,11 @@ impl node_local_server::NodeLocal for LocalService {
             Ok(Some(agent)) => {
                 info.containers_running = agent.containers_running();
                 info.warnings.extend(agent.warning());
+                if !matches!(standing, Standing::Outside) {
+                    let (vxlan, wireguard) = agent.data_path_ports();
+                    info.data_path_port = vxlan.into();
+                    info.wireguard_port = wireguard.map_or(0, u32::from);
+                }
             }
             Ok(None) => {}
             Err(status) => info.warnings.push(status.message().to_owned()),

@@ -163,6 +163,11 @@ impl Agent {
         self.handle.board().state(task) == Some(TaskState::Running)
     }
 
+    /// Returns the VXLAN port, and the WireGuard port while encryption is on.
+    pub fn data_path_ports(&self) -> (u16, Option<u16>) {
+        self.handle.data_path_ports()
+    }
+
     /// Returns the request metrics of the node's edge proxies.
     pub fn request_series(&self) -> Vec<RequestSeries> {
         self.handle.request_series()
