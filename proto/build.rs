@@ -12,6 +12,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let schemas = [
         "control",
         "container",
+        "dashboard",
         "dispatcher",
         "distribution",
         "engine",
@@ -24,6 +25,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "build_relay",
         "images",
         "ingress",
+        "inventory",
         "lock",
         "plugin",
         "trust",
@@ -34,7 +36,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     write_secrets(&descriptors)?;
     let mut config = tonic_prost_build::Config::new();
     // Chunks of blobs are passed on without a copy.
-    config.bytes([".shoal.v1.BlobChunk"]);
+    config.bytes([".shoal.v1.BlobChunk", ".shoal.v1.TunnelChunk"]);
     // Secrets must not get into a log by way of the message they came in.
     config.skip_debug([
         ".shoal.v1.BackupKeyResponse",
@@ -49,12 +51,16 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         ".shoal.v1.InitResponse",
         ".shoal.v1.JoinRequest",
         ".shoal.v1.JoinTokensResponse",
+        ".shoal.v1.LoginCode",
+        ".shoal.v1.LoginLink",
         ".shoal.v1.MetricQuery",
         ".shoal.v1.NamedBuildContext",
+        ".shoal.v1.RedeemedLogin",
         ".shoal.v1.RegistryLogin",
         ".shoal.v1.RestoreOptions",
         ".shoal.v1.RotateRootRequest",
         ".shoal.v1.SwarmJoinRequest",
+        ".shoal.v1.TunnelChunk",
         ".shoal.v1.UnlockKeyResponse",
         ".shoal.v1.UnlockRequest",
     ]);

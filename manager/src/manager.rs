@@ -5,9 +5,11 @@ use crate::{
         ca::CaService,
         container_proxy::{ContainersService, Forwards},
         control::{ControlDeps, ControlService},
+        dashboard_login::DashboardLoginService,
         event_log::EventLog,
         images::ClusterImagesService,
         ingress::IngressService,
+        inventory::InventoryService,
         trust::TrustService,
         users::UsersService,
     },
@@ -164,7 +166,7 @@ pub struct Manager {
     store: Store,
     leadership: Leadership,
     succession: LeaderTransfer,
-    gate: AuthLayer,
+    gate: NetworkAuthLayer,
     hub: Hub,
     config: ManagerConfig,
     running: Mutex<Running>,
@@ -248,6 +250,7 @@ impl Manager {
             clock,
             numbers: Arc::default(),
         };
+        let inventory = InventoryService::server(store.clone(), hub.clone(), containers.clone());
         let containers = ContainersService {
             store: store.clone(),
             hub: hub.clone(),
@@ -282,9 +285,12 @@ impl Manager {
                 ClusterImagesService { store: store.clone(), clock, images: images.clone() }.server(),
             )
             .add_service(IngressService::server(store.clone(), hub.clone()))
+            .add_service(inventory)
             .add_service(people.server())
+            .add_service(DashboardLoginService::server(store.clone()))
             .add_service(trust.server());
         let gate = AuthLayer::new(routes.routes(), leadership.clone(), store.clone(), clock, config.node);
+        let gate = NetworkAuthLayer { gate, limits: Limits::default() };
 
         let mut tasks = JoinSet::new();
         tasks.spawn(follow_addresses(store.clone(), addresses.clone()));
@@ -433,6 +439,11 @@ impl Manager {
 
     /// The gate, for calls over the unix socket.
     pub fn gate(&self) -> AuthLayer {
+        self.gate.gate.clone()
+    }
+
+    /// Returns the auth layer with the limits for remote callers.
+    pub fn network_gate(&self) -> NetworkAuthLayer {
         self.gate.clone()
     }
 
@@ -522,16 +533,12 @@ async fn follow_addresses(store: Store, addresses: AddressBook) {
 async fn serve(
     listener: TcpListener,
     credentials: Credentials,
-    gate: AuthLayer,
+    gate: NetworkAuthLayer,
     signs: FailureDetector,
     stopped: oneshot::Receiver<()>,
 ) {
     // The gate holds the services itself, so what the server would put below it is empty.
-    let limits = Limits::default();
-    let layer = tower::layer::layer_fn(move |_: Routes| NetworkAuthLayer {
-        gate: gate.clone(),
-        limits: limits.clone(),
-    });
+    let layer = tower::layer::layer_fn(move |_: Routes| gate.clone());
     let incoming =
         pki::incoming(listener, credentials).map_ok(|connection| match connection.peer().identity {
             Some(Identity::Node(NodeIdentity { node, role: Role::Manager, .. })) => {

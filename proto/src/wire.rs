@@ -60,10 +60,14 @@ debug_without_tokens! {
     InitResponse { node_id, advertise_addr }
     JoinRequest { hostname, addresses, feature_level }
     JoinTokensResponse { manager_addrs }
+    LoginCode {}
+    LoginLink { valid_seconds }
     MetricQuery { url, query, target }
+    RedeemedLogin {}
     RestoreOptions { advertise_addr, listen_addr, data_path_addr }
     RotateRootRequest { patience_ms, ca_cert_pem }
     SwarmJoinRequest { remote_addr, advertise_addr, listen_addr, data_path_addr }
+    TunnelChunk {}
     UnlockKeyResponse {}
     UnlockRequest {}
 }

@@ -69,8 +69,14 @@ impl DaemonSockets {
 /// Frees about this many bytes of a cache in the data directory, and returns how many it freed.
 pub type CacheReclaimer = Arc<dyn Fn(u64) -> futures::future::BoxFuture<'static, u64> + Send + Sync>;
 
-/// Takes the connections that edge proxies open to the built-in registry.
-pub type RegistryConnections = mpsc::Sender<UnixStream>;
+/// Takes the connections that edge proxies open to the built-in servers.
+#[derive(Clone)]
+pub struct BuiltinConnections {
+    /// Those to the registry.
+    pub registry: mpsc::Sender<UnixStream>,
+    /// Those to the dashboard.
+    pub dashboard: mpsc::Sender<UnixStream>,
+}
 
 /// What a worker shares with the rest of the daemon.
 pub struct Facilities {
@@ -86,8 +92,8 @@ pub struct Facilities {
     pub connector: Option<Arc<dyn Connector>>,
     /// Stores the node's WireGuard key.
     pub tunnel_keys: Arc<dyn TunnelKeyStore>,
-    /// The built-in registry. Without it, the proxies' connections to it are closed.
-    pub registry: Option<RegistryConnections>,
+    /// The built-in servers. Without them, the proxies' connections are closed.
+    pub builtin: Option<BuiltinConnections>,
     /// Random numbers for the back-off.
     pub jitter: Jitter,
 }

@@ -58,7 +58,7 @@ pub use build::{
     BuildCommand, BuildMount, BuildNetwork, BuildOutput, BuildRunError, BuildRunner, BuildSettings,
 };
 pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_state};
-pub use config::{CacheReclaimer, DaemonSockets, Facilities, RegistryConnections, WorkerConfig};
+pub use config::{BuiltinConnections, CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
 pub use containers::{ContainerFiles, ContainerFilesError, Containers};
 pub use data_path::{KeyStoreError, TunnelKeyStore};
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};

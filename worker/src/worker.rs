@@ -412,10 +412,10 @@ impl Worker {
         let (node, stopped) = (self.node.clone(), stop_following.clone());
         following.spawn(async move { node.network.follow_data_path(stopped.cancelled()).await });
         let (node, stopped) = (self.node.clone(), stop_following.clone());
-        let registry = self.facilities.registry;
+        let builtin = self.facilities.builtin;
         following.spawn(async move {
             let serving = async {
-                tokio::join!(node.proxies.follow(&node.networks), node.proxies.clone().serve(registry))
+                tokio::join!(node.proxies.follow(&node.networks), node.proxies.clone().serve(builtin))
             };
             stopped.run_until_cancelled(serving).await;
         });

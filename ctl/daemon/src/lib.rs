@@ -7,6 +7,7 @@
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
+//! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `builds` | image builds, on this node and relayed to another |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |
@@ -18,6 +19,7 @@
 mod api;
 mod builds;
 mod config;
+mod dashboard;
 mod distribution;
 mod identity;
 mod images;
@@ -32,6 +34,7 @@ mod systemd;
 pub use config::docker_host::{DockerConfig, DockerHost, DockerHostError};
 pub use config::registry::{RegistryConfig, RegistryConfigError, RegistryTls};
 pub use config::{DEFAULT_BUILD_CACHE_BYTES, DEFAULT_PORT, DaemonConfig};
+pub use dashboard::{DashboardAccess, DashboardHandler};
 pub use docker_api::TlsFiles;
 pub use identity::address::{AddressError, listen_addr};
 pub use machine::hostname;

@@ -8,6 +8,7 @@ use crate::{
         socket::{self, Access, SocketError, Switch},
     },
     config::DaemonConfig,
+    dashboard::{self, DashboardHandler},
     metrics::{self, MetricsError},
     node::{Node, NodeError},
     registry::{self, server::ListenError},
@@ -33,6 +34,7 @@ use tokio::{
     time::{Instant, timeout},
 };
 use tracing::{error, info, warn};
+use worker::BuiltinConnections;
 use worker_images::{ImageStore, StoreError};
 
 /// Before the membership is taken up again after a failure; doubled with each failure in a row.
@@ -94,15 +96,20 @@ pub enum DaemonError {
     Serve(#[source] tonic::transport::Error),
 }
 
-/// Runs a daemon until `stop` is done. Its containers go on after that.
+/// Runs a daemon until `stop` is done. Its containers keep running. `handler` serves the hosted dashboard.
 pub fn run(
     config: DaemonConfig,
+    handler: DashboardHandler,
     stop: LocalBoxFuture<'_, ()>,
 ) -> LocalBoxFuture<'_, Result<(), DaemonError>> {
-    Box::pin(run_until(config, stop))
+    Box::pin(run_until(config, handler, stop))
 }
 
-async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result<(), DaemonError> {
+async fn run_until(
+    config: DaemonConfig,
+    handler: DashboardHandler,
+    stop: LocalBoxFuture<'_, ()>,
+) -> Result<(), DaemonError> {
     aligned_timer::together();
     if !nix::unistd::geteuid().is_root() {
         return Err(DaemonError::NotRoot);
@@ -136,16 +143,17 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
         .await
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
     let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
-    let (registry_connections, from_proxies) = mpsc::channel(1);
+    let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
     let node = Node::new(config.clone())
         .with_api_listeners(tcp_addresses(&docker_listeners, others))
-        .with_registry(registry_connections);
+        .with_builtin(BuiltinConnections { registry, dashboard }, handler);
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
     let serving_registry =
-        tokio::spawn(registry::server::serve(registry_listener, from_proxies, node.clone()));
+        tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
+    let serving_dashboard = tokio::spawn(dashboard::serve(to_dashboard, node.clone()));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -172,7 +180,7 @@ async fn run_until(config: DaemonConfig, stop: LocalBoxFuture<'_, ()>) -> Result
     };
     drop(docker_link);
     resuming.abort();
-    for server in telling.into_iter().chain([serving_registry]) {
+    for server in telling.into_iter().chain([serving_registry, serving_dashboard]) {
         server.abort();
     }
     let is_host_stopping = systemd::is_host_stopping().await;

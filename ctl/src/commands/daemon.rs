@@ -1,5 +1,6 @@
 //! `shoal daemon`: settings from flags and file, logging, signals, then the daemon itself.
 
+mod dashboard;
 mod repeats;
 mod shutdown;
 
@@ -124,7 +125,7 @@ pub fn start((config, logged): (DaemonConfig, EnvFilter), notes: &[String]) -> R
                 _ = interrupt.recv() => {}
             }
         };
-        ::daemon::run(config, Box::pin(stop)).await.map_err(CliError::Daemon)
+        ::daemon::run(config, dashboard::handler(), Box::pin(stop)).await.map_err(CliError::Daemon)
     })
 }
 

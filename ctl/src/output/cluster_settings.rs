@@ -69,6 +69,8 @@ fn edge_lines(edge: &EdgeSpec) -> Vec<String> {
         ("Traefik Labels", text_if(edge.traefik_labels, "true")),
         ("Registry Host", edge.registry_host.clone()),
         ("Registry TLS", edge.registry_tls.as_ref().map(print_tls).unwrap_or_default()),
+        ("Dashboard Host", edge.dashboard_host.clone()),
+        ("Dashboard TLS", edge.dashboard_tls.as_ref().map(print_tls).unwrap_or_default()),
         ("ACME Directory", acme.directory.clone()),
         ("ACME Terms", text_if(acme != AcmeSpec::default(), terms(&acme))),
         ("ACME Email", acme.email),

@@ -56,10 +56,11 @@ fn tls(route: &Route) -> Mode {
 /// Converts a route to a row.
 pub fn row(listed: &ListedRoute) -> Row {
     let route = listed.route.clone().unwrap_or_default();
-    let is_registry = listed.service_id.is_empty();
+    let is_builtin = listed.service_id.is_empty();
+    let server = if listed.dashboard { "(dashboard)" } else { "(registry)" };
     let ready = if listed.idle { "idle".to_owned() } else { listed.ready_tasks.to_string() };
     let (target, ready) = match &route.redirect {
-        _ if is_registry => (String::new(), String::new()),
+        _ if is_builtin => (String::new(), String::new()),
         Some(redirect) => (format!("redirect to {}", redirect.to), String::new()),
         None if route.protocol() == Protocol::H2c => (format!("{} (h2c)", route.port), ready),
         None => (route.port.to_string(), ready),
@@ -68,14 +69,14 @@ pub fn row(listed: &ListedRoute) -> Row {
         ("URL", Value::from(url(&route))),
         ("Host", Value::from(route.host.as_str())),
         ("Path", Value::from(route.path.as_str())),
-        ("Service", Value::from(if is_registry { "(registry)" } else { listed.service.as_str() })),
+        ("Service", Value::from(if is_builtin { server } else { listed.service.as_str() })),
         ("Stack", Value::from(listed.stack.as_str())),
         ("Target", Value::from(target)),
         ("Ready", Value::from(ready)),
         ("TLS", Value::from(tls_mode(tls(&route)))),
         ("Certificate", Value::from(listed.certificate.as_ref().map_or("", certificates::state))),
         ("Router", Value::from(route.traefik_router.as_str())),
-        ("Route", Value::from(if is_registry { String::new() } else { route::print(&route) })),
+        ("Route", Value::from(if is_builtin { String::new() } else { route::print(&route) })),
     ])
 }
 

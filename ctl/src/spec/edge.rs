@@ -54,6 +54,13 @@ pub fn apply(args: &EdgeSettings, spec: &mut Option<EdgeSpec>, problems: &mut Pr
         if let Some(tls) = given(problems, "--registry-tls", &args.registry_tls, route::parse_tls) {
             edge.registry_tls = tls;
         }
+        set_text(&args.dashboard, &mut edge.dashboard_host);
+        if edge.dashboard_host.is_empty() {
+            edge.dashboard_tls = None;
+        }
+        if let Some(tls) = given(problems, "--dashboard-tls", &args.dashboard_tls, route::parse_tls) {
+            edge.dashboard_tls = tls;
+        }
         edit(&mut edge.acme, |acme| apply_acme(args, acme));
     });
 }
@@ -159,9 +166,12 @@ mod tests {
     #[test]
     fn settings_stay_until_they_are_replaced_or_reset() {
         let first = "--trusted-proxy 10.0.0.0/8,192.0.2.1 --shared-host a.test --traefik-labels --encrypt \
-                     --registry-host r.test --registry-tls internal";
-        let spec =
-            updated(&[first, "--shared-host b.test --registry-host none --wireguard-port 5000"]).unwrap();
+                     --registry-host r.test --registry-tls internal --dashboard d.test --dashboard-tls internal";
+        let spec = updated(&[
+            first,
+            "--shared-host b.test --registry-host none --dashboard none --wireguard-port 5000",
+        ])
+        .unwrap();
         let expected = EdgeSpec {
             trusted_proxies: vec!["10.0.0.0/8".into(), "192.0.2.1".into()],
             shared_hosts: vec!["b.test".into()],

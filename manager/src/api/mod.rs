@@ -3,9 +3,11 @@
 pub mod ca;
 pub mod container_proxy;
 pub(crate) mod control;
+pub(crate) mod dashboard_login;
 pub mod event_log;
 pub(crate) mod images;
 pub(crate) mod ingress;
+pub(crate) mod inventory;
 pub(crate) mod pending_root;
 pub(crate) mod trust;
 pub(crate) mod users;

@@ -312,6 +312,21 @@ pub struct NetworkAuthLayer {
 }
 
 impl NetworkAuthLayer {
+    /// Counts a login attempt against the caller's rate limit.
+    pub fn count(&self, caller: &Caller) -> Result<(), Status> {
+        self.limits.count(caller, self.gate.knows(caller)).map(drop)
+    }
+
+    /// Serves an RPC that the daemon makes for a remote user, within that user's limits.
+    pub fn call_as(self, caller: Caller, mut request: Request<Body>) -> BoxFuture<'static, Response<Body>> {
+        match self.limits.count(&caller, self.gate.knows(&caller)) {
+            Ok(Some(room)) => drop(request.extensions_mut().insert(room)),
+            Ok(None) => {}
+            Err(status) => return Box::pin(std::future::ready(status.into_http())),
+        }
+        self.gate.call_as(caller, request)
+    }
+
     async fn answer(self, mut request: Request<Body>) -> Result<Response<Body>, Status> {
         let peer = request.extensions().get::<PeerInfo>().cloned();
         let peer = peer.ok_or_else(|| Status::internal("the connection has no peer information"))?;

@@ -52,7 +52,7 @@ impl Default for Limits {
 impl Limits {
     /// Counts a call, or refuses it; answers with the room for its request, if that is bounded. Who is not known by what they
     /// show is a stranger: anybody can make tokens up.
-    pub fn count(&self, caller: &Caller, is_known: bool) -> Result<Option<Room>, Status> {
+    pub(crate) fn count(&self, caller: &Caller, is_known: bool) -> Result<Option<Room>, Status> {
         let now = self.0.since.elapsed();
         let (counted, room) = match caller.kind {
             CallerKind::Local | CallerKind::Node { is_late: false, .. } => return Ok(None),

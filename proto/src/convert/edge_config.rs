@@ -3,8 +3,8 @@
 use super::error::{WireError, present, well_formed};
 use crate::{
     model::{
-        BasicAuth, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute, EdgeService, EdgeSite,
-        KeyedChain, PayloadName, Route, RouteTarget,
+        BasicAuth, BuiltinServer, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute, EdgeService,
+        EdgeSite, KeyedChain, PayloadName, Route, RouteTarget,
     },
     wire,
 };
@@ -71,9 +71,10 @@ impl From<&EdgeRoute> for wire::EdgeRoute {
     fn from(route: &EdgeRoute) -> Self {
         let service_id = match route.target {
             RouteTarget::Service(id) => id.to_string(),
-            RouteTarget::Registry => String::new(),
+            RouteTarget::Builtin(_) => String::new(),
         };
-        wire::EdgeRoute { route: Some((&route.route).into()), service_id }
+        let dashboard = route.target == RouteTarget::Builtin(BuiltinServer::Dashboard);
+        wire::EdgeRoute { route: Some((&route.route).into()), service_id, dashboard }
     }
 }
 
@@ -85,7 +86,8 @@ impl TryFrom<wire::EdgeRoute> for EdgeRoute {
         // With the lines of its secret, the list of users may be empty, repeat a user or exceed the size of a route in a request.
         let basic_auth = route.basic_auth.take().map(resolved_auth).transpose()?;
         let target = match wire.service_id.as_str() {
-            "" => RouteTarget::Registry,
+            "" if wire.dashboard => RouteTarget::Builtin(BuiltinServer::Dashboard),
+            "" => RouteTarget::Builtin(BuiltinServer::Registry),
             id => RouteTarget::Service(well_formed("service_id", id.parse())?),
         };
         Ok(EdgeRoute { route: Route { basic_auth, ..well_formed("route", Route::try_from(route))? }, target })
@@ -152,7 +154,7 @@ mod tests {
     #[test]
     fn a_route_without_users_still_requires_authentication() {
         let route = Route { basic_auth: Some(BasicAuth::default()), ..testing::sample(testing::route()) };
-        let route = EdgeRoute { route, target: RouteTarget::Registry };
+        let route = EdgeRoute { route, target: RouteTarget::Builtin(BuiltinServer::Registry) };
         assert_eq!(EdgeRoute::try_from(wire::EdgeRoute::from(&route)).unwrap(), route);
     }
 

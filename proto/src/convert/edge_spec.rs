@@ -3,8 +3,8 @@
 use super::{bounds::shown, route, url};
 use crate::{
     model::{
-        AcmeSpec, BuiltinSite, Constraint, EdgeOptions, EdgeSpec, ExternalAccount, HostPattern, PayloadName,
-        Problems, RouteTls,
+        AcmeSpec, BuiltinServer, BuiltinSite, Constraint, EdgeOptions, EdgeSpec, ExternalAccount,
+        HostPattern, PayloadName, Problems, RouteTls,
     },
     wire,
 };
@@ -20,7 +20,8 @@ const ID_BYTES_MAX: usize = 254;
 
 impl From<&EdgeSpec> for wire::EdgeSpec {
     fn from(spec: &EdgeSpec) -> Self {
-        let registry_tls = spec.registry.as_ref().map(|site| &site.tls).filter(|tls| **tls != RouteTls::Auto);
+        let host = |site: &BuiltinSite| site.host.to_string();
+        let tls = |site: &BuiltinSite| (site.tls != RouteTls::Auto).then(|| wire::RouteTls::from(&site.tls));
         wire::EdgeSpec {
             constraints: spec.constraints.iter().map(ToString::to_string).collect(),
             acme: Some((&spec.acme).into()),
@@ -28,8 +29,10 @@ impl From<&EdgeSpec> for wire::EdgeSpec {
             trusted_proxies: spec.options.trusted_proxies.iter().map(ToString::to_string).collect(),
             proxy_protocol: spec.options.proxy_protocol,
             shared_hosts: spec.shared_hosts.iter().map(ToString::to_string).collect(),
-            registry_host: spec.registry.as_ref().map(|site| site.host.to_string()).unwrap_or_default(),
-            registry_tls: registry_tls.map(wire::RouteTls::from),
+            registry_host: spec.registry.as_ref().map(host).unwrap_or_default(),
+            registry_tls: spec.registry.as_ref().and_then(tls),
+            dashboard_host: spec.dashboard.as_ref().map(host).unwrap_or_default(),
+            dashboard_tls: spec.dashboard.as_ref().and_then(tls),
         }
     }
 }
@@ -83,31 +86,56 @@ pub(super) fn read(wire: wire::EdgeSpec, problems: &mut Problems) -> EdgeSpec {
             proxy_protocol: wire.proxy_protocol,
         },
         shared_hosts: problems.take_all("--shared-host", shared_hosts).into_iter().collect(),
-        registry: registry(&wire.registry_host, wire.registry_tls, problems),
+        registry: builtin_site(BuiltinServer::Registry, &wire.registry_host, wire.registry_tls, problems),
+        dashboard: builtin_site(BuiltinServer::Dashboard, &wire.dashboard_host, wire.dashboard_tls, problems),
     };
-    if let Some(site) = spec.registry.as_ref().filter(|site| spec.shared_hosts.contains(&site.host)) {
-        problems
-            .add("--shared-host", format!("{} is reserved for the registry: use another host", site.host));
-    }
+    check_reserved_hosts(&spec, problems);
     spec
 }
 
-fn registry(host: &str, tls: Option<wire::RouteTls>, problems: &mut Problems) -> Option<BuiltinSite> {
-    const HOST: &str = "--registry-host";
-    const TLS: &str = "--registry-tls";
-    let tls = route::tls(TLS, tls, problems);
+fn check_reserved_hosts(spec: &EdgeSpec, problems: &mut Problems) {
+    for (server, site) in spec.builtin_sites() {
+        if spec.shared_hosts.contains(&site.host) {
+            problems.add(
+                "--shared-host",
+                format!("{} is reserved for the {server}: use another host", site.host),
+            );
+        }
+        if let Some((other, _)) =
+            spec.builtin_sites().find(|(other, it)| *other > server && it.host == site.host)
+        {
+            let (one, other) = (server.host_option(), other.host_option());
+            problems.add(other, format!("cannot be the same as {one} ({}): use two hosts", site.host));
+        }
+    }
+}
+
+fn builtin_site(
+    server: BuiltinServer,
+    host: &str,
+    tls: Option<wire::RouteTls>,
+    problems: &mut Problems,
+) -> Option<BuiltinSite> {
+    let (host_option, tls_option) = (server.host_option(), server.tls_option());
+    let tls = route::tls(tls_option, tls, problems);
     if host.is_empty() {
         if tls.is_some_and(|tls| tls != RouteTls::Auto) {
-            problems.add(TLS, "the registry has no host: set --registry-host, or remove the option");
+            problems.add(
+                tls_option,
+                format!("the {server} has no host: set {host_option}, or remove the option"),
+            );
         }
         return None;
     }
-    let host = problems.take(HOST, host.parse::<HostPattern>());
+    let host = problems.take(host_option, host.parse::<HostPattern>());
     if host.as_ref().is_some_and(HostPattern::is_wildcard) {
-        problems.add(HOST, "cannot be a wildcard: use a name such as registry.example.com");
+        problems.add(host_option, format!("cannot be a wildcard: use a name such as {server}.example.com"));
     }
     if tls == Some(RouteTls::Off) {
-        problems.add(TLS, "cannot be off, because clients send credentials: use auto, internal or a secret");
+        problems.add(
+            tls_option,
+            "cannot be off, because clients send credentials: use auto, internal or a secret",
+        );
     }
     Some(BuiltinSite { host: host?, tls: tls? })
 }
@@ -236,6 +264,21 @@ mod tests {
             "--proxy-protocol --edge-constraint --acme-directory --acme-email --acme-ca --acme-eab-secret \
              --shared-host --registry-host --registry-tls"
         );
+    }
+
+    #[test]
+    fn the_dashboard_needs_tls_and_a_host_of_its_own() {
+        let host = || "ui.example.com".to_owned();
+        let valid = || wire::EdgeSpec { dashboard_host: host(), ..Default::default() };
+        let off = Some(wire::RouteTls::from(&RouteTls::Off));
+        for (wire, expected) in [
+            (wire::EdgeSpec { dashboard_tls: off, ..valid() }, "cannot be off"),
+            (wire::EdgeSpec { registry_host: host(), ..valid() }, "the same as --registry-host"),
+            (wire::EdgeSpec { shared_hosts: vec![host()], ..valid() }, "reserved for the dashboard"),
+        ] {
+            let error = EdgeSpec::try_from(wire).unwrap_err().to_string();
+            assert!(error.contains(expected), "{error}");
+        }
     }
 
     #[test]

@@ -32,6 +32,18 @@ pub struct EdgeSpec {
     pub shared_hosts: BTreeSet<HostPattern>,
     /// The site of the built-in registry.
     pub registry: Option<BuiltinSite>,
+    /// The site of the dashboard.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub dashboard: Option<BuiltinSite>,
+}
+
+/// A server in the daemon that can have a site.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum BuiltinServer {
+    /// The image registry.
+    Registry,
+    /// The dashboard.
+    Dashboard,
 }
 
 /// A host at which the cluster serves one of its own servers. It is reserved on all paths.
@@ -103,8 +115,8 @@ pub struct EdgeRoute {
 pub enum RouteTarget {
     /// A service.
     Service(ServiceId),
-    /// The built-in registry. The route's port has no meaning.
-    Registry,
+    /// A built-in server. The route's port has no meaning.
+    Builtin(BuiltinServer),
 }
 
 /// A certificate chain and its private key.
@@ -162,6 +174,40 @@ impl EdgeSpec {
     /// Returns whether all settings have their defaults.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
+    }
+
+    /// Returns the built-in servers that have a site.
+    pub fn builtin_sites(&self) -> impl Iterator<Item = (BuiltinServer, &BuiltinSite)> {
+        [(BuiltinServer::Registry, &self.registry), (BuiltinServer::Dashboard, &self.dashboard)]
+            .into_iter()
+            .filter_map(|(server, site)| Some((server, site.as_ref()?)))
+    }
+}
+
+impl BuiltinServer {
+    /// Returns the option that sets its host.
+    pub fn host_option(self) -> &'static str {
+        match self {
+            Self::Registry => "--registry-host",
+            Self::Dashboard => "--dashboard",
+        }
+    }
+
+    /// Returns the option that sets the source of its certificate.
+    pub fn tls_option(self) -> &'static str {
+        match self {
+            Self::Registry => "--registry-tls",
+            Self::Dashboard => "--dashboard-tls",
+        }
+    }
+}
+
+impl fmt::Display for BuiltinServer {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Registry => "registry",
+            Self::Dashboard => "dashboard",
+        })
     }
 }
 

@@ -102,8 +102,8 @@ pub use device_choice::{
 pub use disk::{DiskCondition, Reclaimed};
 pub use dns_config::DnsConfig;
 pub use edge::{
-    AcmeSpec, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute, EdgeService,
-    EdgeSite, EdgeSpec, ExternalAccount, KeyedChain, RouteTarget,
+    AcmeSpec, BuiltinServer, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute,
+    EdgeService, EdgeSite, EdgeSpec, ExternalAccount, KeyedChain, RouteTarget,
 };
 pub use external_ca::ExternalCa;
 pub use extra_host::{ExtraHost, HostTarget};

@@ -2,8 +2,8 @@
 
 use super::{id, service::service_spec, text};
 use crate::model::{
-    AcmeSpec, BasicAuth, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions, EdgeRoute,
-    EdgeService, EdgeSite, EdgeSpec, ExternalAccount, HostPattern, KeyedChain, PayloadName, Route,
+    AcmeSpec, BasicAuth, BuiltinServer, BuiltinSite, Challenge, ChallengeKind, EdgeCanary, EdgeOptions,
+    EdgeRoute, EdgeService, EdgeSite, EdgeSpec, ExternalAccount, HostPattern, KeyedChain, PayloadName, Route,
     RouteAction, RouteLimits, RouteProtocol, RouteTarget, RouteTls, ServiceSpec,
 };
 use ipnet::IpNet;
@@ -106,12 +106,15 @@ pub fn routed_service_spec() -> impl Strategy<Value = ServiceSpec> {
 pub fn edge_spec() -> impl Strategy<Value = EdgeSpec> {
     let constraints = select(vec!["node.role==worker", "node.labels.edge==true"])
         .prop_map(|text| text.parse().expect("they are constraints"));
-    let registry = option::of(tls().prop_map(|tls| BuiltinSite {
-        host: "registry.example.org".parse().expect("it is a host"),
-        tls: if tls == RouteTls::Off { RouteTls::Auto } else { tls },
-    }));
+    let site = |host: &'static str| {
+        option::of(tls().prop_map(move |tls| BuiltinSite {
+            host: host.parse().expect("it is a host"),
+            tls: if tls == RouteTls::Off { RouteTls::Auto } else { tls },
+        }))
+    };
+    let sites = (site("registry.example.org"), site("dashboard.example.org"));
     let shared_hosts = collection::btree_set(host(), 0..3);
-    (collection::vec(constraints, 0..3), acme_spec(), any::<[bool; 2]>(), subnets(), shared_hosts, registry)
+    (collection::vec(constraints, 0..3), acme_spec(), any::<[bool; 2]>(), subnets(), shared_hosts, sites)
         .prop_map(
             |(
                 constraints,
@@ -119,18 +122,19 @@ pub fn edge_spec() -> impl Strategy<Value = EdgeSpec> {
                 [traefik_labels, proxy_protocol],
                 trusted_proxies,
                 shared_hosts,
-                registry,
+                (registry, dashboard),
             )| {
                 let proxy_protocol = proxy_protocol && !trusted_proxies.is_empty();
                 let options = EdgeOptions { trusted_proxies, proxy_protocol };
-                EdgeSpec { constraints, acme, traefik_labels, options, shared_hosts, registry }
+                EdgeSpec { constraints, acme, traefik_labels, options, shared_hosts, registry, dashboard }
             },
         )
 }
 
 /// Generates a site. Its certificate is not real PEM.
 pub fn edge_site() -> impl Strategy<Value = EdgeSite> {
-    let target = prop_oneof![id().prop_map(RouteTarget::Service), Just(RouteTarget::Registry)];
+    let server = select(vec![BuiltinServer::Registry, BuiltinServer::Dashboard]);
+    let target = prop_oneof![id().prop_map(RouteTarget::Service), server.prop_map(RouteTarget::Builtin)];
     let certificate =
         ("[A-Z]{1,8}", "[A-Z]{1,8}").prop_map(|(chain_pem, key_pem)| KeyedChain { chain_pem, key_pem });
     let challenge = (select(vec![ChallengeKind::Http, ChallengeKind::TlsAlpn]), "[a-z]{8}")

@@ -127,8 +127,8 @@ impl Backend {
                     self.task
                 ));
             }
-            Address::Registry(_) => {
-                self.problems.log(format_args!("cannot get a response from the registry: {cause}"))
+            Address::Builtin(server, _) => {
+                self.problems.log(format_args!("cannot get a response from the {server}: {cause}"))
             }
         }
     }

@@ -11,18 +11,20 @@ use crate::{
 };
 use proto::{
     error_chain::full_chain,
-    model::{EdgeOptions, EdgeRoute, EdgeService, EdgeSite, RouteTarget, ServiceId, TaskId},
+    model::{BuiltinServer, EdgeOptions, EdgeRoute, EdgeService, EdgeSite, RouteTarget, ServiceId, TaskId},
     wire,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
     error::Error,
     mem,
-    path::PathBuf,
+    path::{Path, PathBuf},
     sync::Arc,
     time::Duration,
 };
-use worker_core::edge::{balance::Balancer, matching::precedence, stats::NO_TASK};
+use worker_core::edge::{
+    DASHBOARD_SOCKET, REGISTRY_SOCKET, balance::Balancer, matching::precedence, stats::NO_TASK,
+};
 
 /// The time after which an unused connection to a task is closed.
 const POOL_TIMEOUT: Duration = Duration::from_secs(30);
@@ -34,8 +36,8 @@ const WAKING_POOL_TIMEOUT: Duration = Duration::from_secs(2);
 pub(crate) struct Configuration {
     shared: Arc<Shared>,
     services: BTreeMap<ServiceId, ServiceEntry>,
-    /// The built-in registry, as a service whose only backend is the daemon's socket.
     registry: ServiceEntry,
+    dashboard: ServiceEntry,
     meters: Meters,
     has_sites: bool,
     has_backends: bool,
@@ -55,14 +57,19 @@ struct ListedTask {
 }
 
 impl Configuration {
-    pub fn new(shared: Arc<Shared>, registry_socket: PathBuf) -> Self {
-        let id = TaskId::from_bits(0);
-        let backend = Arc::new(Backend::new(id, Address::Registry(registry_socket)));
-        let tasks = BTreeMap::from([(id, ListedTask { backend, is_draining: false })]);
-        let registry = ServiceEntry { tasks, ..ServiceEntry::default() };
-        registry.publish();
+    pub fn new(shared: Arc<Shared>, sockets: &Path) -> Self {
+        let registry = ServiceEntry::builtin(BuiltinServer::Registry, sockets.join(REGISTRY_SOCKET));
+        let dashboard = ServiceEntry::builtin(BuiltinServer::Dashboard, sockets.join(DASHBOARD_SOCKET));
         let meters = Meters::new(shared.unmatched.clone());
-        Self { shared, services: BTreeMap::new(), registry, meters, has_sites: false, has_backends: false }
+        Self {
+            shared,
+            services: BTreeMap::new(),
+            registry,
+            dashboard,
+            meters,
+            has_sites: false,
+            has_backends: false,
+        }
     }
 
     /// Applies the parts of one change at once. An invalid item is logged and left out, so that it cannot block the other hosts.
@@ -143,7 +150,7 @@ impl Configuration {
         self.services.retain(|_, entry| {
             entry.spec.is_some() || !entry.tasks.is_empty() || Arc::strong_count(&entry.live) > 1
         });
-        for entry in self.services.values().chain([&self.registry]) {
+        for entry in self.services.values().chain([&self.registry, &self.dashboard]) {
             let idle_timeout = if entry.live.wakes() { WAKING_POOL_TIMEOUT } else { POOL_TIMEOUT };
             for task in entry.tasks.values() {
                 task.backend.sweep(idle_timeout);
@@ -192,7 +199,8 @@ impl Configuration {
         }
         let service = match route.target {
             RouteTarget::Service(id) => self.services.entry(id).or_default().live.clone(),
-            RouteTarget::Registry => self.registry.live.clone(),
+            RouteTarget::Builtin(BuiltinServer::Dashboard) => self.dashboard.live.clone(),
+            RouteTarget::Builtin(BuiltinServer::Registry) => self.registry.live.clone(),
         };
         let meter = self.meters.of(&route);
         LiveRoute::new(route, service, meter).map(Arc::new)
@@ -200,6 +208,16 @@ impl Configuration {
 }
 
 impl ServiceEntry {
+    /// Returns a service whose only backend is a socket of the daemon.
+    fn builtin(server: BuiltinServer, socket: PathBuf) -> Self {
+        let id = TaskId::from_bits(0);
+        let backend = Arc::new(Backend::new(id, Address::Builtin(server, socket)));
+        let tasks = BTreeMap::from([(id, ListedTask { backend, is_draining: false })]);
+        let entry = Self { tasks, ..Self::default() };
+        entry.publish();
+        entry
+    }
+
     /// Keeps the connections and counters of the tasks that stay.
     fn replace_tasks(&mut self, listed: &[wire::EdgeBackend], shared: &Shared) {
         let old = mem::take(&mut self.tasks);

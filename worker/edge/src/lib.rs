@@ -56,7 +56,7 @@ pub const HTTPS_PORT: u16 = 443;
 pub struct Config {
     /// The proxy's own task.
     pub task_id: TaskId,
-    /// The directory with [`CONTROL_SOCKET`] and [`REGISTRY_SOCKET`].
+    /// The directory with [`CONTROL_SOCKET`] and the sockets of the built-in servers.
     pub socket_directory: PathBuf,
     /// The ports that it serves.
     pub listeners: Listeners,
@@ -86,7 +86,7 @@ pub async fn run(config: Config, stop: impl Future<Output = ()>) -> Result<(), E
     let Config { task_id, socket_directory, listeners, limits } = config;
     let shared = Arc::new(Shared::new(limits));
     let tls = tls::acceptor(shared.clone()).map_err(Error::Tls)?;
-    let configuration = Configuration::new(shared.clone(), socket_directory.join(REGISTRY_SOCKET));
+    let configuration = Configuration::new(shared.clone(), &socket_directory);
     let control = Control::new(task_id, socket_directory.join(CONTROL_SOCKET), shared.clone(), configuration);
     let finished = CancellationToken::new();
     let serving = async {

@@ -36,7 +36,7 @@ impl Meters {
     pub fn of(&mut self, route: &EdgeRoute) -> Arc<Meter> {
         let service = match route.target {
             RouteTarget::Service(id) => Some(id),
-            RouteTarget::Registry => None,
+            RouteTarget::Builtin(_) => None,
         };
         let labels = Labels { host: route.route.host.to_string(), path: route.route.path.clone(), service };
         self.0.entry(labels).or_default().clone()

@@ -1,4 +1,4 @@
-//! A connection to a task or to the registry's socket.
+//! A connection to a task or to a socket of the daemon.
 
 use crate::{body::RequestBody, limits::BUFFER_BYTES_MAX};
 use http::{Request, Response};
@@ -7,7 +7,7 @@ use hyper::{
     client::conn::{TrySendError, http1, http2},
 };
 use hyper_util::rt::{TokioExecutor, TokioIo};
-use proto::model::RouteProtocol;
+use proto::model::{BuiltinServer, RouteProtocol};
 use std::{
     io::{self, IoSlice},
     net::{Ipv4Addr, SocketAddr},
@@ -34,8 +34,8 @@ const STREAM_WINDOW_BYTES: u32 = 512 << 10;
 pub(crate) enum Address {
     /// A task in the ingress network.
     Task(Ipv4Addr),
-    /// The daemon's socket for the built-in registry.
-    Registry(PathBuf),
+    /// The daemon's socket for a built-in server.
+    Builtin(BuiltinServer, PathBuf),
 }
 
 /// The handle of an open connection. The connection closes once its handles are dropped and its requests have ended.
@@ -74,7 +74,7 @@ pub(crate) async fn connect(
             socket.set_nodelay(true)?;
             Stream { socket: Box::new(socket), lost }
         }
-        Address::Registry(path) => {
+        Address::Builtin(_, path) => {
             let socket = UnixStream::connect(path.clone()).await?;
             Stream { socket: Box::new(socket), lost }
         }

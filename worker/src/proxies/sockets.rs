@@ -4,7 +4,7 @@
 //! user depends on user namespace remapping; on the host, only root can enter the directory's parent.
 
 use super::{Proxies, control};
-use crate::{blocking::blocking, config::RegistryConnections};
+use crate::{blocking::blocking, config::BuiltinConnections};
 use std::{
     fs::{self, DirBuilder, File, Permissions},
     io,
@@ -18,11 +18,12 @@ use std::{
 };
 use tokio::{
     net::{UnixListener, UnixStream},
+    sync::mpsc,
     task::JoinSet,
     time::sleep,
 };
 use tracing::{debug, error, warn};
-use worker_core::edge::{CONTROL_SOCKET, REGISTRY_SOCKET};
+use worker_core::edge::{CONTROL_SOCKET, DASHBOARD_SOCKET, REGISTRY_SOCKET};
 
 /// The maximum number of control connections. Each proxy needs one.
 const CONNECTIONS_MAX: usize = 16;
@@ -43,13 +44,13 @@ impl Proxies {
     }
 
     /// Serves the sockets from the start of the first proxy on. Never returns; dropping it closes the control connections.
-    pub(crate) async fn serve(self: Arc<Self>, registry: Option<RegistryConnections>) {
+    pub(crate) async fn serve(self: Arc<Self>, builtin: Option<BuiltinConnections>) {
         // The sender is in `self`.
         drop(self.roster().wait_for(|roster| !roster.is_empty()).await);
-        let (control, registry_listener) = loop {
+        let [registry, dashboard, control] = loop {
             let this = self.clone();
             let directory = blocking(move || this.create_directory()).await;
-            match directory.and_then(|directory| bind_both(&directory)) {
+            match directory.and_then(|directory| bind_all(&directory)) {
                 Ok(listeners) => break listeners,
                 Err(error) => {
                     let path = private_directory(&self.run_dir);
@@ -58,7 +59,11 @@ impl Proxies {
                 }
             }
         };
-        tokio::join!(self.serve_control(&control), forward(&registry_listener, registry));
+        tokio::join!(
+            self.serve_control(&control),
+            forward(&registry, builtin.as_ref().map(|servers| &servers.registry)),
+            forward(&dashboard, builtin.as_ref().map(|servers| &servers.dashboard))
+        );
     }
 
     async fn serve_control(self: &Arc<Self>, listener: &UnixListener) {
@@ -84,7 +89,7 @@ fn private_directory(run_dir: &Path) -> PathBuf {
     run_dir.join("edge")
 }
 
-fn bind_both(directory: &Path) -> io::Result<(UnixListener, UnixListener)> {
+fn bind_all(directory: &Path) -> io::Result<[UnixListener; 3]> {
     // A socket's path has at most 107 bytes, which a long run directory would exceed.
     let directory = File::open(directory)?;
     let bind = |name: &str| -> io::Result<UnixListener> {
@@ -94,19 +99,18 @@ fn bind_both(directory: &Path) -> io::Result<(UnixListener, UnixListener)> {
         fs::set_permissions(&path, Permissions::from_mode(0o666))?;
         Ok(listener)
     };
-    // A proxy that has its configuration can count on the registry's socket.
-    let registry = bind(REGISTRY_SOCKET)?;
-    Ok((bind(CONTROL_SOCKET)?, registry))
+    // A proxy that has its configuration can count on the other sockets, because the control socket is bound last.
+    Ok([bind(REGISTRY_SOCKET)?, bind(DASHBOARD_SOCKET)?, bind(CONTROL_SOCKET)?])
 }
 
-/// Hands the connections to the registry's socket to the daemon, or closes them if it has no registry.
-async fn forward(listener: &UnixListener, registry: Option<RegistryConnections>) {
+/// Hands connections to a built-in server, or closes them if there is none.
+async fn forward(listener: &UnixListener, server: Option<&mpsc::Sender<UnixStream>>) {
     loop {
         let stream = accept(listener).await;
-        if let Some(registry) = &registry
-            && registry.send(stream).await.is_err()
+        if let Some(server) = server
+            && server.send(stream).await.is_err()
         {
-            debug!("the registry has stopped");
+            debug!("a built-in server has stopped");
         }
     }
 }

@@ -61,7 +61,8 @@ impl TestNode {
         let (proxies, networks) = (Arc::new(Proxies::new(run_dir.path())), Arc::new(Networks::default()));
         let ((connections, registry), mut tasks) = (mpsc::channel(1), JoinSet::new());
         proxies.add(task());
-        tasks.spawn(proxies.clone().serve(Some(connections)));
+        let builtin = crate::BuiltinConnections { registry: connections, dashboard: mpsc::channel(1).0 };
+        tasks.spawn(proxies.clone().serve(Some(builtin)));
         let (following, followed) = (proxies.clone(), networks.clone());
         tasks.spawn(async move {
             let stop = CancellationToken::new();

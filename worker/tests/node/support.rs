@@ -109,7 +109,7 @@ impl Node {
                 events: Default::default(),
                 connector: Some(Arc::new(self.manager.clone())),
                 tunnel_keys: Arc::new(NoKeys),
-                registry: None,
+                builtin: None,
                 jitter: Box::new(|| 0),
             };
             match Worker::open(self.config.clone(), facilities).await {

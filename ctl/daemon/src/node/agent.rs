@@ -110,7 +110,7 @@ impl Agent {
             events: node.events().clone(),
             connector: managers.map(|managers| Arc::new(managers) as Arc<dyn Connector>),
             tunnel_keys: Arc::new(node.identity.clone()),
-            registry: node.registry_connections.clone(),
+            builtin: node.builtin_connections.clone(),
             jitter: Box::new(|| {
                 let mut bytes = [0; 4];
                 // Without randomness there is no jitter, and the back-off still backs off.

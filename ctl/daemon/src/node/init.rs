@@ -129,8 +129,10 @@ fn check_edge(edge: &EdgeSpec, problems: &mut Problems) {
     if edge.acme.external_account.is_some() {
         problems.add("--acme-eab-secret", NO_SECRETS);
     }
-    if edge.registry.as_ref().is_some_and(|site| matches!(site.tls, RouteTls::Secret { .. })) {
-        problems.add("--registry-tls", NO_SECRETS);
+    for (server, site) in edge.builtin_sites() {
+        if matches!(site.tls, RouteTls::Secret { .. }) {
+            problems.add(server.tls_option(), NO_SECRETS);
+        }
     }
     if let Some(pem) = &edge.acme.ca_pem {
         problems.take("--acme-ca", acme::check_ca_pem(pem));

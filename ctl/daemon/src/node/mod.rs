@@ -33,6 +33,7 @@ use crate::{
     api::manager_images::ManagerImagesService,
     builds::{cache::BuildCache, relay, service::BuildsService},
     config::DaemonConfig,
+    dashboard::{DashboardHandler, tunnel::RelayService},
     distribution::Distribution,
     identity::{IdentityStore, Membership, engine_id::EngineIdFile},
     images::{lookup::ImageLookup, registries::Registries},
@@ -64,7 +65,7 @@ use tokio::{
 };
 use tonic::service::Routes;
 use tracing::info;
-use worker::RegistryConnections;
+use worker::BuiltinConnections;
 
 /// How long the daemon, when it stops, waits for a change of the node's membership to end.
 const TURN_TIME_MAX: Duration = Duration::from_secs(5);
@@ -80,8 +81,10 @@ pub struct Node {
     pub(crate) config: Arc<DaemonConfig>,
     /// The TCP addresses of the Docker API, the metrics endpoint and the registry.
     api_listeners: Arc<[SocketAddr]>,
-    /// Takes the edge proxies' connections to the registry.
-    registry_connections: Option<RegistryConnections>,
+    /// Takes the edge proxies' connections to the registry and the dashboard.
+    builtin_connections: Option<BuiltinConnections>,
+    /// Serves the dashboard's HTTP connections while this node is a manager.
+    pub(crate) dashboard: Option<DashboardHandler>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,
     /// The node's builder and its cache.
@@ -173,7 +176,8 @@ impl Node {
             engine: Arc::new(Engine::new()),
             config: Arc::new(config),
             api_listeners: Arc::default(),
-            registry_connections: None,
+            builtin_connections: None,
+            dashboard: None,
             identity,
             vault,
             turn: Arc::default(),
@@ -187,9 +191,9 @@ impl Node {
         Self { api_listeners: addresses.into(), ..self }
     }
 
-    /// Sets the registry that the node's edge proxies reach.
-    pub(crate) fn with_registry(self, connections: RegistryConnections) -> Self {
-        Self { registry_connections: Some(connections), ..self }
+    /// Sets the built-in servers that the node's edge proxies reach.
+    pub(crate) fn with_builtin(self, connections: BuiltinConnections, dashboard: DashboardHandler) -> Self {
+        Self { builtin_connections: Some(connections), dashboard: Some(dashboard), ..self }
     }
 
     /// Rejoins the cluster that the data directory records. Outside a cluster, recovers the standalone containers.
@@ -280,6 +284,11 @@ impl Node {
             trouble: self.trouble().or_else(|| active.parts.managers.trouble()),
             left_out: active.parts.managers.left_out(),
         })
+    }
+
+    /// Returns the node's known managers, credentials and agent; `None` unless it is active in a cluster.
+    pub(crate) fn active_parts(&self) -> Option<Parts> {
+        self.active().as_ref().map(|active| active.parts.clone())
     }
 
     /// Returns the node's certificate; `None` unless it is active in a cluster.
@@ -377,6 +386,7 @@ impl Node {
             node_services: self
                 .peer_routes()
                 .add_service(ManagerImagesService::server(self.clone()))
+                .add_service(RelayService::server(self.clone()))
                 .add_service(BuildsService::for_cluster(self.clone())),
             blobs: Arc::new(self.distribution.clone()),
         }

@@ -46,6 +46,8 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
         ("--shared-host", !edge.shared_hosts.is_empty()),
         ("--registry-host", !edge.registry_host.is_empty()),
         ("--registry-tls", edge.registry_tls.is_some()),
+        ("--dashboard", !edge.dashboard_host.is_empty()),
+        ("--dashboard-tls", edge.dashboard_tls.is_some()),
     ])
 }
 

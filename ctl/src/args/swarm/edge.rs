@@ -34,6 +34,15 @@ pub struct EdgeSettings {
     /// [default: auto]
     #[arg(long, value_name = "SOURCE")]
     pub registry_tls: Option<String>,
+    /// Serve the dashboard over HTTPS at this host, or none [default: none]
+    ///
+    /// Users log in with the token from `shoal user create`, or with a link from `shoal dashboard --link`.
+    #[arg(long, value_name = "HOST")]
+    pub dashboard: Option<String>,
+    /// Source of the certificate for --dashboard: auto, internal or secret=SECRET[,key-secret=SECRET]
+    /// [default: auto]
+    #[arg(long, value_name = "SOURCE")]
+    pub dashboard_tls: Option<String>,
     /// Accept the terms of service of the ACME server; no certificate is ordered before that
     ///
     /// The acceptance applies to the directory that is in effect after this command. Another directory needs a

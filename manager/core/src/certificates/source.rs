@@ -48,9 +48,9 @@ pub struct AcmeSettings {
 /// Returns the source of a host's certificate; `None` if the host has no site, or TLS is off.
 pub fn source(state: &State, host: &HostPattern) -> Option<Source> {
     let edge = &state.cluster()?.spec.edge;
-    let tls = match &edge.registry {
-        Some(site) if site.host == *host => &site.tls,
-        _ => {
+    let tls = match edge.builtin_sites().find(|(_, site)| site.host == *host) {
+        Some((_, site)) => &site.tls,
+        None => {
             let mut routes = state.services_on_host(host).flat_map(|service| &service.spec.routes);
             &routes.find(|route| route.host == *host)?.tls
         }
@@ -67,9 +67,9 @@ pub fn source(state: &State, host: &HostPattern) -> Option<Source> {
 
 /// Returns the hosts that have a site or a record.
 pub(super) fn hosts(state: &State) -> BTreeSet<&HostPattern> {
-    let registry = state.cluster().and_then(|cluster| cluster.spec.edge.registry.as_ref());
+    let builtin = state.builtin_sites().map(|(_, site)| &site.host);
     let recorded = state.certificates().map(|record| &record.host);
-    state.route_hosts().chain(registry.map(|site| &site.host)).chain(recorded).collect()
+    state.route_hosts().chain(builtin).chain(recorded).collect()
 }
 
 /// Returns whether the terms of the current directory were accepted.

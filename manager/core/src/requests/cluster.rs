@@ -30,11 +30,8 @@ pub enum SettingsError {
     #[error(transparent)]
     Leaving(#[from] Leaving),
     /// The proxies could not publish their ports.
-    #[error(
-        "--registry-host: the cluster has no ingress network: create one with `shoal network create --ingress \
-         NAME`"
-    )]
-    NoIngress,
+    #[error("{0}: the cluster has no ingress network: create one with `shoal network create --ingress NAME`")]
+    NoIngress(&'static str),
     /// All proxies would stop.
     #[error(
         "--edge-constraint: no node that supports routes meets the constraints, so all sites would go down: \
@@ -88,8 +85,10 @@ fn check_edge(state: &State, changed: &Cluster) -> Result<(), SettingsError> {
             needs::leaving_payload(state, secret, |_| false)?;
         }
     }
-    if new.registry.is_some() && networks::ingress(state).is_none() {
-        return Err(SettingsError::NoIngress);
+    if let Some((server, _)) = new.builtin_sites().next()
+        && networks::ingress(state).is_none()
+    {
+        return Err(SettingsError::NoIngress(server.host_option()));
     }
     // Without sites, the nodes may join or be labelled later.
     if new.constraints != old.constraints && state.has_sites() && !routes::has_eligible_node(state, new) {

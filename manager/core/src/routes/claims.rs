@@ -73,12 +73,15 @@ pub(crate) fn check_cluster_put(
             return Err(RouteError::StillShared { host: host.clone(), one, other });
         }
     }
-    let Some(site) = new.registry.as_ref().filter(|_| new.registry != old.registry) else { return Ok(()) };
-    if let Some(taken) = held(state).find(|it| it.route.host == site.host) {
-        let service = taken.service.spec.name.to_string();
-        return Err(RouteError::RegistryHostTaken { host: site.host.clone(), service });
+    for (server, site) in new.builtin_sites().filter(|site| !old.builtin_sites().any(|known| known == *site))
+    {
+        if let Some(taken) = held(state).find(|it| it.route.host == site.host) {
+            let service = taken.service.spec.name.to_string();
+            return Err(RouteError::BuiltinHostTaken { host: site.host.clone(), server, service });
+        }
+        check_edge_can_start(state, state.services().map(|other| &**other).filter(|other| is_rival(other)))?;
     }
-    check_edge_can_start(state, state.services().map(|other| &**other).filter(|other| is_rival(other)))
+    Ok(())
 }
 
 fn is_expected(expected: &[Expect], service: &Service) -> bool {
@@ -115,7 +118,7 @@ fn check(
         check_edge_can_start(state, others.chain([service]))?;
     }
     let needs_edge = || {
-        state.cluster().is_some_and(|cluster| cluster.spec.edge.registry.is_some())
+        state.builtin_sites().next().is_some()
             || held_by(service).next().is_some()
             || held(state).any(|it| is_other(it.service))
     };
@@ -141,9 +144,8 @@ fn check_hosts(
     gained: &BTreeMap<&HostPattern, Vec<&Route>>,
     is_other: Rivals<'_>,
 ) -> Result<(), RouteError> {
-    let registry = state.cluster().and_then(|cluster| cluster.spec.edge.registry.as_ref());
-    if let Some(site) = registry.filter(|site| gained.contains_key(&site.host)) {
-        return Err(RouteError::Reserved(site.host.clone()));
+    if let Some((server, site)) = state.builtin_sites().find(|(_, site)| gained.contains_key(&site.host)) {
+        return Err(RouteError::Reserved(site.host.clone(), server));
     }
     let owner = Owner::of(&service.spec);
     for theirs in held(state).filter(|it| is_other(it.service)) {

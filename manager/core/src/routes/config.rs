@@ -5,7 +5,7 @@
 
 use super::{
     secrets::newest_content,
-    sites::{registry_route, routes_on},
+    sites::{builtin_route, routes_on},
 };
 use crate::{
     certificates,
@@ -143,7 +143,7 @@ impl EdgeConfig {
         };
         let Some(before) = self.basis.as_ref().filter(is_alike) else {
             hosts.extend(self.sites.keys().chain(state.route_hosts()));
-            hosts.extend(settings(state).and_then(|edge| edge.registry.as_ref()).map(|site| &site.host));
+            hosts.extend(state.builtin_sites().map(|(_, site)| &site.host));
             return hosts;
         };
         for (was, is) in state.services_since(before) {
@@ -198,8 +198,10 @@ fn site(state: &State, host: &HostPattern) -> Option<EdgeSite> {
         route: with_secret_users(state, route),
         target: RouteTarget::Service(service.id),
     };
-    let routes: Vec<EdgeRoute> = match registry_route(state).filter(|route| route.host == *host) {
-        Some(route) => vec![EdgeRoute { route, target: RouteTarget::Registry }],
+    let routes: Vec<EdgeRoute> = match state.builtin_sites().find(|(_, site)| site.host == *host) {
+        Some((server, site)) => {
+            vec![EdgeRoute { route: builtin_route(site), target: RouteTarget::Builtin(server) }]
+        }
         None => routes_on(state, host).served.into_iter().map(of_service).collect(),
     };
     (!routes.is_empty()).then(|| EdgeSite {

@@ -1,7 +1,7 @@
 //! Reasons for rejecting a route or a setting for routes.
 
 use crate::networks::ports::PortNumber;
-use proto::model::{HostPattern, PayloadName, edge::EDGE_SERVICE, route::SITE_ROUTES_MAX};
+use proto::model::{BuiltinServer, HostPattern, PayloadName, edge::EDGE_SERVICE, route::SITE_ROUTES_MAX};
 
 /// A conflict between a route, or a setting for routes, and the rest of the cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,17 +47,19 @@ pub enum RouteError {
     /// The host has too many routes.
     #[error("host {0} cannot have more than {SITE_ROUTES_MAX} routes: remove some, or use another host")]
     TooMany(HostPattern),
-    /// The registry is served at the host.
-    #[error("host {0} is reserved for the built-in registry on all paths: choose another host")]
-    Reserved(HostPattern),
-    /// The registry's host has routes.
+    /// A built-in server has the host.
+    #[error("host {0} is reserved for the built-in {1} on all paths: choose another host")]
+    Reserved(HostPattern, BuiltinServer),
+    /// The host for a built-in server has routes.
     #[error(
-        "cannot reserve host {host} for the registry, because service `{service}` has a route on it: choose \
+        "cannot reserve host {host} for the {server}, because service `{service}` has a route on it: choose \
          another host, or remove that route first"
     )]
-    RegistryHostTaken {
+    BuiltinHostTaken {
         /// The host.
         host: HostPattern,
+        /// The server.
+        server: BuiltinServer,
         /// The service's name.
         service: String,
     },

@@ -2,7 +2,7 @@
 
 use super::{
     edge_service, is_backend,
-    sites::{registry_route, routes_on},
+    sites::{builtin_route, routes_on},
     translates_labels,
 };
 use crate::{
@@ -11,7 +11,9 @@ use crate::{
     state::{ObjectId, State},
 };
 use proto::{
-    model::{Route, RouteTls, Service, ServiceId, SlotKey, Task, Timestamp, User, stack::stack_of},
+    model::{
+        BuiltinServer, Route, RouteTls, Service, ServiceId, SlotKey, Task, Timestamp, User, stack::stack_of,
+    },
     traefik, wire,
 };
 use std::collections::{BTreeMap, BTreeSet};
@@ -49,11 +51,13 @@ pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> wire::ListRou
             }
         }
     }
-    if let Some(route) = registry_route(state).filter(|_| sees(ObjectId::Cluster)) {
+    for (server, site) in state.builtin_sites().filter(|_| sees(ObjectId::Cluster)) {
         let is_before = |it: &wire::ListedRoute| {
-            it.route.as_ref().is_some_and(|it| it.host.as_str() < route.host.as_str())
+            it.route.as_ref().is_some_and(|it| it.host.as_str() < site.host.as_str())
         };
-        routes.insert(routes.partition_point(is_before), listed(&route));
+        let dashboard = server == BuiltinServer::Dashboard;
+        let route = wire::ListedRoute { dashboard, ..listed(&builtin_route(site)) };
+        routes.insert(routes.partition_point(is_before), route);
     }
     if translates_labels(state) {
         for service in state.services().filter(|it| !it.removing && sees(ObjectId::Service(it.id))) {

@@ -96,9 +96,10 @@ pub(crate) fn setting_that_uses(state: &State, payload: &Payload) -> Option<&'st
 
 /// Returns the secrets that the settings name, each with its option.
 pub(crate) fn of_settings(edge: &EdgeSpec) -> impl Iterator<Item = (&'static str, &PayloadName)> {
-    let registry =
-        edge.registry.iter().flat_map(|site| site.tls.secrets()).map(|name| ("--registry-tls", name));
-    registry.chain(edge.acme.external_account.iter().map(|account| ("--acme-eab-secret", &account.secret)))
+    let sites = edge
+        .builtin_sites()
+        .flat_map(|(server, site)| site.tls.secrets().map(move |name| (server.tls_option(), name)));
+    sites.chain(edge.acme.external_account.iter().map(|account| ("--acme-eab-secret", &account.secret)))
 }
 
 /// Returns the newest content of a secret.
@@ -109,9 +110,9 @@ pub(super) fn newest_content<'a>(state: &'a State, name: &PayloadName) -> Option
 
 fn uses_of_settings(state: &State) -> Vec<SecretUse> {
     let Some(edge) = state.cluster().map(|cluster| &cluster.spec.edge) else { return Vec::new() };
-    let registry = edge.registry.as_ref().and_then(|site| certificate(state, &site.host, &site.tls));
+    let sites = edge.builtin_sites().filter_map(|(_, site)| certificate(state, &site.host, &site.tls));
     let account = edge.acme.external_account.as_ref().and_then(|account| named(state, &account.secret));
-    registry.into_iter().chain(account.map(|(name, key)| SecretUse::ExternalAccount(name, key))).collect()
+    sites.chain(account.map(|(name, key)| SecretUse::ExternalAccount(name, key))).collect()
 }
 
 fn uses_of_spec(state: &State, spec: &ServiceSpec) -> Vec<SecretUse> {

@@ -4,7 +4,7 @@
 //! option another service of the stack has changed since. One of the two is then not served.
 
 use crate::state::State;
-use proto::model::{HostPattern, Route, Service};
+use proto::model::{BuiltinSite, HostPattern, Route, Service};
 use std::{
     collections::{BTreeMap, btree_map::Entry},
     num::NonZeroU16,
@@ -45,8 +45,7 @@ pub(super) fn routes_on<'a>(state: &'a State, host: &HostPattern) -> HostRoutes<
     HostRoutes { served: served.into_values().collect(), shadowed }
 }
 
-/// Returns the route of the built-in registry, if it has a site. Its port has no meaning.
-pub(super) fn registry_route(state: &State) -> Option<Route> {
-    let site = state.cluster()?.spec.edge.registry.as_ref()?;
-    Some(Route { tls: site.tls.clone(), ..Route::new(site.host.clone(), NonZeroU16::MIN) })
+/// Returns the route of a built-in site. Its port has no meaning.
+pub(super) fn builtin_route(site: &BuiltinSite) -> Route {
+    Route { tls: site.tls.clone(), ..Route::new(site.host.clone(), NonZeroU16::MIN) }
 }

@@ -87,6 +87,7 @@ fn edge_settings() -> EdgeSpec {
         },
         shared_hosts: [host("shared.example")].into(),
         registry: Some(BuiltinSite { host: host("registry.example"), tls: RouteTls::Auto }),
+        dashboard: None,
     }
 }
 

@@ -1,7 +1,7 @@
 //! Index of the services that have routes, by host.
 
 use super::{Map, Set, State};
-use proto::model::{HostPattern, Service, ServiceId};
+use proto::model::{BuiltinServer, BuiltinSite, HostPattern, Service, ServiceId};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The services with routes, except those that are being removed.
@@ -14,10 +14,14 @@ pub(super) struct RouteIndex {
 }
 
 impl State {
-    /// Returns whether there is any route, or the registry's site.
+    /// Returns whether there is any route, or a built-in site.
     pub fn has_sites(&self) -> bool {
-        !self.routes.hosts.is_empty()
-            || self.cluster().is_some_and(|cluster| cluster.spec.edge.registry.is_some())
+        !self.routes.hosts.is_empty() || self.builtin_sites().next().is_some()
+    }
+
+    /// Returns the built-in servers that have a site.
+    pub fn builtin_sites(&self) -> impl Iterator<Item = (BuiltinServer, &BuiltinSite)> {
+        self.cluster().into_iter().flat_map(|cluster| cluster.spec.edge.builtin_sites())
     }
 
     /// Returns the services that have routes, by ID.
@@ -30,7 +34,7 @@ impl State {
         self.routes.recent.iter().filter_map(|&id| self.service(id))
     }
 
-    /// Returns the hosts of all routes, sorted. The registry's host is not among them.
+    /// Returns the hosts of all routes, sorted. Those of built-in sites are not among them.
     pub fn route_hosts(&self) -> impl Iterator<Item = &HostPattern> {
         self.routes.hosts.keys()
     }

@@ -6,10 +6,12 @@ mod builds;
 mod ca;
 mod containers;
 mod control;
+mod dashboard;
 mod dispatcher;
 mod distribution;
 mod images;
 mod ingress;
+mod inventory;
 mod lock;
 mod people;
 mod raft;
@@ -36,6 +38,8 @@ const RULES: &[&[Rule]] = &[
     lock::RULES,
     trust::RULES,
     ingress::RULES,
+    dashboard::RULES,
+    inventory::RULES,
 ];
 
 /// All rules.

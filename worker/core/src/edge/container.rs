@@ -14,6 +14,8 @@ pub const CONTROL_SOCKET: &str = "control.sock";
 
 /// The socket on which the daemon serves the built-in registry.
 pub const REGISTRY_SOCKET: &str = "registry.sock";
+/// The socket on which the daemon serves the dashboard.
+pub const DASHBOARD_SOCKET: &str = "dashboard.sock";
 
 /// The command in listings. Nothing executes it.
 const COMMAND: &str = "shoal-edge";

@@ -19,4 +19,6 @@ pub mod roster;
 pub mod traffic;
 pub mod usage;
 
-pub use container::{CONTROL_SOCKET, REGISTRY_SOCKET, SOCKET_DIRECTORY, USER_ID, container, identity};
+pub use container::{
+    CONTROL_SOCKET, DASHBOARD_SOCKET, REGISTRY_SOCKET, SOCKET_DIRECTORY, USER_ID, container, identity,
+};

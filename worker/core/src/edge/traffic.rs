@@ -19,7 +19,7 @@ pub struct SeriesKey {
     pub host: String,
     /// The route's path.
     pub path: String,
-    /// The service's ID; empty for the registry.
+    /// The service's ID; empty for a built-in server.
     pub service_id: String,
     /// The version of the tasks that responded; zero for responses of the proxy itself.
     pub task_version: u64,

@@ -4,7 +4,7 @@ use crate::harness::*;
 use edge::Limits;
 use http::Response;
 use proto::{
-    model::{RouteTarget, TaskId},
+    model::{BuiltinServer, RouteTarget, TaskId},
     wire,
 };
 use tokio::{
@@ -110,7 +110,7 @@ async fn requests_are_counted_by_task_version_until_its_tasks_are_gone() {
 async fn the_registrys_requests_go_to_its_socket_with_their_credentials() {
     let task = Task::start();
     let mut registry = site(vec![secure(HOST, &task)]);
-    registry.routes[0].target = RouteTarget::Registry;
+    registry.routes[0].target = RouteTarget::Builtin(BuiltinServer::Registry);
     let proxy = Proxy::with(Limits::default(), update(&[registry]), &[]).await;
     let mut connection = proxy.connect_http2().await;
     assert_eq!(connection.fetch(get("/v2/", &[])).await.status(), 502);

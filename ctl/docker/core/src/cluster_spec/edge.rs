@@ -18,6 +18,9 @@ pub(super) struct Edge {
     registry_host: String,
     #[serde(rename = "RegistryTLS", skip_serializing_if = "Option::is_none")]
     registry_tls: Option<Tls>,
+    dashboard_host: String,
+    #[serde(rename = "DashboardTLS", skip_serializing_if = "Option::is_none")]
+    dashboard_tls: Option<Tls>,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -64,6 +67,8 @@ impl Edge {
             shared_hosts: spec.shared_hosts,
             registry_host: spec.registry_host,
             registry_tls: spec.registry_tls.map(Into::into),
+            dashboard_host: spec.dashboard_host,
+            dashboard_tls: spec.dashboard_tls.map(Into::into),
         })
     }
 
@@ -84,6 +89,8 @@ impl Edge {
             shared_hosts: self.shared_hosts,
             registry_host: self.registry_host,
             registry_tls: self.registry_tls.map(|tls| tls.into_wire("Edge.RegistryTLS.Mode", problems)),
+            dashboard_host: self.dashboard_host,
+            dashboard_tls: self.dashboard_tls.map(|tls| tls.into_wire("Edge.DashboardTLS.Mode", problems)),
         }
     }
 }

@@ -100,7 +100,8 @@ pub(super) const ENGINE_FIELDS: &str = "\
     WorkingDir";
 
 pub(super) const CLUSTER_FIELDS: &str = "\
-    AcceptedDirectory ACME AdvertiseAddr AutoLockManagers Availability CACert CAConfig Constraints Data \
+    AcceptedDirectory ACME AdvertiseAddr AutoLockManagers Availability CACert CAConfig Constraints \
+    DashboardHost DashboardTLS Data \
     DataPath DataPathAddr DataPathPort DefaultAddrPool Directory Dispatcher Driver EABID EABSecret Edge \
     ElectionTick Email Encrypted EncryptionConfig ExternalCAs ForceNewCluster ForceRotate HeartbeatPeriod \
     HeartbeatTick JoinToken KeepOldSnapshots KeyEpoch KeySecret Labels ListenAddr LogDriver \

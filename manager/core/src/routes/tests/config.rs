@@ -8,7 +8,7 @@ use crate::{
     testing::{TestHarness, route, service},
 };
 use proto::{
-    model::{BasicAuth, Roll, Route, RouteTarget, RouteTls},
+    model::{BasicAuth, BuiltinServer, Roll, Route, RouteTarget, RouteTls},
     testing::HTPASSWD_LINE,
 };
 
@@ -76,7 +76,10 @@ fn a_site_follows_its_certificate_and_its_secrets() {
 fn the_settings_add_the_registry_and_the_options() {
     let (mut harness, mut config) = (harness(), EdgeConfig::default());
     serve_registry(&mut harness, "images.test", RouteTls::Internal);
-    assert_eq!(advance(&mut config, &harness).put_sites[0].routes[0].target, RouteTarget::Registry);
+    assert_eq!(
+        advance(&mut config, &harness).put_sites[0].routes[0].target,
+        RouteTarget::Builtin(BuiltinServer::Registry)
+    );
     harness.edit_cluster(|it| it.spec.edge.options.trusted_proxies = vec!["192.0.2.0/24".parse().unwrap()]);
     let next = config.next(&harness.state);
     assert_eq!((next.version(), next.options().trusted_proxies.len()), (harness.state.version(), 1));

@@ -2,6 +2,7 @@
 
 mod claims;
 mod config;
+mod dashboard;
 mod edge;
 mod secrets;
 

@@ -1,0 +1,127 @@
+//! Logins to the hosted dashboard, and RPCs as the logged-in user.
+//!
+//! A credential is the digest of a user's token. No client can authenticate with it, so it is useless outside a sealed cookie.
+
+use super::{BUFFER_BYTES, running_manager, site::Site};
+use crate::node::Node;
+use http::{Request, Uri};
+use hyper::{body::Incoming, server::conn::http2, service::service_fn};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use manager::caller::{Caller, CallerKind};
+use manager_core::{
+    authz::{self, Proof},
+    state::State,
+};
+use pki::ApiToken;
+use proto::{
+    model::TokenDigest,
+    wire::{LoginCode, dashboard_login_client::DashboardLoginClient},
+};
+use std::{convert::Infallible, future::ready, net::IpAddr};
+use tokio::io::{DuplexStream, duplex};
+use tonic::{
+    Code, Status,
+    body::Body,
+    transport::{Channel, Endpoint},
+};
+use tracing::{debug, info};
+
+/// The handler's only access to the cluster. The `client` addresses serve the audit log and the rate limits.
+pub struct DashboardAccess {
+    node: Node,
+    site: Site,
+}
+
+impl DashboardAccess {
+    pub(super) fn new(node: Node, site: Site) -> Self {
+        Self { node, site }
+    }
+
+    /// Returns the dashboard's host.
+    pub fn host(&self) -> &str {
+        self.site.host.as_str()
+    }
+
+    /// Returns the key that seals cookies on all managers.
+    pub fn cookie_key(&self) -> [u8; 32] {
+        self.site.cookie_key
+    }
+
+    /// Exchanges a user's token for a credential.
+    pub async fn log_in(&self, token: &str, client: IpAddr) -> Result<String, Status> {
+        let token =
+            token.trim().parse::<ApiToken>().map_err(|error| Status::unauthenticated(error.to_string()))?;
+        self.admit(token.digest(), client).await
+    }
+
+    /// Exchanges the code of a login link for a credential.
+    pub async fn redeem(&self, code: &str, client: IpAddr) -> Result<String, Status> {
+        running_manager(&self.node)?.network_gate().count(&caller(CallerKind::Stranger, client))?;
+        let channel = self.node.active_parts().and_then(|parts| parts.managers.session_channel());
+        let channel = channel.ok_or_else(|| Status::unavailable("this manager is starting: try again"))?;
+        let request = LoginCode { code: code.to_owned() };
+        let login = DashboardLoginClient::new(channel).redeem_login_code(request).await.map_err(
+            |status| match status.code() {
+                Code::NotFound => Status::unauthenticated(status.message()),
+                _ => status,
+            },
+        )?;
+        self.admit(digest(&login.get_ref().token_digest)?, client).await
+    }
+
+    /// Returns an in-process channel whose RPCs pass the auth layer as the user of a credential.
+    pub fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {
+        let user = caller(CallerKind::Person(Proof::Token(digest(credential)?)), client);
+        let node = self.node.clone();
+        let connector = tower::service_fn(move |_: Uri| {
+            let (stream, served) = duplex(BUFFER_BYTES);
+            tokio::spawn(serve_as(user, served, node.clone()));
+            ready(Ok::<_, Infallible>(TokioIo::new(stream)))
+        });
+        Ok(Endpoint::from_static("http://manager").connect_with_connector_lazy(connector))
+    }
+
+    /// Returns the credential if the token belongs to a user. Local state suffices, because the leader checks every RPC.
+    async fn admit(&self, token: TokenDigest, client: IpAddr) -> Result<String, Status> {
+        let (manager, proof) = (running_manager(&self.node)?, Proof::Token(token));
+        manager.network_gate().count(&caller(CallerKind::Person(proof), client))?;
+        let name_in = |state: &State| authz::find(state, proof).map(|user| user.name.clone());
+        let mut name = name_in(&manager.store().latest());
+        if name.is_none() {
+            // The user may be newer than this manager's state.
+            name = name_in(&self.node.distribution.current_state(&manager).await?);
+        }
+        let user = name.ok_or_else(|| {
+            Status::unauthenticated(
+                "unknown or revoked token: ask an admin for a new one (`shoal user create`)",
+            )
+        })?;
+        info!(%user, from = %client, "dashboard login");
+        Ok(token.to_string())
+    }
+}
+
+fn caller(kind: CallerKind, client: IpAddr) -> Caller {
+    Caller { kind, addr: Some(client.to_canonical()) }
+}
+
+fn digest(credential: &str) -> Result<TokenDigest, Status> {
+    credential.parse().map_err(|_| Status::unauthenticated("the session is invalid: log in again"))
+}
+
+async fn serve_as(user: Caller, stream: DuplexStream, node: Node) {
+    let service = service_fn(move |request: Request<Incoming>| {
+        let gate = running_manager(&node).map(|manager| manager.network_gate());
+        async move {
+            Ok::<_, Infallible>(match gate {
+                Ok(gate) => gate.call_as(user, request.map(Body::new)).await,
+                Err(status) => status.into_http(),
+            })
+        }
+    });
+    let connection =
+        http2::Builder::new(TokioExecutor::new()).serve_connection(TokioIo::new(stream), service);
+    if let Err(error) = connection.await {
+        debug!(%error, "a channel of the dashboard failed");
+    }
+}

@@ -1,0 +1,100 @@
+//! Hosting of the dashboard. The pages come from a handler that the binary supplies.
+//!
+//! ```text
+//! proxy --dashboard.sock--> a worker's daemon --tunnel--.
+//! proxy --dashboard.sock--------------------------------+-> a manager's daemon --> handler --as the user--> auth layer
+//! ```
+
+mod access;
+mod site;
+pub(crate) mod tunnel;
+
+pub use access::DashboardAccess;
+
+use crate::node::Node;
+use futures::future::BoxFuture;
+use manager::Manager;
+use site::Site;
+use std::sync::Arc;
+use tokio::{
+    io::{DuplexStream, copy_bidirectional, duplex},
+    net::UnixStream,
+    sync::mpsc,
+    task::JoinSet,
+};
+use tonic::Status;
+use tracing::warn;
+use tunnel::Dialer;
+
+/// The maximum number of connections from this node's proxies, and of tunnels to this manager. Further ones are closed.
+const CONNECTIONS_MAX: usize = 512;
+
+/// The capacity of an in-memory pipe, and the maximum size of a chunk in a tunnel.
+const BUFFER_BYTES: usize = 32 << 10;
+
+/// Serves one HTTP/1.1 connection of an edge proxy, until it is closed.
+pub type DashboardHandler =
+    Arc<dyn Fn(DuplexStream, DashboardAccess) -> BoxFuture<'static, ()> + Send + Sync>;
+
+/// A connection to this manager's handler.
+struct Connection {
+    stream: DuplexStream,
+    /// Completes when the connection must be closed, because the site has changed or the manager has stopped.
+    outdated: BoxFuture<'static, ()>,
+}
+
+/// Serves the connections of this node's proxies.
+pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node) {
+    let (mut connections, dialer) = (JoinSet::new(), Arc::new(Dialer::default()));
+    while let Some(stream) = incoming.recv().await {
+        while connections.try_join_next().is_some() {}
+        if connections.len() < CONNECTIONS_MAX {
+            connections.spawn(forward(stream, node.clone(), dialer.clone()));
+        } else {
+            warn!(limit = CONNECTIONS_MAX, "too many dashboard connections");
+        }
+    }
+}
+
+/// Connects a proxy to this node's handler, or else to that of another manager.
+async fn forward(mut proxy: UnixStream, node: Node, dialer: Arc<Dialer>) {
+    if let Ok(Connection { mut stream, outdated }) = connect(&node) {
+        // Either arm ends the connection.
+        tokio::select! {
+            _ = copy_bidirectional(&mut proxy, &mut stream) => {}
+            () = outdated => {}
+        }
+        return;
+    }
+    match dialer.open(&node).await {
+        Ok(tunnel) => tunnel.carry(proxy).await,
+        Err(status) => warn!(error = status.message(), "cannot reach the dashboard on any manager"),
+    }
+}
+
+/// Starts the handler for a new connection.
+fn connect(node: &Node) -> Result<Connection, Status> {
+    let manager = running_manager(node)?;
+    let (Some(site), Some(handler)) = (Site::of(&manager.store().latest()), &node.dashboard) else {
+        return Err(Status::unavailable("the dashboard is off: run `shoal swarm update --dashboard HOST`"));
+    };
+    let (stream, served) = duplex(BUFFER_BYTES);
+    tokio::spawn(handler(served, DashboardAccess::new(node.clone(), site.clone())));
+    Ok(Connection { stream, outdated: Box::pin(outdated(manager, site)) })
+}
+
+async fn outdated(manager: Arc<Manager>, site: Site) {
+    let mut changes = manager.store().cluster_changes();
+    let is_current = || Site::of(&manager.store().latest()).as_ref() == Some(&site);
+    let changed = async { while is_current() && changes.changed().await.is_ok() {} };
+    // Both arms only wait.
+    tokio::select! {
+        () = changed => {}
+        _ = manager.failure() => {}
+    }
+}
+
+fn running_manager(node: &Node) -> Result<Arc<Manager>, Status> {
+    let manager = node.answering_manager().filter(|manager| !manager.has_failed());
+    manager.ok_or_else(|| Status::unavailable("this node's manager is not running: try again"))
+}

@@ -1,0 +1,36 @@
+//! Connects the dashboard's pages to the daemon that hosts them.
+
+use crate::commands::dashboard::cli;
+use ::daemon::{DashboardAccess, DashboardHandler};
+use std::{net::IpAddr, sync::Arc};
+use tonic::{Status, transport::Channel};
+
+struct Hosted(DashboardAccess);
+
+/// Returns the handler for the connections of edge proxies.
+pub(super) fn handler() -> DashboardHandler {
+    Arc::new(|stream, access| web::serve_hosted(stream, Arc::new(Hosted(access)), cli()))
+}
+
+#[tonic::async_trait]
+impl web::Hosting for Hosted {
+    fn host(&self) -> &str {
+        self.0.host()
+    }
+
+    fn cookie_key(&self) -> [u8; 32] {
+        self.0.cookie_key()
+    }
+
+    async fn log_in(&self, token: &str, client: IpAddr) -> Result<String, Status> {
+        self.0.log_in(token, client).await
+    }
+
+    async fn redeem(&self, code: &str, client: IpAddr) -> Result<String, Status> {
+        self.0.redeem(code, client).await
+    }
+
+    fn channel(&self, credential: &str, client: IpAddr) -> Result<Channel, Status> {
+        self.0.channel(credential, client)
+    }
+}
