@@ -127,7 +127,14 @@ fn parting(
         Some(Kind::Ended(ended)) if ended.code == 0 => return Ok(Some(Parting::Ended)),
         Some(Kind::Ended(ended)) => return Err(ExecFailed::ended(ended.code).into()),
         Some(Kind::Refused(refused)) => return Err(ExecFailed::refused(refused).into()),
-        Some(Kind::Attached(_) | Kind::Log(_) | Kind::Processes(_) | Kind::Usage(_) | Kind::File(_))
+        Some(
+            Kind::Attached(_)
+            | Kind::Log(_)
+            | Kind::Processes(_)
+            | Kind::Usage(_)
+            | Kind::File(_)
+            | Kind::QueryResult(_),
+        )
         | None => {}
     }
     Ok(None)

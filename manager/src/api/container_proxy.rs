@@ -171,6 +171,9 @@ fn allowed(author: &Author, state: &State, request: &ContainerRequest) -> Result
     if matches!(request.action, Some(Action::Volume(_))) {
         return Err(Status::invalid_argument("the action `volume` requires the TransferVolume RPC"));
     }
+    if matches!(request.action, Some(Action::Query(_))) {
+        return Err(Status::invalid_argument("the action `query` is internal: use the Inventory service"));
+    }
     let is_privileged = matches!(&request.action, Some(Action::Exec(exec)) if exec.privileged);
     if is_privileged {
         container::check_privileged(state).map_err(of_container)?;

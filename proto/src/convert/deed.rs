@@ -17,6 +17,7 @@ impl Action {
             | Action::Processes(_)
             | Action::Usage(_)
             | Action::Look(_)
+            | Action::Query(_)
             | Action::Resize(_) => None,
         }
     }

@@ -8,6 +8,7 @@ mod files;
 mod forward;
 mod list;
 mod program;
+mod query;
 mod signal;
 mod sizes;
 mod usage;
@@ -151,9 +152,14 @@ impl Containers {
             ) => true,
             Some(Action::Logs(wanted)) => wanted.follow,
             Some(Action::Usage(wanted)) => wanted.follow,
-            Some(Action::Processes(_) | Action::Signal(_) | Action::Resize(_) | Action::Look(_)) | None => {
-                false
-            }
+            Some(
+                Action::Processes(_)
+                | Action::Signal(_)
+                | Action::Resize(_)
+                | Action::Look(_)
+                | Action::Query(_),
+            )
+            | None => false,
         };
         let place = lasts.then(|| self.0.places.try_acquire()).transpose();
         let refusal = match place {
@@ -207,6 +213,10 @@ impl Containers {
             Some(Action::CopyOut(wanted)) => self.copy_out(task, wanted, outputs).await?,
             Some(Action::CopyIn(wanted)) => self.copy_in(task, wanted, inputs, outputs).await?,
             Some(Action::Forward(wanted)) => self.forward(task, wanted, inputs, outputs).await?,
+            Some(Action::Query(query)) => {
+                let result = self.query(query).await?;
+                say(outputs, Kind::QueryResult(result)).await;
+            }
             Some(Action::Volume(_)) => unreachable!("a volume transfer has returned above"),
             // A newer program may ask for more than this one knows.
             None => {

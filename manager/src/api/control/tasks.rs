@@ -38,8 +38,7 @@ fn list(state: &State, request: &ListTasksRequest) -> Result<ListTasksResponse, 
     let networks = networks.collect::<Result<Vec<_>, _>>()?;
     let runs = |task: &Task| matches!(task.status.state, TaskState::Starting | TaskState::Running);
     let wanted = |task: &&Arc<Task>| {
-        (services.is_empty() || services.contains(&task.service))
-            && (nodes.is_empty() || task.node.is_some_and(|node| nodes.contains(&node)))
+        (nodes.is_empty() || task.node.is_some_and(|node| nodes.contains(&node)))
             && (networks.is_empty() || task.addresses.iter().any(|it| networks.contains(&it.network)))
             && (!up_to_date || addresses::is_up_to_date(state, task))
             && (!running || runs(task))

@@ -97,6 +97,13 @@ fn failed(what: &'static str, path: &Path) -> impl FnOnce(io::Error) -> NamedVol
 #[derive(Debug, Clone)]
 pub struct NamedVolumes(pub(super) Volumes);
 
+impl Volumes {
+    /// Calls [`NamedVolumes::list`]. Blocking.
+    pub(crate) fn list_named(&self) -> Result<Vec<NamedVolume>, NamedVolumeError> {
+        NamedVolumes(self.clone()).list()
+    }
+}
+
 impl NamedVolumes {
     /// Those of a daemon, whether it is in a cluster or not.
     pub fn new(data_dir: &Path) -> Self {
