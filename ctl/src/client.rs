@@ -57,6 +57,16 @@ impl Client {
         Ok(client)
     }
 
+    /// Wraps a channel to a manager. Like a context, the client resolves images without the node's own API.
+    pub fn for_cluster(channel: Channel) -> Client {
+        Client { channel, is_context: true }
+    }
+
+    /// Returns the connection.
+    pub fn channel(&self) -> Channel {
+        self.channel.clone()
+    }
+
     /// Renews the certificate that this client shows, if it is a context's, and takes up the roots that managers are known by.
     pub async fn renew_certificate(&self, host: &Host) -> Result<(), CertifyError> {
         match host {

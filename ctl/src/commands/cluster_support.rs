@@ -32,13 +32,17 @@ pub async fn require_for_stack(client: &Client, stack: &StackSpec) -> Result<(),
 
 /// Warns about networks whose MTU does not fit into the cluster's tunnels.
 pub async fn warn_of_mtus(session: &Session, client: &Client, networks: &[NetworkSpec]) {
+    for warning in mtu_warnings(client, networks).await {
+        session.printer.warning(&warning);
+    }
+}
+
+/// Returns the warnings of [`warn_of_mtus`].
+pub async fn mtu_warnings(client: &Client, networks: &[NetworkSpec]) -> Vec<String> {
     if networks.iter().all(|network| network.mtu.is_none()) {
-        return;
+        return Vec::new();
     }
     // The warning is advisory: if the managers are unreachable, the request itself reports it.
-    if let Ok(Cluster { encryption: Some(status), .. }) = cluster(client).await {
-        for warning in networks.iter().filter_map(|network| encryption::mtu_warning(network, &status)) {
-            session.printer.warning(&warning);
-        }
-    }
+    let Ok(Cluster { encryption: Some(status), .. }) = cluster(client).await else { return Vec::new() };
+    networks.iter().filter_map(|network| encryption::mtu_warning(network, &status)).collect()
 }

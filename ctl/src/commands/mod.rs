@@ -13,6 +13,7 @@ pub mod context;
 pub mod cp;
 #[cfg(feature = "node")]
 pub mod daemon;
+pub mod dashboard;
 #[cfg(feature = "node")]
 pub mod dev;
 pub mod events;
@@ -47,6 +48,7 @@ pub mod top;
 pub mod user;
 pub mod volume;
 mod volume_transfer;
+pub mod wording;
 
 use crate::{
     args::Command, client::Client, connect::ConnectError, error::CliError, host::Host, node_only,
@@ -124,6 +126,7 @@ pub fn run(session: &Session, command: Command) -> LocalBoxFuture<'_, Result<(),
         Command::Context(command) => context::run(session, command).boxed_local(),
         Command::System(command) => system::run(session, command).boxed_local(),
         Command::Status(args) => status::run(session, args).boxed_local(),
+        Command::Dashboard(args) => dashboard::run(session, args).boxed_local(),
         Command::Events(args) => events::run(session, args).boxed_local(),
         Command::Build(args) => build::run(session, *args).boxed_local(),
         Command::Builder(command) => builder::run(session, command).boxed_local(),

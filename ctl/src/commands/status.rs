@@ -35,7 +35,8 @@ pub async fn run(session: &Session, args: StatusArgs) -> Result<(), CliError> {
     if status.healthy { Ok(()) } else { Err(CliError::Unhealthy) }
 }
 
-async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
+/// Fetches the objects of the summary, and the tasks of only those services that need them.
+pub(super) async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
     let (cluster, nodes, services, images, routes) = tokio::try_join!(
         async { client.control().get_cluster(GetClusterRequest {}).await },
         async { client.control().list_nodes(ListNodesRequest {}).await },
@@ -64,12 +65,17 @@ async fn observe(client: &Client) -> Result<Observed, tonic::Status> {
         routes,
         encryption: cluster.into_inner().encryption,
     };
-    // One request per service: a service that is removed meanwhile must not hide the others' tasks.
-    for service in observed.services.iter().filter(|service| needs_tasks(service)) {
-        let request =
-            ListTasksRequest { services: vec![service.id.clone()], brief: true, ..Default::default() };
+    let ids: Vec<String> =
+        observed.services.iter().filter(|it| needs_tasks(it)).map(|it| it.id.clone()).collect();
+    let mut batches = vec![ids.as_slice()];
+    while let Some(batch) = batches.pop().filter(|batch| !batch.is_empty()) {
+        let request = ListTasksRequest { services: batch.to_vec(), brief: true, ..Default::default() };
         match client.control().list_tasks(request).await {
             Ok(listed) => observed.tasks.extend(listed.into_inner().tasks),
+            // A service that was removed meanwhile must not hide the others' tasks.
+            Err(error) if error.code() == Code::NotFound && batch.len() > 1 => {
+                batches.extend(batch.chunks(batch.len().div_ceil(2)));
+            }
             Err(error) if error.code() == Code::NotFound => {}
             Err(error) => return Err(error),
         }

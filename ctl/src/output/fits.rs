@@ -42,8 +42,8 @@ pub fn rows(mut nodes: Vec<NodeFit>, filters: &Filters) -> Vec<Row> {
     nodes.iter().map(row).collect()
 }
 
-fn row(fit: &NodeFit) -> Row {
-    let name = if fit.hostname.is_empty() { &fit.node_id } else { &fit.hostname };
+/// Returns why a node cannot take another task, or how it ranks for one.
+pub fn reason(fit: &NodeFit) -> String {
     let mut reasons = fit.reasons.clone();
     if fit.avoided {
         reasons.push("avoided because similar tasks failed there".to_owned());
@@ -55,12 +55,17 @@ fn row(fit: &NodeFit) -> Row {
     if fit.next {
         reasons.push("gets the next task".to_owned());
     }
+    reasons.join("; ")
+}
+
+fn row(fit: &NodeFit) -> Row {
+    let name = if fit.hostname.is_empty() { &fit.node_id } else { &fit.hostname };
     Row::from([
         ("ID", Value::from(quote::id(&fit.node_id, true))),
         ("Node", Value::from(name.as_str())),
         ("Fits", Value::from(if fit.reasons.is_empty() { "yes" } else { "no" })),
         ("ServiceTasks", Value::from(fit.tasks_of_service.to_string())),
         ("Tasks", Value::from(fit.tasks.to_string())),
-        ("Reason", Value::from(reasons.join("; "))),
+        ("Reason", Value::from(reason(fit))),
     ])
 }

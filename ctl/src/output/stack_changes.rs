@@ -44,14 +44,7 @@ pub fn planned(
         let _ = writeln!(text, "{sign} {} {}{}", kind(change), change.name, payload_words(change));
         // A new service has the fields that its file says.
         if change.action() == Action::Update {
-            let fields = |spec: &Option<ServiceSpec>| -> Result<BTreeMap<String, String>, serde_json::Error> {
-                let mut fields = BTreeMap::new();
-                if let Some(spec) = spec {
-                    flatten(&serde_json::to_value(service::spec(spec.clone()))?, String::new(), &mut fields);
-                }
-                Ok(fields)
-            };
-            for line in differences(&fields(&change.before)?, &fields(&change.after)?) {
+            for line in spec_diff(change.before.as_ref(), change.after.as_ref())? {
                 let _ = writeln!(text, "    {line}");
             }
         }
@@ -63,6 +56,21 @@ pub fn planned(
         text.push_str("nothing would change\n");
     }
     Ok(text)
+}
+
+/// Returns a line for each field that differs between two specs.
+pub fn spec_diff(
+    before: Option<&ServiceSpec>,
+    after: Option<&ServiceSpec>,
+) -> Result<Vec<String>, serde_json::Error> {
+    let fields = |spec: Option<&ServiceSpec>| -> Result<BTreeMap<String, String>, serde_json::Error> {
+        let mut fields = BTreeMap::new();
+        if let Some(spec) = spec {
+            flatten(&serde_json::to_value(service::spec(spec.clone()))?, String::new(), &mut fields);
+        }
+        Ok(fields)
+    };
+    Ok(differences(&fields(before)?, &fields(after)?))
 }
 
 fn kind(change: &StackChange) -> &'static str {

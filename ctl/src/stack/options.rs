@@ -6,7 +6,7 @@ use crate::{
     args::{Cli, Command, service::ServiceCommand},
     spec::{self, Surroundings},
 };
-use clap::Parser;
+use clap::{CommandFactory, FromArgMatches};
 use compose::{At, KeyPath, Report, SourceLocation};
 use proto::{model::Problem, wire};
 use std::io;
@@ -74,7 +74,13 @@ impl<'a> Options<'a> {
         self.words.push("--".into());
         self.words.push(image.value.clone());
         self.words.extend(command.iter().map(|word| word.value.clone()));
-        let args = match Cli::try_parse_from(&self.words).map(|cli| cli.command) {
+        // The environment of the process must not affect a pasted stack.
+        let matches =
+            Cli::command().mut_args(|arg| arg.env(None::<&'static str>)).try_get_matches_from(&self.words);
+        let args = match matches
+            .and_then(|mut matches| Cli::from_arg_matches_mut(&mut matches))
+            .map(|cli| cli.command)
+        {
             Ok(Command::Service(ServiceCommand::Create(args))) => args,
             Ok(_) => return None,
             Err(error) => {

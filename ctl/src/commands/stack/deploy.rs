@@ -15,7 +15,7 @@ use crate::{
 };
 use proto::{
     network_promotion::promote,
-    wire::{ApplyStackRequest, StackSpec},
+    wire::{ApplyStackRequest, ApplyStackResponse, StackSpec},
 };
 
 /// Builds a stack's images, applies its spec, and waits for it to converge.
@@ -47,10 +47,10 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     let spec = request.spec.get_or_insert_default();
     plan.apply(&client, spec).await?;
-    let images::Pinned { services, republished } =
-        images::pin(session, &client, &read, spec, when, &request.registry_logins, plan.services()).await?;
-    project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
-    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &services).await);
+    let pinned = images::pin(&client, &read, spec, when, &request.registry_logins, plan.services()).await?;
+    pinned.print_warnings(session);
+    project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
         return diff::show(session, &client, request).await.map(drop);
     }
@@ -58,16 +58,8 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     for line in stack_changes::done(&applied.changes) {
         session.printer.line(&line)?;
     }
-    for notice in applied.services.iter().filter_map(ports::start_first_notice) {
+    for notice in notices(&applied, &pinned) {
         session.printer.note(&notice);
-    }
-    for before in services.iter().filter(|spec| republished.contains(resolve::image_of(spec))) {
-        let mut deployed = applied.services.iter();
-        let after =
-            deployed.find(|service| service.spec.as_ref().is_some_and(|spec| spec.name == before.name));
-        if let Some(warning) = after.and_then(|after| resolve::stale_tasks_warning(before, after)) {
-            session.printer.note(&warning);
-        }
     }
     if !args.prune {
         left_over::tell(session, &client, &applied).await?;
@@ -77,6 +69,18 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     }
     let name = applied.stack.and_then(|stack| stack.spec).unwrap_or_default().name;
     converge::wait(session, client, &name, &applied.services, &args.wait).await
+}
+
+/// Returns the notices about tasks that are not replaced as the user may expect.
+pub fn notices(applied: &ApplyStackResponse, pinned: &images::Pinned) -> Vec<String> {
+    let mut notices: Vec<String> = applied.services.iter().filter_map(ports::start_first_notice).collect();
+    for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
+        let mut deployed = applied.services.iter();
+        let after =
+            deployed.find(|service| service.spec.as_ref().is_some_and(|spec| spec.name == before.name));
+        notices.extend(after.and_then(|after| resolve::stale_tasks_warning(before, after)));
+    }
+    notices
 }
 
 /// Converts the stack's external networks to cluster networks if they are local to this node.

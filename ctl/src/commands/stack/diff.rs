@@ -9,7 +9,7 @@ use crate::{
     output::{quote, stack_changes},
 };
 use docker_core::node::hostname;
-use proto::wire::{ApplyStackRequest, ListNodesRequest};
+use proto::wire::{ApplyStackRequest, ApplyStackResponse, ListNodesRequest};
 use std::collections::BTreeMap;
 
 /// Shows what a deployment would change. Scripts can tell a difference from a failure to look for one.
@@ -33,17 +33,29 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
     plan.apply(&client, spec).await?;
-    let services = images::pin(session, &client, &read, spec, when, &Default::default(), plan.services())
-        .await?
-        .services;
-    project::print_warnings(session, &read.reconcile(&client, spec, &services).await?);
-    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &services).await);
+    let pinned = images::pin(&client, &read, spec, when, &Default::default(), plan.services()).await?;
+    pinned.print_warnings(session);
+    project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
+    project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     show(session, &client, request).await
 }
 
-/// Shows what would change by a dry run; says whether anything would.
+/// Prints the diff of a dry run, and returns whether anything would change.
 pub async fn show(session: &Session, client: &Client, request: ApplyStackRequest) -> Result<bool, CliError> {
     let prune = request.prune;
+    let (applied, text) = plan(client, request).await?;
+    session.printer.data(text)?;
+    if !prune {
+        left_over::tell(session, client, &applied).await?;
+    }
+    Ok(stack_changes::differ(&applied.changes))
+}
+
+/// Sends a dry run, and returns its response and the formatted diff.
+pub async fn plan(
+    client: &Client,
+    request: ApplyStackRequest,
+) -> Result<(ApplyStackResponse, String), CliError> {
     let (mut for_stack, mut for_nodes) = (client.control(), client.control());
     let (applied, all) =
         tokio::try_join!(for_stack.apply_stack(request), for_nodes.list_nodes(ListNodesRequest {}))
@@ -51,9 +63,6 @@ pub async fn show(session: &Session, client: &Client, request: ApplyStackRequest
     let named = |node: &proto::wire::Node| (node.id.clone(), hostname(node).to_owned());
     let hostnames: BTreeMap<String, String> = all.into_inner().nodes.iter().map(named).collect();
     let applied = applied.into_inner();
-    session.printer.data(quote::escaped_lines(&stack_changes::planned(&applied.changes, &hostnames)?))?;
-    if !prune {
-        left_over::tell(session, client, &applied).await?;
-    }
-    Ok(stack_changes::differ(&applied.changes))
+    let text = quote::escaped_lines(&stack_changes::planned(&applied.changes, &hostnames)?);
+    Ok((applied, text))
 }

@@ -1,12 +1,9 @@
 //! The images of a stack's services, pinned to what their names stand for.
 
-use super::{
-    Session,
-    project::{Read, print_warnings},
-};
+use super::{Session, project::Read};
 use crate::{
     client::Client,
-    commands::image::resolve::{apply, image_of, resolve, warn},
+    commands::image::resolve::{apply, image_of, resolve},
     docker_config,
     error::CliError,
     parse::choice::{self, ResolveImage},
@@ -39,13 +36,23 @@ pub struct Pinned {
     pub services: Vec<ServiceSpec>,
     /// The tags whose published image the deployment replaces.
     pub republished: BTreeSet<String>,
+    /// The warnings about images.
+    pub warnings: Vec<String>,
+}
+
+impl Pinned {
+    /// Prints the warnings.
+    pub fn print_warnings(&self, session: &Session) {
+        for warning in &self.warnings {
+            session.printer.note(&format!("shoal: warning: {warning}"));
+        }
+    }
 }
 
 /// Pins images to digests. A service with an unchanged image keeps its digest
 /// if the registry is unreachable, so that no tasks are replaced. Each image is resolved, and warned about, once.
 /// The services in `built` are skipped.
 pub async fn pin(
-    session: &Session,
     client: &Client,
     read: &Read,
     spec: &mut StackSpec,
@@ -84,12 +91,13 @@ pub async fn pin(
             report.warn(&policy.place, &policy.path, message);
         }
     }
-    print_warnings(session, &report);
-    choice.apply(spec, &answers).iter().for_each(|resolved| warn(session, resolved));
+    let mut warnings: Vec<String> = report.warnings().iter().map(ToString::to_string).collect();
+    warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
+        warnings,
     })
 }
 

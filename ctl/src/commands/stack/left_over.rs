@@ -4,23 +4,30 @@ use super::Session;
 use crate::{client::Client, error::CliError};
 use proto::wire::{ApplyStackResponse, ListServicesRequest, Service};
 
-/// Names the services that run on though they are not part of what was deployed: people take them for removed.
+/// Prints the [`warning`].
 pub async fn tell(session: &Session, client: &Client, applied: &ApplyStackResponse) -> Result<(), CliError> {
+    if let Some(warning) = warning(client, applied).await? {
+        session.printer.note(&format!("shoal: warning: {warning}"));
+    }
+    Ok(())
+}
+
+/// Returns a warning about the stack's services that keep running although the deployment lacks them.
+pub async fn warning(client: &Client, applied: &ApplyStackResponse) -> Result<Option<String>, CliError> {
     let own = applied.stack.as_ref().map(|stack| stack.service_ids.as_slice()).unwrap_or_default();
     let is_deployed = |id: &String| applied.services.iter().any(|service| service.id == *id);
     if own.iter().all(is_deployed) {
-        return Ok(());
+        return Ok(None);
     }
     let all = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
     let is_left = |service: &&Service| own.contains(&service.id) && !is_deployed(&service.id);
     let services = all.into_inner().services;
     let left = services.iter().filter(is_left).filter_map(|service| service.spec.as_ref());
     let names: Vec<&str> = left.map(|spec| spec.name.as_str()).collect();
-    if !names.is_empty() {
-        session.printer.note(&format!(
-            "shoal: warning: services that are not in the Compose files or the active profiles keep running: {}; --prune removes them",
+    Ok((!names.is_empty()).then(|| {
+        format!(
+            "services that are not in the Compose files or the active profiles keep running: {}; --prune removes them",
             names.join(", ")
-        ));
-    }
-    Ok(())
+        )
+    }))
 }

@@ -9,10 +9,13 @@ mod files;
 mod images;
 mod left_over;
 mod ls;
+mod pasted;
 mod project;
 mod ps;
 mod rm;
 mod services;
+
+pub use pasted::PastedStacks;
 
 use super::{Session, task_list};
 use crate::{args::stack::StackCommand, error::CliError};

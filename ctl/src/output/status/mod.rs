@@ -13,6 +13,7 @@ use proto::wire::{
 };
 use serde::Serialize;
 use std::fmt;
+use web::wording::HealthCheck;
 
 /// Problems printed per check, so that the summary fits on one screen. JSON has all of them.
 const PROBLEMS_SHOWN: usize = 5;
@@ -126,10 +127,19 @@ impl Status {
             encryption: None,
         }
     }
-}
 
-impl fmt::Display for Status {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+    /// Returns the checks that have run, for the dashboard.
+    pub fn health_checks(&self) -> Vec<HealthCheck> {
+        let checks = self.titled().filter_map(|(title, check)| {
+            let Check { summary, problems, .. } = check?;
+            let problems = problems.iter().map(|it| (it.name.clone(), it.reason.clone())).collect();
+            Some(HealthCheck { title, summary: summary.clone(), problems })
+        });
+        checks.collect()
+    }
+
+    /// Returns the checks that apply to the cluster, in display order.
+    fn titled(&self) -> impl Iterator<Item = (&'static str, Option<&Check>)> {
         let optional = [
             ("Images", self.images.as_ref()),
             ("Routes", self.routes.as_ref()),
@@ -143,7 +153,13 @@ impl fmt::Display for Status {
             ("Rollouts", self.rollouts.as_ref()),
             ("Certificates", self.certificates.as_ref()),
         ];
-        for (title, check) in always.into_iter().chain(in_use) {
+        always.into_iter().chain(in_use)
+    }
+}
+
+impl fmt::Display for Status {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for (title, check) in self.titled() {
             let Some(check) = check else {
                 writeln!(f, "{title:<14}unknown")?;
                 continue;

@@ -1,0 +1,133 @@
+//! Converts a pasted stack to a request. The loader's only files and variables are the pasted ones.
+
+use super::Read;
+use crate::{
+    error::{CliError, ComposeErrors},
+    stack::{contents, stack_spec},
+};
+use compose::{
+    At, Files, KeyPath, Node, Report, Source, SourceLocation,
+    model::{MountKind, Project},
+    yaml,
+};
+use proto::{convert::check_stack_size, model::PayloadKind, wire::ApplyStackRequest};
+use std::{collections::BTreeSet, io};
+use web::compose::{PASTE_BYTES_MAX, PastedStack};
+
+/// The name of the pasted file in diagnostics.
+const COMPOSE_FILE: &str = "compose.yaml";
+/// The name of the pasted variables, which `env_file` can also use.
+const VARIABLES_FILE: &str = ".env";
+const NO_FILES: &str = "a pasted stack cannot read files";
+
+struct PastedFiles<'a>(&'a PastedStack);
+
+impl Files for PastedFiles<'_> {
+    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
+        match path {
+            COMPOSE_FILE => Ok(self.0.compose.clone().into_bytes()),
+            VARIABLES_FILE => Ok(self.0.variables.clone().into_bytes()),
+            _ => {
+                Err(io::Error::other(format!("{NO_FILES}: inline the content, or use `shoal stack deploy`")))
+            }
+        }
+    }
+}
+
+/// Returns the project with its warnings, and the request that deploys it.
+pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest), CliError> {
+    let report = Report::default();
+    for (file, text) in [(COMPOSE_FILE, &pasted.compose), (VARIABLES_FILE, &pasted.variables)] {
+        if text.len() > PASTE_BYTES_MAX {
+            let message = format!("exceeds the limit of {PASTE_BYTES_MAX} bytes: use `shoal stack deploy`");
+            report.error(&SourceLocation::outside(file), &KeyPath::root(), message);
+        }
+    }
+    check(&report)?;
+    let name = pasted.name.trim();
+    let variable = |key: &str| (key == "COMPOSE_PROJECT_NAME" && !name.is_empty()).then(|| name.to_owned());
+    let source = Source {
+        paths: &[COMPOSE_FILE.to_owned()],
+        // Relative paths stay relative, so that they can be rejected.
+        directory: Some("."),
+        env_files: &[],
+        files: &PastedFiles(pasted),
+        variable: &variable,
+        keeps_variables: false,
+    };
+    let loaded = compose::read(&source, &[], &report).ok_or_else(|| ComposeErrors(report.errors()))?;
+    let project = &loaded.project;
+    let stack = project.name.as_ref().map(|name| name.value.clone()).unwrap_or_default();
+    if stack.is_empty() {
+        let message = "a stack name is required: enter one, or set name: in the Compose file";
+        report.error(&SourceLocation::outside(COMPOSE_FILE), &KeyPath::root(), message);
+    }
+    reject_project_paths(project, &report);
+    check(&report)?;
+    warn_of_unset(&pasted.compose, project, &report);
+    let spec = stack_spec(project, &stack, &report);
+    let contents = contents(project, &spec.payloads, &loaded.values, &reject_file, &report);
+    check(&report)?;
+    let request = ApplyStackRequest { spec: Some(spec), prune: pasted.prune, contents, ..Default::default() };
+    check_stack_size(&request)?;
+    Ok((Read { loaded, stack, report }, request))
+}
+
+fn check(report: &Report) -> Result<(), ComposeErrors> {
+    if report.has_errors() { Err(ComposeErrors(report.errors())) } else { Ok(()) }
+}
+
+fn reject_file(kind: PayloadKind, _path: &str) -> Result<Vec<u8>, String> {
+    Err(format!("{NO_FILES}: use environment: with a pasted variable, or an external {kind}"))
+}
+
+/// Rejects builds and relative binds, which need a project directory.
+fn reject_project_paths(project: &Project, report: &Report) {
+    let require_absolute = |path: &At<String>| {
+        if !path.starts_with('/') {
+            let message =
+                "a pasted stack has no project or home directory: use an absolute path, or a named volume";
+            report.error(&path.place, &path.path, message);
+        }
+    };
+    for service in project.services.values() {
+        if service.build.is_some() {
+            let message =
+                "a pasted stack cannot build images: replace build: with image:, or use `shoal stack deploy`";
+            report.error(&service.key.place, &service.key.path.key("build"), message);
+        }
+        let binds = service.mounts.iter().filter(|mount| mount.kind.value == MountKind::Bind);
+        binds.filter_map(|mount| mount.source.as_ref()).for_each(require_absolute);
+    }
+    for volume in project.volumes.values() {
+        let option =
+            |name: &str| volume.driver_opts.iter().find(|(key, _)| key == name).map(|(_, value)| value);
+        if let (Some(flags), Some(device)) = (option("o"), option("device"))
+            && flags.split(',').any(|flag| matches!(flag, "bind" | "rbind"))
+        {
+            require_absolute(device);
+        }
+    }
+}
+
+/// Warns about `environment` entries without a value or a pasted variable, which the loader has removed.
+fn warn_of_unset(text: &str, project: &Project, report: &Report) {
+    // The loader has reported the diagnostics of this text.
+    let documents = yaml::documents(COMPOSE_FILE, text, &Report::default());
+    let sections = documents.iter().filter_map(|root| root.as_map()?.get("services")?.as_map());
+    for (key, node) in sections.flat_map(|services| services.iter()) {
+        let entries = node.as_map().and_then(|service| service.get("environment"));
+        let (Some(entries), Some(service)) = (entries, project.services.get(&key.text)) else { continue };
+        let set: BTreeSet<&str> = service.environment.iter().map(|(name, _)| name.as_str()).collect();
+        let listed = entries.as_list().into_iter().flatten().filter_map(Node::as_text);
+        let mapped =
+            entries.as_map().into_iter().flat_map(|map| map.iter()).map(|(name, _)| name.text.as_str());
+        let is_unset = |name: &&str| !name.contains(['=', '$']) && !set.contains(name);
+        let unset: Vec<&str> = listed.chain(mapped).filter(is_unset).collect();
+        if !unset.is_empty() {
+            let message =
+                format!("omitted for lack of a value: {}; add each to the variables", unset.join(", "));
+            report.warn(&entries.place, &service.key.path.key("environment"), message);
+        }
+    }
+}

@@ -1,0 +1,111 @@
+//! `stack diff` and `stack deploy` for Compose files that are pasted into the dashboard.
+//!
+//! The process may be a manager's daemon. So this module has no `Session`, and thus no way to the local socket; it runs no
+//! builds and sends no registry credentials.
+
+mod convert;
+#[cfg(test)]
+mod tests;
+
+use super::{deploy, diff, images, left_over, project::Read};
+use crate::{
+    client::Client, commands::cluster_support, error::CliError, output::stack_changes,
+    parse::choice::ResolveImage,
+};
+use proto::wire::ApplyStackRequest;
+use std::{
+    collections::{BTreeSet, HashMap},
+    thread,
+};
+use tokio::{
+    runtime::Handle,
+    sync::{Semaphore, oneshot},
+};
+use tonic::transport::Channel;
+use web::compose::{Compose, PastedStack, StackOutcome};
+
+/// Bounds the CPU and memory that pasted stacks take from a manager.
+static IN_PROGRESS: Semaphore = Semaphore::const_new(2);
+/// The size of the main thread's stack, which the parsers' nesting limits assume.
+const THREAD_STACK_BYTES: usize = 8 << 20;
+
+/// The dashboard's [`Compose`].
+#[derive(Debug)]
+pub struct PastedStacks;
+
+#[tonic::async_trait]
+impl Compose for PastedStacks {
+    async fn diff(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String> {
+        run(channel, stack, true).await
+    }
+
+    async fn deploy(&self, channel: Channel, stack: PastedStack) -> Result<StackOutcome, String> {
+        run(channel, stack, false).await
+    }
+}
+
+/// Converts and applies a stack on its own thread, because conversion is CPU-bound and a `Report` is not `Sync`.
+async fn run(channel: Channel, stack: PastedStack, dry_run: bool) -> Result<StackOutcome, String> {
+    let permit = IN_PROGRESS.acquire().await;
+    let (runtime, client) = (Handle::current(), Client::for_cluster(channel));
+    let (mut sender, receiver) = oneshot::channel();
+    let work = move || {
+        let _permit = permit;
+        let applied = async {
+            let (read, request) = convert::convert(&stack)?;
+            apply(&client, &read, ApplyStackRequest { dry_run, ..request }).await
+        };
+        runtime.block_on(async {
+            let outcome = tokio::select! {
+                outcome = applied => outcome,
+                // A deployment is one transaction, so it can be canceled at any point.
+                () = sender.closed() => return,
+            };
+            let _ = sender.send(outcome.map_err(|error| error.report()));
+        });
+    };
+    let thread = thread::Builder::new().name("pasted-stack".to_owned()).stack_size(THREAD_STACK_BYTES);
+    thread
+        .spawn(work)
+        .map_err(|error| format!("cannot start a thread for the Compose file: {error}; try again"))?;
+    receiver.await.map_err(|_| "internal error in the Compose conversion: see the server's log".to_owned())?
+}
+
+async fn apply(
+    client: &Client,
+    read: &Read,
+    mut request: ApplyStackRequest,
+) -> Result<StackOutcome, CliError> {
+    let (prune, spec) = (request.prune, request.spec.get_or_insert_default());
+    cluster_support::require_for_stack(client, spec).await?;
+    let mut warnings = cluster_support::mtu_warnings(client, &spec.networks).await;
+    let pinned =
+        images::pin(client, read, spec, ResolveImage::Always, &HashMap::new(), BTreeSet::new()).await?;
+    let reconciled = read.reconcile(client, spec, &pinned.services).await?;
+    let dropped = read.drop_rejected(client, &mut request, &pinned.services).await;
+    for report in [&read.report, &reconciled, &dropped] {
+        warnings.extend(report.warnings().iter().map(ToString::to_string));
+    }
+    warnings.extend_from_slice(&pinned.warnings);
+    let (applied, text) = if request.dry_run {
+        diff::plan(client, request).await?
+    } else {
+        let applied = client.control().apply_stack(request).await.map_err(CliError::cluster)?.into_inner();
+        let text = stack_changes::done(&applied.changes).join("\n");
+        (applied, text)
+    };
+    for notice in deploy::notices(&applied, &pinned) {
+        warnings.push(
+            notice.trim_start_matches("shoal: warning: ").trim_start_matches("shoal: note: ").to_owned(),
+        );
+    }
+    if !prune {
+        warnings.extend(left_over::warning(client, &applied).await?);
+    }
+    Ok(StackOutcome {
+        name: read.stack.clone(),
+        text,
+        differs: stack_changes::differ(&applied.changes),
+        warnings,
+    })
+}
