@@ -106,6 +106,15 @@ pub enum CliError {
     /// A port of this machine can't be listened on.
     #[error(transparent)]
     Listen(#[from] ListenError),
+    /// The dashboard's port cannot be bound.
+    #[error("cannot listen on {address}: choose another port with --listen")]
+    DashboardListen {
+        /// The address.
+        address: std::net::SocketAddr,
+        /// The cause.
+        #[source]
+        source: io::Error,
+    },
     /// A person stopped waiting for a job.
     #[error(
         "stopped waiting; the job continues in the background: see 'shoal service ps {job}', or stop it with 'shoal service rm {job}'"

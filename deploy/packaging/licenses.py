@@ -1,4 +1,4 @@
-"""Prints the license texts of the crates linked into `shoal`, for the target in the first argument."""
+"""Prints the license texts of the crates and scripts in `shoal`, for the target in the first argument."""
 
 import json
 import re
@@ -10,6 +10,7 @@ from pathlib import Path
 LICENSE_FILE = re.compile(r"(licen[sc]e|copying|notice|copyright|unlicense)(?!.*\.rs$)", re.IGNORECASE)
 # The C library zstd is dual-licensed, and is used under its BSD license.
 UNUSED_ALTERNATIVES = ("zstd/COPYING",)
+VENDORED_SCRIPTS = Path(__file__).resolve().parents[2] / "ctl/web/assets/vendor"
 
 
 def cargo(*args: str) -> str:
@@ -37,6 +38,11 @@ def main(target: str) -> None:
             print(f"{name}: {crate['license'] or 'see below'} {crate['repository'] or ''}".rstrip())
             for text in license_texts(Path(crate["manifest_path"]).parent):
                 crates_by_text[text].append(name)
+    print("\nIts dashboard contains files of these npm packages, unmodified.\n")
+    for directory, package in json.loads((VENDORED_SCRIPTS / "packages.json").read_text()).items():
+        print(f"{package['npm']}: {package['license']}")
+        for text in license_texts(VENDORED_SCRIPTS / directory):
+            crates_by_text[text].append(package["npm"])
     for text, names in crates_by_text.items():
         print("", "=" * 80, *names, "", text, sep="\n")
 

@@ -8,6 +8,7 @@ pub mod container;
 pub mod context;
 pub mod cp;
 pub mod daemon;
+pub mod dashboard;
 pub mod dev;
 pub mod events;
 pub mod exec;
@@ -186,6 +187,8 @@ pub enum Command {
     /// Show cluster health: quorum, nodes, services, rollouts and certificates
     #[command(after_help = "Exits with status 1 if any problem is reported.")]
     Status(status::StatusArgs),
+    /// Open the web dashboard
+    Dashboard(dashboard::DashboardArgs),
     /// Stream events of the cluster and of this node
     Events(events::EventsArgs),
     /// Build an image from a Dockerfile

@@ -1,0 +1,83 @@
+// The controls of a page. Updates replace elements, so all listeners are on the document.
+
+import "./clipboard.js";
+import { announceLogout, connect } from "./live.js";
+
+const FILTER_DELAY_MS = 200;
+const TOAST_MS = 6000;
+
+const byId = (id) => document.getElementById(id);
+const [dialog, toast] = [byId("dialog"), byId("toast")];
+let filterTimer, toastTimer;
+
+function on(type, selector, handle) {
+  document.addEventListener(type, (event) => {
+    const element = event.target.closest?.(selector);
+    if (element) handle(element);
+  });
+}
+
+function applyFilter(text) {
+  const query = text ? `?${new URLSearchParams({ q: text })}` : "";
+  history.replaceState(null, "", location.pathname + query);
+  connect();
+}
+
+function expireToast() {
+  clearTimeout(toastTimer);
+  toastTimer = setTimeout(() => toast.replaceChildren(), TOAST_MS);
+}
+
+on("click", "#skip", () => byId("main").focus());
+on("click", "#menu", (menu) => (menu.ariaExpanded = String(menu.ariaExpanded !== "true")));
+on("click", "[data-close]", () => dialog.close());
+on("submit", "#logout", announceLogout);
+
+on("input", "#filter", (input) => {
+  clearTimeout(filterTimer);
+  filterTimer = setTimeout(() => applyFilter(input.value), FILTER_DELAY_MS);
+});
+
+on("input", "#replicas", (input) => {
+  const code = dialog.querySelector(".command code");
+  code.textContent = code.textContent.replace(/[^=]*$/, input.value);
+});
+
+// Only the text that was previewed can be deployed.
+on("input", "#deploy", (form) => {
+  htmx.trigger(form, "htmx:abort");
+  byId("plan").replaceChildren();
+});
+
+document.addEventListener("keydown", (event) => {
+  if (event.key === "/" && byId("filter") && !event.target.matches("input, textarea")) {
+    event.preventDefault();
+    byId("filter").focus();
+  }
+});
+
+document.addEventListener("htmx:after:swap", ({ detail: { ctx } }) => {
+  if (ctx.target === dialog) {
+    dialog.showModal();
+  } else if (ctx.hx?.retarget === "#toast") {
+    dialog.close();
+    expireToast();
+  } else if (ctx.target?.id === "dialog-error" && !dialog.open) {
+    dialog.showModal();
+  } else if (ctx.target?.id === "plan") {
+    ctx.target.scrollIntoView({ block: "nearest" });
+  }
+});
+
+document.addEventListener("htmx:error", ({ detail: { ctx } }) => {
+  const caveat = ctx?.request.method === "POST" ? " Check whether the change was applied before you retry." : "";
+  const message = Object.assign(document.createElement("p"), {
+    className: "notice bad",
+    role: "alert",
+    textContent: `The dashboard's server does not respond.${caveat}`,
+  });
+  (dialog.open ? byId("dialog-error") : toast).replaceChildren(message);
+  expireToast();
+});
+
+connect();

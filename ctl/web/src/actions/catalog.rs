@@ -1,0 +1,173 @@
+//! The kinds of actions, and their texts.
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Scale,
+    Restart,
+    RollBack,
+    Promote,
+    Resume,
+    StartJob,
+    Drain,
+    Activate,
+    RemoveService,
+    RemoveStack,
+    RemoveNode,
+    RemoveNetwork,
+    RemoveSecret,
+    RemoveConfig,
+    RemoveImage,
+    RemoveUser,
+}
+
+pub struct Entry {
+    pub kind: Kind,
+    /// The name in URLs.
+    pub slug: &'static str,
+    pub label: &'static str,
+    /// The CLI's arguments before the target.
+    pub command: &'static str,
+    pub effect: &'static str,
+    pub is_destructive: bool,
+}
+
+impl Kind {
+    pub(super) fn parse(slug: &str) -> Option<Self> {
+        ENTRIES.iter().find(|entry| entry.slug == slug).map(|entry| entry.kind)
+    }
+
+    pub(super) fn entry(self) -> &'static Entry {
+        ENTRIES.iter().find(|entry| entry.kind == self).expect("every kind has an entry")
+    }
+}
+
+pub const ENTRIES: &[Entry] = &[
+    Entry {
+        kind: Kind::Scale,
+        slug: "scale",
+        label: "Scale",
+        command: "service scale",
+        effect: "Starts or stops tasks until the service has this many.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::Restart,
+        slug: "restart",
+        label: "Restart",
+        command: "service update --force",
+        effect: "Replaces all tasks in a rolling update.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::RollBack,
+        slug: "rollback",
+        label: "Roll back",
+        command: "service rollback",
+        effect: "Restores the earlier spec in a rolling update.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::Promote,
+        slug: "promote",
+        label: "Promote",
+        command: "service promote",
+        effect: "Updates the remaining tasks to the spec of the canaries.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::Resume,
+        slug: "resume",
+        label: "Resume",
+        command: "service rollout resume",
+        effect: "Continues the paused rollout.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::StartJob,
+        slug: "start-job",
+        label: "Run now",
+        command: "job start",
+        effect: "Starts a run of the job.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::Drain,
+        slug: "drain",
+        label: "Drain",
+        command: "node update --availability drain",
+        effect: "Stops the node's tasks, and reschedules them on other nodes where possible.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::Activate,
+        slug: "activate",
+        label: "Activate",
+        command: "node update --availability active",
+        effect: "Lets the scheduler place tasks on the node again.",
+        is_destructive: false,
+    },
+    Entry {
+        kind: Kind::RemoveService,
+        slug: "remove-service",
+        label: "Remove",
+        command: "service rm",
+        effect: "Stops all tasks, and deletes the service and its history. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveStack,
+        slug: "remove-stack",
+        label: "Remove",
+        command: "stack rm",
+        effect: "Deletes the stack's services, networks, secrets and configs. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveNode,
+        slug: "remove-node",
+        label: "Remove",
+        command: "node rm",
+        effect: "Removes the node from the cluster. To return, it has to join again.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveNetwork,
+        slug: "remove-network",
+        label: "Remove",
+        command: "network rm",
+        effect: "Deletes the network. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveSecret,
+        slug: "remove-secret",
+        label: "Remove",
+        command: "secret rm",
+        effect: "Deletes the secret and its content. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveConfig,
+        slug: "remove-config",
+        label: "Remove",
+        command: "config rm",
+        effect: "Deletes the config and its content. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveImage,
+        slug: "remove-image",
+        label: "Remove",
+        command: "image rm --cluster",
+        effect: "Deletes the image from the cluster's store. This cannot be undone.",
+        is_destructive: true,
+    },
+    Entry {
+        kind: Kind::RemoveUser,
+        slug: "remove-user",
+        label: "Remove",
+        command: "user rm",
+        effect: "Revokes the user's token, certificates and sessions. This cannot be undone.",
+        is_destructive: true,
+    },
+];

@@ -1,0 +1,40 @@
+//! Samples the load of a service while its page is open.
+
+use super::{POLL, REFRESH_TIMEOUT};
+use crate::{api, auth::Session, now_ms, rates, ui::chart::History};
+use proto::wire::{GetServiceCountersRequest, GetServiceCountersResponse};
+use tokio::{
+    sync::{Notify, watch},
+    time::{sleep, timeout},
+};
+use tonic::Status;
+
+pub async fn sample(session: &Session, service: &str, history: &watch::Sender<History>, changed: &Notify) {
+    let mut previous = None;
+    loop {
+        let outcome = timeout(REFRESH_TIMEOUT, counters(session, service)).await;
+        let outcome =
+            outcome.unwrap_or_else(|_| Err(Status::deadline_exceeded("the cluster does not respond")));
+        history.send_modify(|history| match &outcome {
+            Ok(counters) => {
+                if let Some(previous) = &previous {
+                    history.push(now_ms(), rates::between(previous, counters));
+                }
+                history.missing.clone_from(&counters.failures);
+                history.error = None;
+            }
+            // A line across the gap would show load that was not measured.
+            Err(error) => {
+                *history = History { error: Some(api::describe(error).to_owned()), ..History::default() }
+            }
+        });
+        previous = outcome.ok();
+        changed.notify_one();
+        sleep(POLL).await;
+    }
+}
+
+async fn counters(session: &Session, service: &str) -> Result<GetServiceCountersResponse, Status> {
+    let (api, _) = session.connect().await?;
+    api.get_service_counters(GetServiceCountersRequest { service: service.to_owned() }).await
+}

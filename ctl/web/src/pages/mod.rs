@@ -1,0 +1,111 @@
+//! The pages. In each module, `load` calls the API and passes the responses to pure views.
+
+mod audit;
+mod builds;
+mod certificates;
+pub mod deploy;
+mod events;
+mod images;
+mod jobs;
+pub mod login;
+mod logs;
+mod networks;
+mod node;
+mod nodes;
+mod overview;
+mod routes;
+mod secrets;
+mod service;
+mod services;
+mod stacks;
+mod task;
+mod tasks;
+mod users;
+mod volumes;
+
+use crate::{
+    api::{self, Api},
+    auth::Session,
+    now_ms,
+    page::Page,
+    params::Params,
+    ui::{Context, chart::History, format::sentence, layout},
+    wording::Wording,
+};
+use futures::{FutureExt, future::BoxFuture};
+use maud::Markup;
+use proto::wire::PayloadKind;
+use std::{future::ready, sync::Arc, time::Duration};
+use tonic::{Code, Status};
+
+/// A page that a user has opened.
+pub struct Visit {
+    pub session: Session,
+    pub page: Page,
+    pub params: Params,
+    pub wording: Arc<dyn Wording>,
+}
+
+pub struct Rendered {
+    /// The content of `#app`.
+    pub app: Markup,
+    /// The error that the content shows in place of the page.
+    pub rejection: Option<Status>,
+}
+
+impl Visit {
+    /// Renders the current state. Fails if that is unknown.
+    pub fn render(&self, history: History, timeout: Duration) -> BoxFuture<'_, Result<Rendered, Status>> {
+        let rendering = tokio::time::timeout(timeout, self.fetch_and_render(history));
+        rendering
+            .map(|outcome| outcome.map_err(|_| Status::deadline_exceeded("it does not respond"))?)
+            .boxed()
+    }
+
+    async fn fetch_and_render(&self, history: History) -> Result<Rendered, Status> {
+        let (api, caller) = self.session.connect().await?;
+        let (page, params, wording) = (self.page.clone(), self.params.clone(), self.wording.clone());
+        let cx = Context { page, params, caller, now_ms: now_ms(), wording };
+        let (content, rejection) = match load(&api, &cx, &history).await {
+            Ok(content) => (content, None),
+            Err(error) if api::is_rejection(&error) => {
+                let title =
+                    if error.code() == Code::PermissionDenied { "Permission denied" } else { "Not found" };
+                (layout::placeholder(&cx.page, title, &sentence(api::describe(&error))), Some(error))
+            }
+            Err(error) => return Err(error),
+        };
+        Ok(Rendered { app: layout::app(&cx.page, Some(&cx.caller), content), rejection })
+    }
+}
+
+fn load<'a>(api: &'a Api, cx: &'a Context, history: &'a History) -> BoxFuture<'a, Result<Markup, Status>> {
+    match &cx.page {
+        page if !cx.caller.may_open(page) => {
+            let reason =
+                format!("your role ({}) cannot open this page: ask an admin for access", cx.caller.access());
+            ready(Err(Status::permission_denied(reason))).boxed()
+        }
+        Page::Overview => overview::load(api, cx).boxed(),
+        Page::Services => services::load(api, cx).boxed(),
+        Page::Service(name, tab) => service::load(api, cx, name, *tab, history).boxed(),
+        Page::Task(id, tab) => task::load(api, cx, id, *tab).boxed(),
+        Page::Stacks => stacks::load(api, cx).boxed(),
+        Page::Stack(name) => stacks::load_one(api, cx, name).boxed(),
+        Page::Deploy => ready(Ok(deploy::view(cx))).boxed(),
+        Page::Jobs => jobs::load(api, cx).boxed(),
+        Page::Nodes => nodes::load(api, cx).boxed(),
+        Page::Node(id) => node::load(api, cx, id).boxed(),
+        Page::Routes => routes::load(api, cx).boxed(),
+        Page::Certificates => certificates::load(api, cx).boxed(),
+        Page::Networks => networks::load(api, cx).boxed(),
+        Page::Volumes => volumes::load(api, cx).boxed(),
+        Page::Secrets => secrets::load(api, cx, PayloadKind::Secret).boxed(),
+        Page::Configs => secrets::load(api, cx, PayloadKind::Config).boxed(),
+        Page::Images => images::load(api, cx).boxed(),
+        Page::Builds => builds::load(api, cx).boxed(),
+        Page::Users => users::load(api, cx).boxed(),
+        Page::Events => events::load(api, cx).boxed(),
+        Page::Audit => audit::load(api, cx).boxed(),
+    }
+}

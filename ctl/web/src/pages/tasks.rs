@@ -1,0 +1,101 @@
+//! The list of tasks on the page of a service or node.
+
+use crate::{
+    objects::{node_name, task_name, task_state},
+    page::{Page, ServiceTab, TaskTab},
+    ui::{
+        self, Context,
+        icon::Icon,
+        list::{ACTIONS, List, Row},
+        status,
+    },
+};
+use docker_core::task::service_name;
+use maud::{Markup, html};
+use proto::wire::{DesiredState, Node, Task, TaskState};
+use std::cmp::Reverse;
+
+/// Renders the current tasks by slot, and then the replaced ones, the newest first. `command` is for the empty state.
+pub fn section(cx: &Context, tasks: &[Task], nodes: &[Node], command: &str) -> Markup {
+    let mut tasks: Vec<&Task> = tasks.iter().collect();
+    tasks.sort_by_cached_key(|&task| {
+        let replaced = is_replaced(task).then_some(Reverse(task.created_at));
+        (replaced, service_name(task), task.slot.len(), &task.slot)
+    });
+    let list = List {
+        noun: "tasks",
+        columns: ["Task", "Status", "Node", "ID", "Since", ACTIONS],
+        hint: ("To see why:", command),
+    };
+    let keywords = |task: &&Task| {
+        format!(
+            "{} {} {} {}",
+            task_name(task),
+            task.id,
+            status::task(task).1,
+            node_name(nodes, &task.node_id)
+        )
+    };
+    ui::section("Tasks", list.view(cx, &tasks, keywords, |task| row(cx, task, nodes)))
+}
+
+fn is_replaced(task: &Task) -> bool {
+    task.desired() > DesiredState::Running
+}
+
+fn row(cx: &Context, task: &Task, nodes: &[Node]) -> Row<6> {
+    let (name, state) = (task_name(task), task_state(task));
+    let page = |tab| Page::Task(task.id.clone(), tab);
+    let shortcut = |tab, icon: Icon, label: String| html! { a.icon-button href=(page(tab).url()) aria-label=(label) title=(label) { (icon) } };
+    let cells = [
+        html! { a.muted[is_replaced(task)] href=(page(TaskTab::Overview).url()) { (name) } },
+        html! { (status::task(task).badge()) (ui::detail(&cx.wording.task_reason(task))) },
+        placement(task, nodes),
+        ui::code(&format!("{:.12}", task.id)),
+        cx.time(task.status.as_ref().map_or(task.created_at, |status| status.at)),
+        html! {
+            @if state == TaskState::Running && cx.caller.is_operator() {
+                (shortcut(TaskTab::Terminal, Icon::Terminal, format!("Terminal in {name}")))
+            }
+            @if state >= TaskState::Starting { (shortcut(TaskTab::Logs, Icon::Lines, format!("Logs of {name}"))) }
+        },
+    ];
+    Row(task.id.clone(), cells)
+}
+
+/// Links to a task's node, or to the explanation of why it has none.
+pub fn placement(task: &Task, nodes: &[Node]) -> Markup {
+    if task.node_id.is_empty() && !is_replaced(task) {
+        ui::link(&Page::Service(service_name(task).to_owned(), ServiceTab::Placement), "Why none?")
+    } else {
+        ui::link(&Page::Node(task.node_id.clone()), node_name(nodes, &task.node_id))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixtures::{SCRIPT, context, service, text};
+    use proto::wire::{Level, TaskStatus};
+
+    fn view(role: Level, state: TaskState, message: &str) -> Markup {
+        let status = Some(TaskStatus { state: state.into(), message: message.into(), ..Default::default() });
+        let task = Task { slot: "1".into(), spec: service("db").spec, status, ..Default::default() };
+        section(&context(role, ""), &[task], &[], "")
+    }
+
+    #[test]
+    fn a_pending_task_shows_its_reason_as_text() {
+        assert!(
+            text(view(Level::Viewer, TaskState::Pending, "no memory"))
+                .ends_with("db.1 Pending no memory Why none? now")
+        );
+        assert!(!view(Level::Viewer, TaskState::Pending, SCRIPT).0.contains("<script"));
+    }
+
+    #[test]
+    fn a_viewer_is_offered_no_terminal() {
+        let has_terminal = |role| view(role, TaskState::Running, "").0.contains("Terminal in db.1");
+        assert_eq!([Level::Viewer, Level::Operator].map(has_terminal), [false, true]);
+    }
+}
