@@ -21,7 +21,7 @@ fn users_reach_the_dashboard_through_the_proxy_of_a_worker() -> Result<()> {
         let nodes = page(&cookie, "/nodes")?;
         ensure!(nodes.status == 200 && nodes.body.contains("w1"), "{nodes:?}");
         let users = page(&cookie, "/users")?;
-        ensure!(users.body.contains("requires an admin"), "{users:?}");
+        ensure!(users.status == 403, "{users:?}");
 
         rejected(&cluster, "dashboard --link", "root cannot log in")?;
         done(&cluster, &format!("context create --host {} --token {token} vera", cluster.node("m1").addr()))?;
