@@ -6,8 +6,8 @@
 //! | --- | --- |
 //! | `api` | gRPC on the unix socket, and the Docker Engine API |
 //! | `metrics` | the Prometheus endpoint |
-//! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
+//! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `builds` | image builds, on this node and relayed to another |
 //! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |

@@ -11,13 +11,13 @@ pub(crate) mod tunnel;
 
 pub use access::DashboardAccess;
 
-use crate::node::Node;
+use crate::{node::Node, registry::server::linger};
 use futures::future::BoxFuture;
 use manager::Manager;
 use site::Site;
 use std::sync::Arc;
 use tokio::{
-    io::{DuplexStream, copy_bidirectional, duplex},
+    io::{DuplexStream, copy, duplex, sink, split},
     net::UnixStream,
     sync::mpsc,
     task::JoinSet,
@@ -43,6 +43,25 @@ struct Connection {
     outdated: BoxFuture<'static, ()>,
 }
 
+impl Connection {
+    /// Copies in both directions until a source ends or the connection is outdated.
+    async fn carry(self, proxy: &mut UnixStream) {
+        let (mut requests, mut to_proxy) = proxy.split();
+        let (mut responses, mut to_handler) = split(self.stream);
+        let receive = async {
+            // The handler may respond to an oversized request, and close, before it has read all of it.
+            let _ = copy(&mut requests, &mut to_handler).await;
+            copy(&mut requests, &mut sink()).await
+        };
+        // Each arm ends the connection.
+        tokio::select! {
+            _ = receive => {}
+            _ = copy(&mut responses, &mut to_proxy) => {}
+            () = self.outdated => {}
+        }
+    }
+}
+
 /// Serves the connections of this node's proxies.
 pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node) {
     let (mut connections, dialer) = (JoinSet::new(), Arc::new(Dialer::default()));
@@ -58,18 +77,14 @@ pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node) 
 
 /// Connects a proxy to this node's handler, or else to that of another manager.
 async fn forward(mut proxy: UnixStream, node: Node, dialer: Arc<Dialer>) {
-    if let Ok(Connection { mut stream, outdated }) = connect(&node) {
-        // Either arm ends the connection.
-        tokio::select! {
-            _ = copy_bidirectional(&mut proxy, &mut stream) => {}
-            () = outdated => {}
-        }
-        return;
+    match connect(&node) {
+        Ok(connection) => connection.carry(&mut proxy).await,
+        Err(_) => match dialer.open(&node).await {
+            Ok(tunnel) => tunnel.carry(&mut proxy).await,
+            Err(status) => warn!(error = status.message(), "cannot reach the dashboard on any manager"),
+        },
     }
-    match dialer.open(&node).await {
-        Ok(tunnel) => tunnel.carry(proxy).await,
-        Err(status) => warn!(error = status.message(), "cannot reach the dashboard on any manager"),
-    }
+    linger(&mut proxy).await;
 }
 
 /// Starts the handler for a new connection.

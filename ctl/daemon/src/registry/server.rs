@@ -206,7 +206,7 @@ async fn requests(mut stream: Box<dyn Stream>, client: IpAddr, registry: Arc<Reg
 
 /// Discards input for a while. Closing with unread input resets the connection, and a client that is still sending would lose the
 /// error response.
-pub(super) async fn linger(stream: &mut (impl AsyncRead + Unpin)) {
+pub(crate) async fn linger(stream: &mut (impl AsyncRead + Unpin)) {
     let _ = timeout(LINGER, tokio::io::copy(stream, &mut tokio::io::sink())).await;
 }
 
