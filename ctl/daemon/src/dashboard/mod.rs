@@ -17,7 +17,7 @@ use manager::Manager;
 use site::Site;
 use std::sync::Arc;
 use tokio::{
-    io::{DuplexStream, copy, duplex, sink, split},
+    io::{AsyncWriteExt, DuplexStream, copy, duplex, sink, split},
     net::UnixStream,
     sync::mpsc,
     task::JoinSet,
@@ -84,7 +84,9 @@ async fn forward(mut proxy: UnixStream, node: Node, dialer: Arc<Dialer>) {
             Err(status) => warn!(error = status.message(), "cannot reach the dashboard on any manager"),
         },
     }
-    linger(&mut proxy).await;
+    if proxy.shutdown().await.is_ok() {
+        linger(&mut proxy).await;
+    }
 }
 
 /// Starts the handler for a new connection.
