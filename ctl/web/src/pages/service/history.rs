@@ -7,7 +7,7 @@ use crate::{
     ui::{self, Context, Tone, status},
 };
 use maud::{Markup, html};
-use proto::wire::{Service, ServiceHistoryRequest, ServiceRevision};
+use proto::wire::{RolloutState, Service, ServiceHistoryRequest, ServiceRevision};
 use tonic::Status;
 
 pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Markup, Status> {
@@ -22,7 +22,7 @@ fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Marku
             article.card.revision id={ "revision-" (revision.number) } {
                 header {
                     h2 { "Revision " (revision.number) }
-                    @if let Some(rollout) = &revision.rollout { (status::rollout(rollout.state()).badge()) }
+                    @if let Some(rollout) = &revision.rollout { (outcome(rollout.state(), index == 0)) }
                     (ui::code(image(revision.spec.as_ref())))
                     (cx.time(revision.since))
                     @if index == 0 {
@@ -37,6 +37,12 @@ fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Marku
             }
         }
     }
+}
+
+/// Renders the state of a revision's rollout. One that was replaced before it finished keeps its last state.
+fn outcome(state: RolloutState, is_current: bool) -> Markup {
+    let health = status::rollout(state);
+    if is_current || health.0 >= Tone::Good { health.badge() } else { Tone::Neutral.badge("Superseded") }
 }
 
 fn changes(cx: &Context, before: &ServiceRevision, after: &ServiceRevision) -> Markup {
