@@ -1,0 +1,37 @@
+"""Writes the README's screenshot: a service of the demo cluster under load, with a canary release."""
+
+import math
+
+from chromium import launch
+from cluster import REPO
+from demo import await_route, demo_cluster
+from playwright.sync_api import expect
+from tab import Tab
+
+OUTPUT = REPO / "docs/images/dashboard.png"
+SEND_REQUESTS = """async count => {
+    const second = new Promise(resolve => setTimeout(resolve, 1000));
+    for (let sent = 0; sent < count; sent++) await (await fetch("/", {cache: "no-store"})).text();
+    await second;
+}"""
+
+
+def main():
+    with demo_cluster() as cluster, cluster.dashboard("--context", "admin") as link, launch() as browser:
+        await_route("shop.test", "/")
+        customer = Tab(browser).page
+        customer.goto("https://shop.test/")
+        tab = Tab(browser, viewport={"width": 1280, "height": 840})
+        tab.log_in(link)
+        tab.open("services/shop_web")
+        cluster.shoal("service", "update", "--detach", "--update-canary=1", "--force", "shop_web")
+        for second in range(45):
+            customer.evaluate(SEND_REQUESTS, 8 + second / 5 + 4 * math.sin(second / 3))
+        expect(tab.button("Promote")).to_be_visible()
+        tab.page.screenshot(path=OUTPUT)
+        tab.act("Promote", "shoal service promote shop_web")
+    print(OUTPUT)
+
+
+if __name__ == "__main__":
+    main()
