@@ -6,9 +6,11 @@
 //!
 //! `cargo build --release -p ctl && cargo bench -p tests --bench agents`, as root, on a machine that
 //! does nothing else. With `-- 1000 100 1000` there are 1,000 nodes and 100 services of 1,000 tasks, which takes seconds.
+//! With `-- 100 1000 10 dashboard`, the pages of the dashboard are measured at the end.
 
 mod agent;
 mod crowd;
+mod dashboard;
 mod joining;
 mod line;
 mod meter;
@@ -90,7 +92,11 @@ fn main() -> Result<()> {
         [&crowd.told, &crowd.reports, &crowd.statuses, &crowd.lost].map(|count| count.load(Relaxed));
     println!("{told} messages to nodes, {reports} reports of {statuses} statuses; {lost} sessions lost");
     println!("each tenth ran after {tenths:.1?}");
-    services::check(&cluster, services, tasks)
+    services::check(&cluster, services, tasks)?;
+    if std::env::args().any(|arg| arg == "dashboard") {
+        dashboard::measure(&cluster)?;
+    }
+    Ok(())
 }
 
 /// Has this process, and the daemons that it starts, open as many files as they may: each session is one.
