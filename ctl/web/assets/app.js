@@ -18,8 +18,11 @@ function on(type, selector, handle) {
 }
 
 function applyFilter(text) {
-  const query = text ? `?${new URLSearchParams({ q: text })}` : "";
-  history.replaceState(null, "", location.pathname + query);
+  const url = new URL(location);
+  url.searchParams.delete("page");
+  if (text) url.searchParams.set("q", text);
+  else url.searchParams.delete("q");
+  history.replaceState(null, "", url);
   connect();
 }
 

@@ -22,6 +22,7 @@ const handlers = {
   },
   unchanged: () => setState("live"),
   stale: (reason) => setState("stale", reason),
+  rejected: retryBecause,
   logs: appendLines,
   logout() {
     disconnect();
@@ -70,7 +71,11 @@ function expectEvent() {
 }
 
 function retry() {
-  setState("stale", "The dashboard's server is unreachable.");
+  retryBecause("The dashboard's server is unreachable.");
+}
+
+function retryBecause(reason) {
+  setState("stale", reason);
   disconnect();
   timer = setTimeout(connect, RETRY_MS);
 }

@@ -17,6 +17,7 @@ mod page;
 mod pages;
 mod params;
 mod rates;
+mod slots;
 mod terminal;
 mod ui;
 pub mod wording;

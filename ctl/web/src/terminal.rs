@@ -90,6 +90,7 @@ async fn run(
     screen: &mut SplitSink<Socket, Message>,
     keyboard: SplitStream<Socket>,
 ) -> Result<String, Status> {
+    let _slot = session.stream_slot()?;
     let (inputs, receiver) = mpsc::channel(4);
     send(&inputs, Input::Request(start)).await;
     let open = async { session.connect().await?.0.open(ReceiverStream::new(receiver)).await };

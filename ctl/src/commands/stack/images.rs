@@ -38,6 +38,8 @@ pub struct Pinned {
     pub republished: BTreeSet<String>,
     /// The warnings about images.
     pub warnings: Vec<String>,
+    /// The warnings about services that keep their digest because their tag cannot be resolved.
+    pub kept_digests: Vec<String>,
 }
 
 impl Pinned {
@@ -92,12 +94,15 @@ pub async fn pin(
         }
     }
     let mut warnings: Vec<String> = report.warnings().iter().map(ToString::to_string).collect();
+    let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
+    let kept_digests = specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)).collect();
     warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
         warnings,
+        kept_digests,
     })
 }
 
@@ -205,6 +210,22 @@ impl Choice {
         let present = self.present.get(&spec.name)?.spec.as_ref()?;
         let [(name, tag), (wanted, from)] = [present, spec].map(|spec| split_tag(familiar(image_of(spec))));
         (name == wanted && range.newest(from, [tag]).is_some()).then(|| as_it_is(present))
+    }
+
+    /// Returns the warning for a service that keeps its digest because its tag cannot be resolved.
+    fn kept_digest_warning(
+        &self,
+        spec: &ServiceSpec,
+        answers: &BTreeMap<String, ResolveImageResponse>,
+    ) -> Option<String> {
+        let (name, image) = (&spec.name, image_of(spec));
+        let found = self.found(spec, answers)?;
+        (found.reference == image && !found.is_published && self.before(spec).is_some()).then(|| {
+            format!(
+                "service {name} keeps its current digest because image {image} cannot be resolved: to update it, add \
+                 a digest to the file, or run `shoal service update --image {image} {name}` on a manager"
+            )
+        })
     }
 
     /// Pins the images of all services; gives what is to be warned of.
@@ -350,6 +371,25 @@ mod tests {
     fn a_service_without_a_digest_is_warned_of_though_another_one_kept_its_own() {
         let deployed = deployed(ResolveImage::Always, "app:1", "no answer from the registry");
         assert_eq!(deployed, (vec!["app:1@sha256:a".to_owned(), "app:1".to_owned()], 1));
+    }
+
+    #[test]
+    fn a_digest_kept_for_an_unresolved_tag_has_a_warning() {
+        let web = Service { spec: Some(service("web", "app:1@sha256:a")), ..Default::default() };
+        let choice = Choice {
+            present: [("web".to_owned(), web)].into(),
+            when: ResolveImage::Always,
+            built: BTreeSet::new(),
+            policies: BTreeMap::new(),
+        };
+        let warns = |name: &str, reference: &str| {
+            let answer = ResolveImageResponse { reference: reference.into(), ..Default::default() };
+            let answers = BTreeMap::from([("app:1".to_owned(), answer)]);
+            choice.kept_digest_warning(&service(name, "app:1"), &answers).is_some()
+        };
+        assert!(warns("web", "app:1"));
+        assert!(!warns("web", "app:1@sha256:a"));
+        assert!(!warns("worker", "app:1"));
     }
 
     #[test]

@@ -3,7 +3,7 @@
 mod apply;
 mod catalog;
 
-use crate::{auth::Session, http::response::Response, page::Page, params::Params, ui};
+use crate::{api::Api, http::response::Response, page::Page, params::Params, ui};
 pub use catalog::Kind;
 use maud::{Markup, html};
 use tonic::Status;
@@ -105,10 +105,9 @@ impl Action {
 }
 
 /// Applies the action of a submitted dialog.
-pub async fn submit(session: &Session, mut action: Action, form: &Params) -> Result<Response, Status> {
+pub async fn submit(api: &Api, mut action: Action, form: &Params) -> Result<Response, Status> {
     action.replicas = form.number("replicas")?.or(action.replicas);
-    let (api, _) = session.connect().await?;
-    apply::run(&api, &action).await?;
+    apply::run(api, &action).await?;
     Ok(match action.kind {
         // These remove the object of the open page.
         Kind::RemoveService => Response::navigate(&Page::Services.url()),

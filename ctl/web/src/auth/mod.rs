@@ -8,6 +8,7 @@ use crate::{
     caller::Caller,
     now_ms,
     params::Params,
+    slots::{Slot, Slots},
 };
 use cookie::Claims;
 use hyper::HeaderMap;
@@ -24,6 +25,10 @@ use tonic::{Status, transport::Channel};
 const SESSION_SECONDS: i64 = 12 * 3600;
 /// The longest wait before the wall clock is read again: timers stop while a laptop is suspended.
 const CLOCK_CHECK: Duration = Duration::from_secs(60);
+const STREAMS_MAX: usize = 64;
+
+/// The live streams and terminals of this process, by credential.
+static STREAMS: Slots<String> = Slots::new(STREAMS_MAX);
 
 /// The manager that hosts the dashboard. A credential is an opaque secret that identifies a user.
 #[tonic::async_trait]
@@ -130,6 +135,15 @@ impl Session {
         }
     }
 
+    /// Counts a live stream or a terminal against the credential's limit.
+    pub fn stream_slot(&self) -> Result<Slot<'static, String>, Status> {
+        STREAMS.acquire(self.claims.credential.clone()).ok_or_else(|| {
+            Status::resource_exhausted(format!(
+                "you have reached the limit of {STREAMS_MAX} open pages and terminals: close some"
+            ))
+        })
+    }
+
     /// Waits until the session expires or is revoked.
     pub async fn ended(&self) {
         let expired = async {
@@ -154,7 +168,7 @@ async fn identify(channel: Channel) -> Result<(Api, Caller), Status> {
 }
 
 /// Returns the client's address, as the edge proxy reports it.
-fn client(headers: &HeaderMap) -> IpAddr {
+pub fn client(headers: &HeaderMap) -> IpAddr {
     let address = headers.get("x-real-ip").and_then(|value| value.to_str().ok()?.parse().ok());
     address.unwrap_or(IpAddr::V4(Ipv4Addr::UNSPECIFIED))
 }

@@ -6,13 +6,19 @@ use hyper::body::Incoming;
 use std::time::Duration;
 use tonic::Status;
 
-/// The maximum size of a login or an action, in bytes.
-pub const SMALL: usize = 8 << 10;
-/// The maximum size of a pasted stack, in bytes: two texts, which percent-encoding can triple.
-pub const PASTE: usize = 8 * crate::compose::PASTE_BYTES_MAX;
-const TIMEOUT: Duration = Duration::from_secs(30);
+pub struct Limits {
+    bytes_max: usize,
+    timeout: Duration,
+}
 
-pub async fn read(body: &mut Incoming, bytes_max: usize) -> Result<Params, Status> {
+/// Anyone can post a login, so it must not hold a connection for long.
+pub const LOGIN: Limits = Limits { bytes_max: 8 << 10, timeout: Duration::from_secs(5) };
+pub const ACTION: Limits = Limits { bytes_max: 8 << 10, timeout: Duration::from_secs(30) };
+/// A pasted stack has two texts, which percent-encoding can triple.
+pub const PASTE: Limits = Limits { bytes_max: 8 * crate::compose::PASTE_BYTES_MAX, ..ACTION };
+
+pub async fn read(body: &mut Incoming, limits: Limits) -> Result<Params, Status> {
+    let Limits { bytes_max, timeout } = limits;
     let invalid = |cause: String| Status::invalid_argument(format!("cannot read the form: {cause}"));
     let collect = async {
         let mut bytes = Vec::new();
@@ -24,5 +30,5 @@ pub async fn read(body: &mut Incoming, bytes_max: usize) -> Result<Params, Statu
         }
         Ok(Params::parse(&bytes))
     };
-    tokio::time::timeout(TIMEOUT, collect).await.map_err(|_| invalid("it timed out; try again".into()))?
+    tokio::time::timeout(timeout, collect).await.map_err(|_| invalid("it timed out; try again".into()))?
 }

@@ -1,11 +1,24 @@
 //! Handles `/login`, and sends requests without a session there.
 
 use super::{Request, form, response::Response};
-use crate::{api, auth::Mode, live, page::Page, pages::login::Login, params::Params};
+use crate::{
+    api,
+    auth::{self, Mode},
+    live,
+    page::Page,
+    pages::login::Login,
+    params::Params,
+    slots::Slots,
+};
 use hyper::{Method, StatusCode};
+use std::net::{IpAddr, Ipv6Addr};
 use tonic::Status;
 
 pub const PATH: &str = "/login";
+const LOGINS_MAX: usize = 8;
+
+/// The logins in progress in this process, by client.
+static LOGINS: Slots<IpAddr> = Slots::new(LOGINS_MAX);
 
 /// Shows the form. Only a POST uses up a code, so link previews cannot.
 pub fn show(mode: &Mode, query: &Params) -> Response {
@@ -14,7 +27,10 @@ pub fn show(mode: &Mode, query: &Params) -> Response {
 }
 
 pub async fn submit(mode: &Mode, request: &mut Request) -> Result<Response, Status> {
-    let form = form::read(request.body_mut(), form::SMALL).await?;
+    let _slot = LOGINS.acquire(client_key(auth::client(request.headers()))).ok_or_else(|| {
+        Status::resource_exhausted("too many concurrent logins from your address: retry in a few seconds")
+    })?;
+    let form = form::read(request.body_mut(), form::LOGIN).await?;
     let next = destination(form.get("next"));
     Ok(match mode.log_in(&form, request.headers()).await {
         Ok(cookie) => Response::redirect(&format!("{}{next}", mode.base())).header("set-cookie", &cookie),
@@ -24,6 +40,14 @@ pub async fn submit(mode: &Mode, request: &mut Request) -> Result<Response, Stat
             Response::html(login.view()).failed(&error)
         }
     })
+}
+
+/// Returns the address that a client is counted under. An IPv6 /64 is one client.
+fn client_key(address: IpAddr) -> IpAddr {
+    match address.to_canonical() {
+        IpAddr::V6(v6) => IpAddr::V6(Ipv6Addr::from_bits(v6.to_bits() & (u128::MAX << 64))),
+        v4 => v4,
+    }
 }
 
 /// Responds to a request without a session, in the way that its sender understands.
@@ -51,7 +75,14 @@ fn destination(next: &str) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::destination;
+    use super::{client_key, destination};
+
+    #[test]
+    fn a_client_is_an_ipv4_address_or_an_ipv6_prefix() {
+        let key = |address: &str| client_key(address.parse().unwrap()).to_string();
+        assert_eq!(key("2001:db8:0:1:ffff::2"), "2001:db8:0:1::");
+        assert_eq!(key("::ffff:192.0.2.1"), "192.0.2.1");
+    }
 
     #[test]
     fn a_login_leads_only_to_the_dashboards_pages() {

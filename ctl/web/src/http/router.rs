@@ -69,13 +69,20 @@ async fn post(
     let (compose, body) = (&*server.cli.compose, request.body_mut());
     match path.split_once('/').unwrap_or((path, "")) {
         ("logout", "") => Ok(Response::redirect(login::PATH).header("set-cookie", &session.log_out())),
-        ("deploy", "preview") => {
-            pages::deploy::preview(session, compose, &form::read(body, form::PASTE).await?).await
+        ("deploy", step @ ("" | "preview")) => {
+            let (api, caller) = session.connect().await?;
+            pages::deploy::authorize(&caller)?;
+            let form = form::read(body, form::PASTE).await?;
+            if step.is_empty() {
+                pages::deploy::apply(api, compose, &form).await
+            } else {
+                pages::deploy::preview(api, compose, &form).await
+            }
         }
-        ("deploy", "") => pages::deploy::apply(session, compose, &form::read(body, form::PASTE).await?).await,
         ("actions", kind) => {
             let action = actions::Action::parse(kind, params)?;
-            actions::submit(session, action, &form::read(body, form::SMALL).await?).await
+            let (api, _) = session.connect().await?;
+            actions::submit(&api, action, &form::read(body, form::ACTION).await?).await
         }
         _ => Err(Status::not_found("there is no such action")),
     }
@@ -105,7 +112,7 @@ async fn get(
     {
         return terminal::upgrade(request, session, task, &params, &server.terminals);
     }
-    let visit = Visit { session, page, params, wording: server.cli.wording.clone() };
+    let visit = Visit::new(session, page, params, server.cli.wording.clone());
     if live_path.is_some() { Ok(live::open(visit)) } else { document(server.mode.base(), &visit).await }
 }
 

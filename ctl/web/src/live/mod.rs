@@ -43,6 +43,8 @@ enum Update {
     Stale(String),
     /// The HTML of new log lines.
     Logs(String),
+    /// The stream was not opened, for this reason.
+    Rejected(String),
     LoggedOut,
 }
 
@@ -54,6 +56,7 @@ impl Update {
             Self::Unchanged => ("unchanged", String::new()),
             Self::Stale(reason) => ("stale", reason),
             Self::Logs(html) => ("logs", html),
+            Self::Rejected(reason) => ("rejected", reason),
             Self::LoggedOut => ("logout", String::new()),
         };
         format!("event: {name}\ndata: {}\n\n", serde_json::Value::String(data))
@@ -90,6 +93,10 @@ pub fn outage(error: &Status) -> String {
 }
 
 async fn run(visit: Visit, browser: Browser) {
+    let _slot = match visit.session.stream_slot() {
+        Ok(slot) => slot,
+        Err(error) => return browser.send(Update::Rejected(outage(&error))).await,
+    };
     let (changed, history) = (Notify::new(), watch::Sender::new(History::default()));
     let is_slow = matches!(visit.page, Page::Volumes | Page::Builds | Page::Audit);
     let sources = async {
@@ -133,7 +140,7 @@ async fn refresh(
             Ok(outcome) => outcome,
             Err(_) => {
                 if !is_stale {
-                    browser.send(Update::Stale(outage(&Status::unavailable("it does not respond")))).await;
+                    browser.send(Update::Stale(outage(&visit.timed_out()))).await;
                 }
                 rendering.await
             }

@@ -24,7 +24,8 @@ const CACHE: List<5> = List {
 };
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
-    let mut builds = if cx.caller.is_admin() { audit::fetch(api).await? } else { Vec::new() };
+    let days = audit::window_days(cx)?;
+    let mut builds = if cx.caller.is_admin() { audit::fetch(api, cx).await? } else { Vec::new() };
     builds.retain(|record| record.call == "Build");
     let stacks = if cx.caller.stacks.is_empty() { vec![String::new()] } else { cx.caller.stacks.clone() };
     let caches = join_all(stacks.into_iter().map(|stack| fetch_cache(api, stack))).await;
@@ -39,7 +40,10 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
         @for error in caches.iter().filter_map(|cache| cache.as_ref().err()) {
             (ui::notice(Tone::Warning, format!("Cannot list the build cache: {}", api::describe(error))))
         }
-        @if !builds.is_empty() { (ui::section("Recent builds", recent)) }
+        @if cx.caller.is_admin() {
+            (audit::window_links(cx, days))
+            (ui::section("Recent builds", if builds.is_empty() { ui::detail("None in this period.") } else { recent }))
+        }
         (ui::section(&format!("Build cache of {scope}"), cache))
     })
 }

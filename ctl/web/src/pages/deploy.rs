@@ -1,7 +1,8 @@
 //! Deploys a pasted Compose file, after a preview of its changes.
 
 use crate::{
-    auth::Session,
+    api::Api,
+    caller::Caller,
     compose::{Compose, PastedStack, StackOutcome},
     http::response::Response,
     page::Page,
@@ -40,16 +41,22 @@ pub fn view(cx: &Context) -> Markup {
     }
 }
 
-pub async fn preview(session: &Session, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
-    let (api, _) = session.connect().await?;
+/// Rejects viewers. The conversion of a file runs before any RPC that would reject them.
+pub fn authorize(caller: &Caller) -> Result<(), Status> {
+    if caller.is_operator() {
+        return Ok(());
+    }
+    Err(Status::permission_denied("deploying a stack requires an operator: ask an admin for access"))
+}
+
+pub async fn preview(api: Api, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
     let stack = pasted(form);
     let prune = stack.prune;
     let outcome = compose.diff(api.0, stack).await.map_err(Status::invalid_argument)?;
     Ok(Response::html(plan(&outcome, prune)))
 }
 
-pub async fn apply(session: &Session, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
-    let (api, _) = session.connect().await?;
+pub async fn apply(api: Api, compose: &dyn Compose, form: &Params) -> Result<Response, Status> {
     let outcome = compose.deploy(api.0, pasted(form)).await.map_err(Status::invalid_argument)?;
     Ok(Response::navigate(&Page::Stack(outcome.name).url()))
 }
@@ -77,5 +84,18 @@ fn plan(outcome: &StackOutcome, prune: bool) -> Markup {
         } @else {
             (ui::notice(Tone::Good, "Nothing would change."))
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::authorize;
+    use crate::fixtures::context;
+    use proto::wire::Level;
+
+    #[test]
+    fn viewers_cannot_submit_a_file() {
+        let roles = [Level::Viewer, Level::Operator, Level::Admin];
+        assert_eq!(roles.map(|role| authorize(&context(role, "").caller).is_ok()), [false, true, true]);
     }
 }

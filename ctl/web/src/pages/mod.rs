@@ -35,7 +35,14 @@ use crate::{
 use futures::{FutureExt, future::BoxFuture};
 use maud::Markup;
 use proto::wire::PayloadKind;
-use std::{future::ready, sync::Arc, time::Duration};
+use std::{
+    future::ready,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, Ordering},
+    },
+    time::Duration,
+};
 use tonic::{Code, Status};
 
 /// A page that a user has opened.
@@ -44,6 +51,8 @@ pub struct Visit {
     pub page: Page,
     pub params: Params,
     pub wording: Arc<dyn Wording>,
+    /// Whether `GetCaller` has succeeded in the latest rendering.
+    has_quorum: AtomicBool,
 }
 
 pub struct Rendered {
@@ -54,16 +63,25 @@ pub struct Rendered {
 }
 
 impl Visit {
+    pub fn new(session: Session, page: Page, params: Params, wording: Arc<dyn Wording>) -> Self {
+        Self { session, page, params, wording, has_quorum: AtomicBool::new(false) }
+    }
+
+    /// Returns the error for a rendering that takes too long.
+    pub fn timed_out(&self) -> Status {
+        timeout_error(self.has_quorum.load(Ordering::Relaxed))
+    }
+
     /// Renders the current state. Fails if that is unknown.
     pub fn render(&self, history: History, timeout: Duration) -> BoxFuture<'_, Result<Rendered, Status>> {
         let rendering = tokio::time::timeout(timeout, self.fetch_and_render(history));
-        rendering
-            .map(|outcome| outcome.map_err(|_| Status::deadline_exceeded("it does not respond"))?)
-            .boxed()
+        rendering.map(|outcome| outcome.map_err(|_| self.timed_out())?).boxed()
     }
 
     async fn fetch_and_render(&self, history: History) -> Result<Rendered, Status> {
+        self.has_quorum.store(false, Ordering::Relaxed);
         let (api, caller) = self.session.connect().await?;
+        self.has_quorum.store(true, Ordering::Relaxed);
         let (page, params, wording) = (self.page.clone(), self.params.clone(), self.wording.clone());
         let cx = Context { page, params, caller, now_ms: now_ms(), wording };
         let (content, rejection) = match load(&api, &cx, &history).await {
@@ -76,6 +94,14 @@ impl Visit {
             Err(error) => return Err(error),
         };
         Ok(Rendered { app: layout::app(&cx.page, Some(&cx.caller), content), rejection })
+    }
+}
+
+fn timeout_error(has_quorum: bool) -> Status {
+    if has_quorum {
+        Status::internal("the cluster is reachable, but this page's data takes too long to load")
+    } else {
+        Status::deadline_exceeded("it does not respond")
     }
 }
 
@@ -107,5 +133,17 @@ fn load<'a>(api: &'a Api, cx: &'a Context, history: &'a History) -> BoxFuture<'a
         Page::Users => users::load(api, cx).boxed(),
         Page::Events => events::load(api, cx).boxed(),
         Page::Audit => audit::load(api, cx).boxed(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::timeout_error;
+    use crate::live::outage;
+
+    #[test]
+    fn a_slow_page_does_not_blame_the_quorum() {
+        assert!(!outage(&timeout_error(true)).contains("quorum"));
+        assert!(outage(&timeout_error(false)).contains("quorum"));
     }
 }

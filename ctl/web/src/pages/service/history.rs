@@ -16,7 +16,11 @@ pub async fn load(api: &Api, cx: &Context, service: &Service) -> Result<Markup, 
 }
 
 fn view(cx: &Context, service: &Service, revisions: &[ServiceRevision]) -> Markup {
-    let roll_back = |to| Action { to: Some(to), ..Action::new(Kind::RollBack, service_name(service)) };
+    let roll_back = |to| Action {
+        to: Some(to),
+        seen: Some(service.revision),
+        ..Action::new(Kind::RollBack, service_name(service))
+    };
     html! {
         @for (index, revision) in revisions.iter().enumerate() {
             article.card.revision id={ "revision-" (revision.number) } {
@@ -63,6 +67,13 @@ mod tests {
     use super::*;
     use crate::fixtures::{context, service, text};
     use proto::wire::Level;
+
+    #[test]
+    fn a_rollback_carries_the_revision_shown() {
+        let revisions = [2, 1].map(|number| ServiceRevision { number, ..Default::default() });
+        let web = Service { revision: 2, ..service("web") };
+        assert!(view(&context(Level::Operator, ""), &web, &revisions).0.contains("seen=2"));
+    }
 
     #[test]
     fn each_revision_is_compared_with_the_older_one() {
