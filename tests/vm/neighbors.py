@@ -8,7 +8,7 @@ from rig import IMAGE, curl
 
 # The checks whose remedy is a command.
 NEIGHBORS = ("other firewalls", "NetworkManager", "systemd-networkd", "systemd-udevd")
-# An earlier scenario has moved WireGuard to this port, which a worker's check does not know.
+# An earlier scenario has moved WireGuard to this port.
 CHECK = "shoal system check --wireguard-port 51820"
 
 
