@@ -47,6 +47,21 @@ def test_pages_survive_the_loss_of_the_leader_and_of_the_quorum(cluster, trial, 
     assert_current(survivor)
 
 
+def test_logs_resume_when_a_node_reconnects(cluster, trial, local, cleanup):
+    trial(deploy={"placement": {"constraints": ["node.role==worker"]}})
+    cleanup.callback(cluster.up)
+    tab = local("operator")
+    tab.open("services/trial_app/logs")
+    lines = tab.page.locator("#log .stdout .text")
+    cluster.log("trial_app.1", "before")
+    expect(lines).to_have_text(["before"])
+    cluster.kill("w1")
+    cluster.up()
+    wait_until("the worker has a session", lambda: cluster.shoal("exec", "trial_app.1", "id"))
+    cluster.log("trial_app.1", "after")
+    expect(lines).to_have_text(["before", "after"])
+
+
 def test_a_page_reports_that_its_server_has_exited(cluster, new_tab):
     tab = new_tab()
     tab.allow_errors("net::ERR_")
