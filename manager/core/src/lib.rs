@@ -30,6 +30,7 @@
 //! | [`dispatch`] | the assignments and network updates that each node is sent |
 //! | [`cluster`] | membership, elections, certificates, backups, feature levels |
 //! | [`events`] | the events between two states |
+//! | [`log_positions`] | where an interrupted log stream resumes |
 //! | `moment` | how long to wait from a timestamp that a fast clock wrote |
 
 pub mod allocator;
@@ -48,6 +49,7 @@ pub mod image_watch;
 pub mod images;
 pub mod ipam;
 pub mod liveness;
+pub mod log_positions;
 mod moment;
 pub mod networks;
 pub mod orchestrator;

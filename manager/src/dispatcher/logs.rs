@@ -1,4 +1,4 @@
-//! Joins people who read logs with the nodes that have them.
+//! Relays logs from the nodes that store them to their readers.
 
 use super::{hub::Hub, network_questions::PATIENCE};
 use crate::clock::RandomIds;
@@ -10,9 +10,11 @@ use proto::{
 use std::{
     collections::BTreeMap,
     pin::Pin,
-    sync::{Arc, Mutex, MutexGuard, PoisonError},
+    sync::{
+        Arc, Mutex, MutexGuard, PoisonError,
+        atomic::{AtomicBool, Ordering},
+    },
     task::{Context, Poll},
-    time::Duration,
 };
 use tokio::{
     sync::mpsc,
@@ -21,75 +23,93 @@ use tokio::{
 
 /// Chunks that may wait for a reader; then the nodes wait too.
 const CHUNKS_WAITING: usize = 64;
-/// What a reader is told of the tasks of a node that says nothing.
+/// The warning for the tasks of a node that has no session, or does not respond.
 const SILENT: &str = "cannot read its log: the node is not responding";
+/// The warning for the tasks of a node whose session or log RPC failed.
+const LOST: &str = "its log may be incomplete: the connection to the node was lost";
 
-/// Knows every log stream that is open. Clones share it.
+/// The open log subscriptions. Clones share them.
 #[derive(Clone, Default)]
 pub struct LogBroker {
     demands: Arc<Mutex<BTreeMap<String, Demand>>>,
 }
 
-/// What one reader wants of one node.
+/// One reader's subscription to tasks of one node.
 struct Demand {
     node: NodeId,
-    /// The number of the session in which the node was asked.
+    /// The number of the session that received the subscription.
     session: u64,
     tasks: Vec<TaskId>,
-    chunks: mpsc::Sender<LogChunk>,
-    /// Whether the node has begun to answer.
+    reader: Reader,
+    /// Whether the node has opened its RPC.
     has_begun: bool,
 }
 
+/// The sending side of a [`LogStream`].
+#[derive(Clone)]
+struct Reader {
+    chunks: mpsc::Sender<LogChunk>,
+    interrupted: Arc<AtomicBool>,
+}
+
+impl Reader {
+    /// Marks the stream as incomplete, and sends a warning for each task. Warnings are dropped if the channel is full.
+    fn interrupt(&self, tasks: &[TaskId], text: &str) {
+        self.interrupted.store(true, Ordering::Release);
+        for task in tasks {
+            let warning = text.to_owned();
+            let _ = self.chunks.try_send(LogChunk { task_id: task.to_string(), lines: Vec::new(), warning });
+        }
+    }
+}
+
 impl LogBroker {
-    /// Asks every node for the logs of its tasks. What nodes can't answer becomes a warning in the
-    /// stream, so that one silent node does not hide the others.
+    /// Streams the logs of tasks, by node. A node's failure becomes a warning in the stream, so that it does not hide the others.
     pub fn read(&self, hub: &Hub, tasks: BTreeMap<NodeId, Vec<TaskId>>, options: &LogOptions) -> LogStream {
-        self.read_within(hub, tasks, options, PATIENCE)
+        self.subscribe(hub, tasks.into_iter().map(|(node, tasks)| (node, tasks, *options)))
     }
 
-    fn read_within(
+    /// Like [`Self::read`], with separate options for each subscription.
+    pub(super) fn subscribe(
         &self,
         hub: &Hub,
-        tasks: BTreeMap<NodeId, Vec<TaskId>>,
-        options: &LogOptions,
-        patience: Duration,
+        subscriptions: impl IntoIterator<Item = (NodeId, Vec<TaskId>, LogOptions)>,
     ) -> LogStream {
         let (chunks, stream) = mpsc::channel(CHUNKS_WAITING);
+        let reader = Reader { chunks, interrupted: Arc::default() };
         let mut open = Vec::new();
-        for (node, tasks) in tasks {
+        for (node, tasks, options) in subscriptions {
             let id = format!("{:032x}", RandomIds.next_bits());
-            if self.ask(hub, node, &id, &tasks, options, &chunks) {
+            if self.ask(hub, node, &id, &tasks, options, &reader) {
                 open.push((node, id));
             } else {
-                warn(&chunks, &tasks, SILENT);
+                reader.interrupt(&tasks, SILENT);
             }
         }
-        let patience = Some(Box::pin(sleep(patience)));
-        LogStream { stream, open, patience, broker: self.clone(), hub: hub.clone() }
+        let (patience, interrupted) = (Some(Box::pin(sleep(PATIENCE))), reader.interrupted);
+        LogStream { stream, open, patience, interrupted, broker: self.clone(), hub: hub.clone() }
     }
 
-    /// Asks one node; says whether it has a session that takes the demand.
+    /// Sends a subscription to a node. Returns `false` if it has no session, or that session's queue is full.
     fn ask(
         &self,
         hub: &Hub,
         node: NodeId,
         id: &str,
         tasks: &[TaskId],
-        options: &LogOptions,
-        chunks: &mpsc::Sender<LogChunk>,
+        options: LogOptions,
+        reader: &Reader,
     ) -> bool {
         let Some((session, outbound)) = hub.outbound(node) else { return false };
         let demand = LogDemand {
             demand_id: id.to_owned(),
             task_ids: tasks.iter().map(ToString::to_string).collect(),
-            options: Some(*options),
+            options: Some(options),
             cancel: false,
         };
-        // First, since the answer may come at once.
-        let reader =
-            Demand { node, session, tasks: tasks.to_vec(), chunks: chunks.clone(), has_begun: false };
-        self.demands().insert(id.to_owned(), reader);
+        // Registered first, because the node may respond at once.
+        let open = Demand { node, session, tasks: tasks.to_vec(), reader: reader.clone(), has_begun: false };
+        self.demands().insert(id.to_owned(), open);
         let asked = outbound.try_send(Ok(message(demand))).is_ok();
         if !asked {
             self.demands().remove(id);
@@ -97,20 +117,20 @@ impl LogBroker {
         asked
     }
 
-    /// Hands a node's chunk to its reader, waiting for room; says whether there is one.
+    /// Sends a node's chunk to its reader, with backpressure. Returns `false` if the subscription is closed.
     pub async fn deliver(&self, demand: &str, node: NodeId, chunk: LogChunk) -> bool {
         let reader = self
             .demands()
             .get(demand)
             .filter(|demand| demand.node == node)
-            .map(|demand| demand.chunks.clone());
+            .map(|demand| demand.reader.chunks.clone());
         match reader {
             Some(reader) => reader.send(chunk).await.is_ok(),
             None => false,
         }
     }
 
-    /// Notes that a node answers a demand; when the part is dropped, it has sent all it will.
+    /// Records that a node has opened the RPC of a subscription.
     pub fn part(&self, demand: String, node: NodeId) -> LogPart {
         if let Some(answered) = self.demands().get_mut(&demand).filter(|demand| demand.node == node) {
             answered.has_begun = true;
@@ -118,32 +138,30 @@ impl LogBroker {
         LogPart { broker: self.clone(), demand, node }
     }
 
-    fn finish(&self, demand: &str, node: NodeId) {
+    fn remove(&self, demand: &str, node: NodeId) -> Option<Demand> {
         let mut demands = self.demands();
-        if demands.get(demand).is_some_and(|demand| demand.node == node) {
-            demands.remove(demand);
-        }
+        demands.get(demand).filter(|demand| demand.node == node)?;
+        demands.remove(demand)
     }
 
-    /// Goes on without the nodes that were asked and have not begun to answer.
+    /// Closes the subscriptions whose nodes have not opened their RPC.
     fn give_up(&self, open: &[(NodeId, String)]) {
         let mut demands = self.demands();
         for (_, id) in open {
             if demands.get(id).is_some_and(|demand| !demand.has_begun)
-                && let Some(Demand { chunks, tasks, .. }) = demands.remove(id)
+                && let Some(Demand { reader, tasks, .. }) = demands.remove(id)
             {
-                warn(&chunks, &tasks, SILENT);
+                reader.interrupt(&tasks, SILENT);
             }
         }
     }
 
-    /// Ends what a node was asked for in a session that is over, and tells the readers.
+    /// Closes the subscriptions of a session that has ended, and warns their readers.
     pub fn forget_session(&self, node: NodeId, session: u64) {
         self.demands().retain(|_, demand| {
             let lost = demand.node == node && demand.session == session;
             if lost {
-                let text = "its log may be incomplete: the connection to the node was lost";
-                warn(&demand.chunks, &demand.tasks, text);
+                demand.reader.interrupt(&demand.tasks, LOST);
             }
             !lost
         });
@@ -155,16 +173,25 @@ impl LogBroker {
     }
 }
 
-/// One node's part of a log stream.
+/// One node's part of a log stream. Dropping it before it is complete warns the reader.
 pub struct LogPart {
     broker: LogBroker,
     demand: String,
     node: NodeId,
 }
 
+impl LogPart {
+    /// Closes the subscription after the node's last line.
+    pub fn complete(self) {
+        self.broker.remove(&self.demand, self.node);
+    }
+}
+
 impl Drop for LogPart {
     fn drop(&mut self) {
-        self.broker.finish(&self.demand, self.node);
+        if let Some(demand) = self.broker.remove(&self.demand, self.node) {
+            demand.reader.interrupt(&demand.tasks, LOST);
+        }
     }
 }
 
@@ -175,8 +202,16 @@ pub struct LogStream {
     open: Vec<(NodeId, String)>,
     /// How long nodes may take to begin; `None` when that is over.
     patience: Option<Pin<Box<Sleep>>>,
+    interrupted: Arc<AtomicBool>,
     broker: LogBroker,
     hub: Hub,
+}
+
+impl LogStream {
+    /// Returns whether a node failed to send all of its lines.
+    pub(super) fn was_interrupted(&self) -> bool {
+        self.interrupted.load(Ordering::Acquire)
+    }
 }
 
 impl Stream for LogStream {
@@ -205,14 +240,6 @@ impl Drop for LogStream {
     }
 }
 
-/// Puts a warning for each task into a reader's stream. If there is no room it sees fewer warnings.
-fn warn(chunks: &mpsc::Sender<LogChunk>, tasks: &[TaskId], text: &str) {
-    for task in tasks {
-        let warning = text.to_owned();
-        let _ = chunks.try_send(LogChunk { task_id: task.to_string(), lines: Vec::new(), warning });
-    }
-}
-
 fn message(demand: LogDemand) -> ManagerMessage {
     ManagerMessage { kind: Some(Kind::Logs(demand)) }
 }
@@ -222,6 +249,7 @@ mod tests {
     use super::*;
     use futures::{FutureExt, StreamExt};
     use proto::model::Timestamp;
+    use std::time::Duration;
 
     const NODE: NodeId = NodeId::from_bits(1);
     const TASK: TaskId = TaskId::from_bits(2);
@@ -256,17 +284,30 @@ mod tests {
     }
 
     #[tokio::test]
+    async fn a_log_rpc_that_fails_before_its_session_warns_and_a_complete_one_does_not() {
+        let (broker, hub) = (LogBroker::default(), Hub::default());
+        let (outbound, _agent) = mpsc::channel(4);
+        hub.open(NODE, None, 1, outbound, Timestamp(0));
+        let mut failed = read(&broker, &hub);
+        drop(broker.part(failed.open[0].1.clone(), NODE));
+        assert_eq!(next(&mut failed).flatten().map(|chunk| chunk.warning).as_deref(), Some(LOST));
+        let mut complete = read(&broker, &hub);
+        broker.part(complete.open[0].1.clone(), NODE).complete();
+        assert_eq!(next(&mut complete), Some(None));
+        assert_eq!([failed.was_interrupted(), complete.was_interrupted()], [true, false]);
+    }
+
+    #[tokio::test]
     async fn who_reads_does_not_wait_for_a_node_that_never_begins_to_answer() {
         let (broker, hub) = (LogBroker::default(), Hub::default());
         let (outbound, mut agent) = mpsc::channel(4);
         hub.open(NODE, None, 1, outbound, Timestamp(0));
-        let read =
-            || broker.read_within(&hub, [(NODE, vec![TASK])].into(), &LogOptions::default(), Duration::ZERO);
-        let mut stream = read();
+        let mut stream = read(&broker, &hub);
+        stream.patience = Some(Box::pin(sleep(Duration::ZERO)));
         assert!(stream.next().await.unwrap().warning.contains("is not responding"));
         assert_eq!(stream.next().await, None);
 
-        let stream = read();
+        let stream = read(&broker, &hub);
         agent.recv().await.unwrap().unwrap();
         let Some(Kind::Logs(demand)) = agent.recv().await.unwrap().unwrap().kind else { panic!("a demand") };
         let _part = broker.part(demand.demand_id.clone(), NODE);

@@ -119,8 +119,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let Some(PublishLogsRequest { demand_id, mut chunk }) = messages.message().await? else {
             return Err(Status::invalid_argument("the first message must identify the subscription"));
         };
-        // However the node's stream ends, its part of the logs ends with it.
-        let _part = self.logs.part(demand_id.clone(), node);
+        let part = self.logs.part(demand_id.clone(), node);
         loop {
             if let Some(chunk) = chunk.take()
                 && !self.logs.deliver(&demand_id, node, chunk).await
@@ -129,9 +128,11 @@ impl dispatcher_server::Dispatcher for DispatcherService {
             }
             match messages.message().await? {
                 Some(message) => chunk = message.chunk,
-                None => return Ok(Response::new(PublishLogsResponse {})),
+                None => break,
             }
         }
+        part.complete();
+        Ok(Response::new(PublishLogsResponse {}))
     }
 
     async fn serve_container(

@@ -60,8 +60,22 @@ fn who_follows_a_service_hears_the_tasks_of_an_update_too_until_it_is_removed() 
     cluster.finish()
 }
 
+fn line_number(line: &str) -> Option<u32> {
+    line.trim_end().rsplit_once("line ")?.1.parse().ok()
+}
+
+/// Waits until the log of `talk` can be read, and returns the number of its last line.
+fn newest_line_number(cluster: &TestCluster) -> Result<u32> {
+    let mut newest = None;
+    cluster.wait_until("the log can be read", SOON, || {
+        newest = line_number(&cluster.shoal(&["service", "logs", "--tail", "1", "talk"])?);
+        Ok(newest.is_some())
+    })?;
+    newest.context("the log is empty")
+}
+
 #[test]
-fn following_shows_new_lines_as_they_come() -> Result<()> {
+fn a_followed_service_loses_and_repeats_no_line_when_its_node_reconnects() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
     cluster.load_busybox()?;
     let args = [
@@ -89,12 +103,23 @@ fn following_shows_new_lines_as_they_come() -> Result<()> {
         }
     });
     let mut numbers = Vec::new();
-    while numbers.len() < 4 {
-        let line = heard.recv_timeout(SOON).context("no line came")?;
-        if let Some(number) = line.rsplit_once("line ").and_then(|(_, number)| number.parse::<u32>().ok()) {
-            numbers.push(number);
+    let mut read_new_lines = || {
+        // Lines that were written before this call do not count.
+        let newest = newest_line_number(&cluster)?;
+        while numbers.last().is_none_or(|last| *last < newest + 2) {
+            let line = heard.recv_timeout(SOON).context("no line came")?;
+            numbers.extend(line_number(&line));
         }
-    }
+        anyhow::Ok(())
+    };
+    read_new_lines()?;
+    let w1 = cluster.node("w1");
+    cluster.on(w1.kill())?;
+    cluster.on(w1.start())?;
+    read_new_lines().context("after a crash")?;
+    cluster.on(w1.stop())?;
+    cluster.on(w1.start())?;
+    read_new_lines().context("after a graceful restart")?;
     following.kill()?;
     following.wait()?;
     drop(heard);

@@ -109,7 +109,10 @@ impl Cursor {
     /// Returns the options for the next stream. The first one starts with `tail` lines of each task.
     pub fn resume(&mut self, tail: u64) -> LogOptions {
         self.resumed_ns.clone_from(&self.newest_ns);
-        let since = self.newest_ns.values().max().map(|newest| newest / NANOS_PER_MILLI - OVERLAP_MS);
+        // A task with a warning may be far behind the others, because its node was disconnected.
+        let behind = self.warnings.keys().filter_map(|task| self.newest_ns.get(task));
+        let oldest_ns = behind.chain(self.newest_ns.values().max()).min();
+        let since = oldest_ns.map(|at_ns| at_ns / NANOS_PER_MILLI - OVERLAP_MS);
         let tail = if since.is_some() { LINES_SHOWN as u64 } else { tail };
         LogOptions { follow: true, since, tail: Some(tail), ..Default::default() }
     }
@@ -122,6 +125,7 @@ impl Cursor {
         }
         if let Some(newest) = chunk.lines.iter().map(|line| line.at_ns).max() {
             self.newest_ns.insert(id.clone(), newest);
+            self.warnings.remove(id);
         }
         if !chunk.warning.is_empty()
             && self.warnings.insert(id.clone(), chunk.warning.clone()).as_ref() == Some(&chunk.warning)
@@ -149,6 +153,21 @@ mod tests {
         cursor.advance(chunk(0..3));
         cursor.resume(10);
         assert_eq!(cursor.advance(chunk(1..5)), chunk(3..5));
+    }
+
+    #[test]
+    fn a_log_resumes_at_the_last_line_of_a_disconnected_task() {
+        let at = |task: &str, at_ms: i64| {
+            let at_ns = at_ms * NANOS_PER_MILLI;
+            LogChunk { task_id: task.into(), ..chunk(at_ns..at_ns + 1) }
+        };
+        let mut cursor = Cursor::default();
+        cursor.advance(at("lost", 100_000));
+        cursor.advance(LogChunk { task_id: "lost".into(), warning: "lost".into(), ..Default::default() });
+        cursor.advance(at("live", 900_000));
+        assert_eq!(cursor.resume(10).since, Some(100_000 - OVERLAP_MS));
+        cursor.advance(at("lost", 200_000));
+        assert_eq!(cursor.resume(10).since, Some(900_000 - OVERLAP_MS));
     }
 
     #[test]

@@ -14,14 +14,12 @@ use crate::{
 use docker_core::log_order::LogOrder;
 use futures::stream;
 use proto::wire::{GetTaskRequest, LogChunk, LogOptions, LogsRequest};
-use std::{collections::HashMap, time::Duration};
+use std::collections::HashMap;
 use tokio::time::{Instant, sleep, timeout_at};
 use tonic::{Status, Streaming};
 
 /// The number of past lines of each task on a page without a filter.
 const TAIL: u64 = 200;
-/// The time from a warning to the end of its stream. A stream never retries a node that had no session or lost it.
-const REOPEN_AFTER: Duration = Duration::from_secs(5);
 
 /// An open log stream.
 struct Reader {
@@ -82,21 +80,16 @@ async fn relay(
     batch: &mut Batch,
     browser: &Browser,
 ) -> Result<(), Status> {
-    let mut warned_at: Option<Instant> = None;
-    while warned_at.is_none_or(|at| at.elapsed() < REOPEN_AFTER) {
+    loop {
         let due = Instant::now() + UPDATE_GAP;
         while Instant::now() < due
             && let Ok(message) = timeout_at(due, reader.chunks.message()).await
         {
             let Some(chunk) = message? else { return Ok(()) };
-            if !chunk.warning.is_empty() {
-                warned_at.get_or_insert_with(Instant::now);
-            }
             batch.extend(reader.lines(cursor.advance(chunk), filter).await);
         }
         flush(batch, browser).await;
     }
-    Ok(())
 }
 
 async fn flush(batch: &mut Batch, browser: &Browser) {

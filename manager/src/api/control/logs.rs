@@ -1,7 +1,7 @@
 //! Reading the logs of tasks on any node.
 
 use super::{ControlService, service::Answers};
-use crate::rpc::status::of_find;
+use crate::{dispatcher::LogFollower, rpc::status::of_find};
 use futures::{StreamExt, stream};
 use manager_core::{
     requests::find::{self, FindError},
@@ -17,6 +17,7 @@ use std::{
     time::Duration,
 };
 use tokio::sync::watch;
+use tokio_util::sync::CancellationToken;
 use tonic::Status;
 
 /// How often it is looked at most whether a service that is followed has new tasks.
@@ -31,35 +32,44 @@ impl ControlService {
         if options.follow
             && let Ok(service) = find::service(&state, &request.target)
         {
-            return Ok(self.follow_logs(service.id, options));
+            let changing = || Status::unavailable("the cluster's leader is changing; try again");
+            let term = self.leadership.my_term().ok_or_else(changing)?;
+            return Ok(self.follow_logs(service.id, options, term));
         }
         let by_node = tasks_of_target(&state, &request.target)?;
         let stream = self.logs.read(&self.hub, by_node, &options);
         Ok(Box::pin(stream.map(Ok)))
     }
 
-    /// The logs of a service's tasks, also of those that come later, until it is removed.
-    fn follow_logs(&self, service: ServiceId, options: LogOptions) -> Answers<LogChunk> {
-        let (logs, hub, leadership) = (self.logs.clone(), self.hub.clone(), self.leadership.clone());
-        let term = leadership.my_term();
-        let known = (self.store.watch(), BTreeSet::new());
-        let batches = stream::unfold(known, move |(mut states, mut known)| {
+    /// Follows the logs of a service's current and future tasks, until it is removed or this manager loses the leadership.
+    fn follow_logs(&self, service: ServiceId, options: LogOptions, term: u64) -> Answers<LogChunk> {
+        let (leadership, clock, stop) = (self.leadership.clone(), self.clock, CancellationToken::new());
+        let follower = LogFollower {
+            broker: self.logs.clone(),
+            hub: self.hub.clone(),
+            states: self.store.watch(),
+            stop: stop.clone(),
+        };
+        // The guard ends the retries after the last batch.
+        let initial = (self.store.watch(), BTreeSet::new(), stop.drop_guard());
+        let batches = stream::unfold(initial, move |(mut states, mut known, guard)| {
             let leadership = leadership.clone();
             async move {
                 let batch = tokio::select! {
                     batch = new_tasks(service, &mut states, &mut known) => batch?,
-                    // The nodes have their sessions with another manager now.
-                    () = leadership.my_term_changed(term) => return None,
+                    // The nodes move their sessions to the new leader.
+                    () = leadership.my_term_changed(Some(term)) => return None,
                 };
-                Some((batch, (states, known)))
+                Some((batch, (states, known, guard)))
             }
         });
-        let read = batches.enumerate().map(move |(nth, by_node)| {
-            // Of those that come later all is news.
+        let by_node = batches.enumerate().flat_map(move |(nth, batch)| {
+            // Tasks that start later are read from their first line.
             let options = LogOptions { tail: options.tail.filter(|_| nth == 0), ..options };
-            logs.read(&hub, by_node, &options)
+            let follow = |(node, tasks)| follower.follow(node, tasks, options, clock.now()).boxed();
+            stream::iter(batch.into_iter().map(follow).collect::<Vec<_>>())
         });
-        Box::pin(read.flatten_unordered(None).map(Ok))
+        Box::pin(by_node.flatten_unordered(None).map(Ok))
     }
 }
 
