@@ -129,7 +129,13 @@ class Cluster:
         return next((row.split()[0] for row in rows.splitlines() if row.endswith("Leader")), None)
 
     def kill(self, node):
-        os.kill(int((self.RUN / node / "daemon.pid").read_text().split()[0]), signal.SIGKILL)
+        """Kills a node's daemon, and waits until it has exited."""
+        process = os.pidfd_open(int((self.RUN / node / "daemon.pid").read_text().split()[0]))
+        try:
+            signal.pidfd_send_signal(process, signal.SIGKILL)
+            assert select.select([process], [], [], TIMEOUT)[0], f"{node} did not exit"
+        finally:
+            os.close(process)
 
     @contextlib.contextmanager
     def dashboard(self, *options):
