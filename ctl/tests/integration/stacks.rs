@@ -2,7 +2,8 @@
 
 use crate::fake::{Fake, Ran, Script};
 use proto::wire::{
-    DesiredState, ResolveImageResponse, Service, ServiceSpec, ServiceView, Task, TaskState, TaskStatus,
+    ContainerSpec, DesiredState, ResolveImageResponse, Service, ServiceSpec, ServiceView, Task, TaskSpec,
+    TaskState, TaskStatus,
     service_spec::{Mode, Replicated},
 };
 use std::process::Stdio;
@@ -149,6 +150,21 @@ async fn an_image_that_can_not_be_pinned_is_warned_of_once_whatever_number_of_se
     std::fs::write(&file, "services: {web: {image: 'app:1'}, worker: {image: 'app:1'}}").unwrap();
     let Ran { stderr, status, .. } = fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
     assert_eq!(stderr, "shoal: warning: image app:1 was loaded from an archive\n");
+    assert_eq!(status, 0);
+}
+
+#[tokio::test]
+async fn a_service_that_keeps_its_digest_because_its_tag_does_not_resolve_gets_a_warning() {
+    let mut script = script();
+    let container = ContainerSpec { image: format!("app:1@sha256:{}", "0".repeat(64)), ..Default::default() };
+    script.service.spec.as_mut().unwrap().task =
+        Some(TaskSpec { container: Some(container), ..Default::default() });
+    let fake = Fake::start(script);
+    let folder = tempfile::tempdir().unwrap();
+    let file = folder.path().join("a.yml").display().to_string();
+    std::fs::write(&file, "services: {web: {image: 'app:1'}}").unwrap();
+    let Ran { stderr, status, .. } = fake.shoal(&["stack", "deploy", "--detach", "-c", &file, "shop"]).await;
+    assert!(stderr.starts_with("shoal: warning: service shop_web keeps its current digest"), "{stderr}");
     assert_eq!(status, 0);
 }
 

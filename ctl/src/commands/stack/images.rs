@@ -38,8 +38,6 @@ pub struct Pinned {
     pub republished: BTreeSet<String>,
     /// The warnings about images.
     pub warnings: Vec<String>,
-    /// The warnings about services that keep their digest because their tag cannot be resolved.
-    pub kept_digests: Vec<String>,
 }
 
 impl Pinned {
@@ -95,14 +93,13 @@ pub async fn pin(
     }
     let mut warnings: Vec<String> = report.warnings().iter().map(ToString::to_string).collect();
     let specs = spec.services.iter().filter_map(|service| service.spec.as_ref());
-    let kept_digests = specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)).collect();
+    warnings.extend(specs.filter_map(|spec| choice.kept_digest_warning(spec, &answers)));
     warnings.extend(choice.apply(spec, &answers).into_iter().map(|resolved| resolved.warning));
     let republished = answers.into_iter().filter(|(_, resolved)| resolved.replaces_published);
     Ok(Pinned {
         services: choice.present.into_values().filter_map(|service| service.spec).collect(),
         republished: republished.map(|(image, _)| image).collect(),
         warnings,
-        kept_digests,
     })
 }
 
@@ -222,8 +219,9 @@ impl Choice {
         let found = self.found(spec, answers)?;
         (found.reference == image && !found.is_published && self.before(spec).is_some()).then(|| {
             format!(
-                "service {name} keeps its current digest because image {image} cannot be resolved: to update it, add \
-                 a digest to the file, or run `shoal service update --image {image} {name}` on a manager"
+                "service {name} keeps its current digest because image {image} was not resolved in its registry: to \
+                 update it, add a digest to the file, or run `shoal service update --image {image} {name}` on a manager, \
+                 which reports any error of the registry"
             )
         })
     }

@@ -87,7 +87,6 @@ async fn apply(
         warnings.extend(report.warnings().iter().map(ToString::to_string));
     }
     warnings.extend_from_slice(&pinned.warnings);
-    warnings.extend_from_slice(&pinned.kept_digests);
     let (applied, text) = if request.dry_run {
         diff::plan(client, request).await?
     } else {
