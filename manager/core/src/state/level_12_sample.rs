@@ -193,3 +193,16 @@ pub(super) fn assert_present(state: &State) {
     assert_eq!(state.acme_account().unwrap().key, account().key);
     assert_eq!(**state.internal_ca().unwrap(), internal_ca());
 }
+
+/// The setting is omitted while the dashboard is off, as it is in the golden state.
+#[test]
+fn edge_settings_with_a_dashboard_are_read_whole() {
+    use super::samples::{golden, lost_fields, write_on_demand};
+    let dashboard = Some(BuiltinSite { host: host("dashboard.example"), tls: RouteTls::Internal });
+    let expected = EdgeSpec { dashboard, ..edge_settings() };
+    write_on_demand("dashboard", 12, || &expected);
+    let bytes = golden("dashboard", 12);
+    let stored: EdgeSpec = rmp_serde::from_slice(&bytes).unwrap();
+    assert_eq!(stored, expected);
+    assert_eq!(lost_fields(&bytes, &stored), [""; 0]);
+}
