@@ -1,5 +1,7 @@
 """Scenarios: packages, the first site, and a second node."""
 
+import re
+
 from guest import eventually, run
 from rig import EXAMPLE, FILES, IMAGE, MARKER
 
@@ -53,6 +55,21 @@ def an_upgrade_restarts_the_daemon_and_no_container(rig):
     rig.wait_for_traffic()
     assert node.sh(processes) == containers
     node.expect("cat /etc/shoal/config.toml", "# edited")
+
+
+def node_add_replaces_a_copied_binary_with_a_package(rig):
+    server = rig.worker.sh("pgrep -ox httpd")
+    deb = rig.download(rig.manager, "new/shoal_*.deb")
+    add = f"shoal node add --package {deb} ssh://root@{rig.worker.address}"
+    remedy = re.search(r"shadow the package: run '(.*)'", rig.manager.sh(add, check=False))
+    assert remedy, "the copied binary was not reported"
+    rig.worker.sh(remedy[1])
+    rig.manager.sh(add)
+    daemon = rig.worker.sh(DAEMON_PID)
+    assert rig.worker.sh(f"readlink /proc/{daemon}/exe") == "/usr/bin/shoal"
+    rig.manager.sh(add)
+    rig.wait_for_traffic()
+    assert (rig.worker.sh(DAEMON_PID), rig.worker.sh("pgrep -ox httpd")) == (daemon, server)
 
 
 def removal_needs_an_empty_node_and_keeps_volumes(rig):

@@ -6,6 +6,7 @@ import tempfile
 import time
 from pathlib import Path
 
+import dashboard
 import installation
 import kernel
 import neighbors
@@ -16,6 +17,7 @@ SCENARIOS = [
     installation.the_install_script_checks_the_digest_and_installs_the_deb,
     installation.a_stack_goes_from_source_to_https,
     installation.node_add_installs_and_joins_once,
+    dashboard.the_worker_relays_the_hosted_dashboard,
     kernel.the_kernels_wireguard_hides_traffic_between_nodes,
     kernel.cgroup_v2_enforces_limits,
     kernel.exec_enters_a_container_with_nested_cgroups,
@@ -30,6 +32,7 @@ SCENARIOS = [
     neighbors.dockerd_and_shoal_both_publish_ports,
     neighbors.the_printed_commands_open_ufw,
     reboots.everything_returns_after_all_nodes_lose_power,
+    installation.node_add_replaces_a_copied_binary_with_a_package,
     installation.removal_needs_an_empty_node_and_keeps_volumes,
     installation.the_rpms_install_and_uninstall,
     installation.the_tarball_installs,

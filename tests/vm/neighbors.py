@@ -8,8 +8,8 @@ from rig import IMAGE, curl
 
 # The checks whose remedy is a command.
 NEIGHBORS = ("other firewalls", "NetworkManager", "systemd-networkd", "systemd-udevd")
-# An earlier scenario has moved WireGuard to this port.
-CHECK = "shoal system check --wireguard-port 51820"
+# It must detect the port to which an earlier scenario has moved WireGuard.
+CHECK = "shoal system check"
 
 
 def remedies(node):
