@@ -4,6 +4,10 @@
 
 use std::collections::BTreeSet;
 
+/// How many times a new connection searches all tiers before it is rejected. An nftables transaction can commit between two lookups
+/// of one packet. If it moves a service to an earlier tier, that packet misses in both tiers, and the second search finds it.
+pub const SEARCHES: usize = 2;
+
 /// How many slots a virtual address has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Tier(u16);

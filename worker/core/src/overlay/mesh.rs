@@ -17,7 +17,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 
 use proto::model::{HostIp, NetworkEndpoint, NetworkService, NetworkTable, NodeId, PortMode, PortTraffic};
 
-use super::balance::Tier;
+use super::balance::{SEARCHES, Tier};
 use super::elements::{self, Elements};
 use super::mac::Mac;
 use super::names::{CONTAINER_LINKS, TUNNEL, UPLINK};
@@ -194,7 +194,10 @@ impl Mesh {
             (
                 "publish",
                 "type nat hook prerouting priority dstnat; policy accept;",
-                sides.iter().flat_map(|side| self.publish_rules(side.family())).collect(),
+                sides
+                    .iter()
+                    .flat_map(|side| iter::repeat_n(self.publish_rule(side.family()), SEARCHES))
+                    .collect(),
             ),
         ]
     }
@@ -207,16 +210,9 @@ impl Mesh {
         }
     }
 
-    /// A port that leads nowhere is left to the sandbox itself, which refuses it as nobody listens there.
-    fn publish_rules(&self, family: Family) -> [String; Tier::ALL.len()] {
-        let end = self.end(family);
-        Tier::ALL.map(|tier| {
-            let (word, map, slots) = (family.word(), Set::Ports(family, tier).name(), tier.slots());
-            let lookup = format!("meta l4proto . th dport . numgen inc mod {slots} map @{map}");
-            format!(
-                "iifname {UPLINK:?} {word} daddr {end} meta l4proto {{ tcp, udp, sctp }} dnat {word} to {lookup}"
-            )
-        })
+    /// A connection to a port without backends reaches the sandbox itself, which has no listener and rejects it.
+    fn publish_rule(&self, family: Family) -> String {
+        format!("iifname {UPLINK:?} {} daddr {} jump {}", family.word(), self.end(family), publishing(family))
     }
 
     /// Both sides learn the size that fits: errors about packets that are too large are lost in too many networks to rest
@@ -263,4 +259,18 @@ impl Mesh {
         table.chain("answers", Some(&hook), &[rule]);
         table.finish()
     }
+}
+
+/// Returns the name of the chain that translates published ports to their backends.
+pub(super) fn publishing(family: Family) -> String {
+    format!("publish_{}", family.word())
+}
+
+/// Returns the rules of that chain, one for each tier.
+pub(super) fn port_rules(family: Family) -> [String; Tier::ALL.len()] {
+    Tier::ALL.map(|tier| {
+        let (word, map, slots) = (family.word(), Set::Ports(family, tier).name(), tier.slots());
+        let lookup = format!("meta l4proto . th dport . numgen inc mod {slots} map @{map}");
+        format!("meta l4proto {{ tcp, udp, sctp }} dnat {word} to {lookup}")
+    })
 }

@@ -9,10 +9,10 @@ use std::net::IpAddr;
 
 use ipnet::IpNet;
 
-use super::balance::Tier;
+use super::balance::{SEARCHES, Tier};
 use super::challenge;
 use super::elements::{self, ElementChange, Elements};
-use super::mesh::Mesh;
+use super::mesh::{Mesh, port_rules, publishing};
 use super::names::{CONTAINER_LINKS, TUNNEL};
 use super::sets::{Family, Set};
 use crate::network::nft_table::Table;
@@ -88,6 +88,9 @@ impl Rules {
             table.chain(name, Some(hook), &rules);
         }
         let Some(mesh) = &self.mesh else { return table.finish() };
+        for family in self.families() {
+            table.chain(&publishing(family), None, &port_rules(family));
+        }
         for (name, hook, rules) in mesh.chains(&self.sides) {
             table.chain(name, Some(hook), &rules);
         }
@@ -174,7 +177,7 @@ impl Rules {
             let (word, vips) = (family.word(), Set::Vips(family).name());
             format!("{word} daddr @{vips} jump {}", balancing(family))
         };
-        self.families().map(rule).collect()
+        self.families().flat_map(|family| iter::repeat_n(rule(family), SEARCHES)).collect()
     }
 
     fn refuse_rules(&self) -> Vec<String> {
