@@ -55,6 +55,9 @@ def test_logs_resume_when_a_node_reconnects(cluster, trial, local, cleanup):
     lines = tab.page.locator("#log .stdout .text")
     cluster.log("trial_app.1", "before")
     expect(lines).to_have_text(["before"])
+    # The node must not count as down while it restarts, or its task would be replaced.
+    cluster.shoal("swarm", "update", "--dispatcher-heartbeat=30s")
+    cleanup.callback(cluster.shoal, "swarm", "update", "--dispatcher-heartbeat=1s")
     cluster.kill("w1")
     cluster.up()
     wait_until("the worker has a session", lambda: cluster.shoal("exec", "trial_app.1", "id"))

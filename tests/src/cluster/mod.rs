@@ -275,6 +275,11 @@ impl TestCluster {
         self.load(&images::example(version)?)
     }
 
+    /// Keeps a killed daemon's tasks from being replaced. By default its node is down after 1.5 s, which a restart can exceed.
+    pub fn tolerate_slow_restarts(&self) -> Result<()> {
+        self.shoal(&["swarm", "update", "--dispatcher-heartbeat", "30s"]).map(drop)
+    }
+
     /// Loads an archive.
     pub fn load(&self, path: &Path) -> Result<()> {
         self.shoal(&["image", "load", "-q", "-i", &path.display().to_string()])?;

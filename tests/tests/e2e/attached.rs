@@ -59,6 +59,7 @@ fn containers_of_two_nodes_and_a_service_reach_each_other_also_while_a_daemon_is
 
     // Names are what the daemon knows.
     let web = desk.resolve("web")?.join(" ");
+    cluster.tolerate_slow_restarts()?;
     cluster.on(cluster.node("w2").kill())?;
     ensure!(desk.http(&format!("http://{web}:8080/"))?.starts_with("shoal example 1"));
     ensure!(db.http("http://shell/")? == "shell");

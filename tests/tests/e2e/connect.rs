@@ -66,6 +66,7 @@ fn a_task_reaches_another_networks_service_while_it_is_connected_and_not_after()
 fn a_connection_lasts_over_restarts_of_the_daemon_and_ends_with_the_task() -> Result<()> {
     let (cluster, shell) = prepare(TestCluster::start(1, 2)?)?;
     cluster.shoal(&["network", "connect", "back", "shell.1"])?;
+    cluster.tolerate_slow_restarts()?;
     cluster.on(cluster.node("w2").kill())?;
     cluster.on(cluster.node("w2").start())?;
     cluster.wait_until("the service is reached by its name", SOON, || {

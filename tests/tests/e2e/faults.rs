@@ -72,6 +72,7 @@ fn the_containers_of_a_killed_worker_daemon_go_on_and_are_found_again() -> Resul
     cluster.shoal(&[&args[..], &["test:1"]].concat())?;
     let before = cluster.processes("m1", "app")?;
 
+    cluster.tolerate_slow_restarts()?;
     cluster.on(cluster.node("w1").kill())?;
     ensure!(before.values().all(|&pid| is_alive(pid)), "containers ended with the daemon");
     cluster.on(cluster.node("w1").start())?;

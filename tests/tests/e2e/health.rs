@@ -52,6 +52,7 @@ fn a_task_that_is_not_ready_gets_no_connections_and_runs_on() -> Result<()> {
     ensure!(told.contains("is failing: exit code 1: busy"), "{told}");
 
     // Over a restart of the daemon it is known that it is not ready, and noticed when it is.
+    cluster.tolerate_slow_restarts()?;
     for node in ["m1", "w1"] {
         cluster.on(cluster.node(node).kill())?;
         cluster.on(cluster.node(node).start())?;

@@ -14,8 +14,7 @@ fn create(cluster: &TestCluster, name: &str, options: &[&str]) -> Result<String>
 fn an_agent_that_fails_is_started_again_by_itself_and_finds_its_containers() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
     cluster.load_busybox()?;
-    // However slow the machine is, no task is replaced because its node was away.
-    cluster.shoal(&["swarm", "update", "--dispatcher-heartbeat", "30s"])?;
+    cluster.tolerate_slow_restarts()?;
     create(&cluster, "stays", &[])?;
     create(&cluster, "goes", &[])?;
     let before = cluster.processes("m1", "stays")?;

@@ -114,6 +114,7 @@ fn a_followed_service_loses_and_repeats_no_line_when_its_node_reconnects() -> Re
     };
     read_new_lines()?;
     let w1 = cluster.node("w1");
+    cluster.tolerate_slow_restarts()?;
     cluster.on(w1.kill())?;
     cluster.on(w1.start())?;
     read_new_lines().context("after a crash")?;

@@ -115,6 +115,7 @@ fn a_service_is_reached_while_no_daemon_runs_and_after_they_are_back() -> Result
     let before = cluster.container("web")?.pid;
     let url = format!("http://{}:8080/", from.resolve("web")?.remove(0));
     ensure!(from.http(&url).is_ok());
+    cluster.tolerate_slow_restarts()?;
     for node in ["w1", "m1"] {
         cluster.on(cluster.node(node).kill())?;
     }

@@ -52,8 +52,7 @@ fn no_container_line_or_exit_code_is_lost_however_often_the_daemon_is_killed() -
     replace(&program)?;
     let cluster = TestCluster::start_as(&program, 1, 1, &ANY_DISK)?;
     cluster.load_busybox()?;
-    // However slow the machine is, no task is given up and replaced because its node was away.
-    cluster.shoal(&["swarm", "update", "--dispatcher-heartbeat", "30s"])?;
+    cluster.tolerate_slow_restarts()?;
     let gate = cluster.dir().join("gate");
     fs::create_dir(&gate)?;
     let opened = |name: &str| fs::write(gate.join(name), "");

@@ -187,6 +187,7 @@ fn a_new_content_gets_to_services_by_restart_by_signal_or_as_a_file_only() -> Re
 
     // It goes on over a restart of the daemon, which knows nothing before the managers tell it anew.
     let w1 = cluster.node("w1");
+    cluster.tolerate_slow_restarts()?;
     cluster.on(w1.kill())?;
     ensure!(found(&third)? == "number four", "the container lost its secret with the daemon");
     let file = written(&cluster, "five")?;

@@ -64,6 +64,7 @@ fn a_manager_that_moves_keeps_its_place_and_everybody_learns_where_it_is() -> Re
         (cluster.node("m3").addr(), elsewhere(&cluster, "m3", 100), elsewhere(&cluster, "m3", 120));
 
     fs::write(&settings, "advertise-addr = \"eth0\"\n")?;
+    cluster.tolerate_slow_restarts()?;
     cluster.on(cluster.node("m3").kill())?;
     move_to(&cluster, "m3", old, new)?;
     cluster.on(cluster.node("m3").start())?;
