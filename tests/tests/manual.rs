@@ -1,4 +1,4 @@
-//! Checks the README and the pages in `docs/`: links, size and wording.
+//! Checks the links, size and wording of the README and `docs/`, and the wording of `proto/schema`.
 
 use anyhow::{Result, ensure};
 use pulldown_cmark::{Event, Options, Parser, Tag, TagEnd};
@@ -14,6 +14,13 @@ const UNWANTED: &str = concat!(
     r"(?i)\b(tells?|told|says?|said|anew|folders?|figures?|usual(ly)?|refus(e[sd]?|als?)|people|nobody|whoever|",
     r"patience|deeds?|mend(s|ed)?|strangers?|processors?|carr(y|ies|ied) out|put back|let go|again and again|",
     r"name servers?|virtual address(es)?|hardware address(es)?|20\d\d-[01]\d-[0-3]\d)\b",
+);
+
+/// Further paraphrases in the schema's comments, which are the gRPC reference, and question words as openers.
+const UNWANTED_IN_SCHEMA: &str = concat!(
+    r"(?i:\b(answer(s|ed|ing)?|persons?|somebody|anybody|editions?|payloads?|pieces?|room|news|wish(es)?|",
+    r"conversations?|beside|not given|by hand|under way|for ever|looked at|stands? for|can't)\b)|",
+    r"(?-i:^ (What|Who|Whom)\b)",
 );
 
 #[derive(Default)]
@@ -119,6 +126,27 @@ fn pages_use_standard_terms_and_no_dates() -> Result<()> {
             unwanted.find_iter(&page.prose).map(|word| format!("{}: {}", path.display(), word.as_str())),
         );
     }
+    ensure!(found.is_empty(), "see docs/reference/glossary.md for the standard terms: {found:#?}");
+    Ok(())
+}
+
+#[test]
+fn schema_comments_use_standard_terms() -> Result<()> {
+    let unwanted = Regex::new(&format!("{UNWANTED}|{UNWANTED_IN_SCHEMA}"))?;
+    // Released field names keep the old terms, so a comment may quote them.
+    let code = Regex::new("`[^`]*`")?;
+    let (mut comments, mut found) = (0, Vec::new());
+    for entry in fs::read_dir(root()?.join("proto/schema"))? {
+        let path = entry?.path();
+        for (number, line) in (1..).zip(fs::read_to_string(&path)?.lines()) {
+            let Some((_, comment)) = line.split_once("//") else { continue };
+            comments += 1;
+            for word in unwanted.find_iter(&code.replace_all(comment, "``")) {
+                found.push(format!("{}:{number}: {}", path.display(), word.as_str().trim()));
+            }
+        }
+    }
+    ensure!(comments > 0, "proto/schema has no comments");
     ensure!(found.is_empty(), "see docs/reference/glossary.md for the standard terms: {found:#?}");
     Ok(())
 }
