@@ -102,20 +102,24 @@ install_micromamba() {
   has micromamba
 }
 
+# conda_install DIRECTORY PACKAGE...: replaces the directory with packages from conda-forge, and marks it with the file `complete`.
+conda_install() {
+  rm -rf "$1" &&
+    micromamba create --yes --quiet --prefix "$1" --override-channels --channel conda-forge "${@:2}" &&
+    touch "$1/complete"
+}
+
 # Installs a current Docker client, buildx and Compose from conda-forge; Debian 12 has no buildx. Without micromamba, which only some
-# releases of Debian have, their tests report that they did not run.
+# releases of Debian have, their tests report a missing tool.
 fetch_docker_build_clients() {
   local dir
   dir=$(target_dir)/docker-build-clients
   [ ! -e "$dir/complete" ] || return 0
-  if ! install_micromamba; then
-    warn "micromamba is not installed, so the tests that build with Docker's clients do not run"
-    return 0
+  if install_micromamba; then
+    conda_install "$dir" docker-cli=29.5.2 docker-buildx=0.34.1 docker-compose=5.5.1
+  else
+    warn "cannot fetch buildx and Compose: install micromamba"
   fi
-  rm -rf "$dir"
-  micromamba create --yes --quiet --prefix "$dir" --override-channels --channel conda-forge \
-    docker-cli=29.5.2 docker-buildx=0.34.1 docker-compose=5.5.1
-  touch "$dir/complete"
 }
 
 # glibc_needed BINARY: prints the oldest version of glibc that can run it.
