@@ -25,6 +25,7 @@ pub mod printer;
 pub mod spec;
 pub mod stack;
 mod terminal;
+mod unoptimized;
 
 use args::{Cli, Command};
 use clap::{ArgMatches, FromArgMatches, parser::ValueSource};

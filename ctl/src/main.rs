@@ -4,14 +4,14 @@
 use std::{env, path::Path, process::ExitCode};
 
 /// With glibc's allocator an idle worker has 7 MiB of its own, with this one 5.
-#[cfg(feature = "node")]
+#[cfg(feature = "jemalloc")]
 #[global_allocator]
 static MEMORY: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's settings, by the name under which it looks for them (jemalloc(3), "Tuning"). As many arenas as a daemon has threads that
 /// work: what is freed in one is given back only when that is used again, which is never for those of threads that come and go.
 /// No huge pages, where the kernel would use them unasked: each makes an idle daemon 2 MiB larger.
-#[cfg(feature = "node")]
+#[cfg(feature = "jemalloc")]
 #[allow(
     unsafe_code,
     reason = "nothing else has this name, and it is a pointer to a C string, as jemalloc has it"

@@ -1,12 +1,13 @@
 #!/bin/sh
 # Installs or upgrades Shoal from a directory or a base URL that has its packages and SHA256SUMS.
+# With --download, it saves the verified package as FILE and installs nothing.
 set -eu
 
 die() { echo "install.sh: $*" >&2; exit 1; }
 has() { command -v "$1" >/dev/null; }
 
 usage() {
-  echo "usage: install.sh [--format deb|rpm|tar] DIRECTORY|URL" >&2
+  echo "usage: install.sh [--format deb|rpm|tar] [--download FILE] DIRECTORY|URL" >&2
   exit 2
 }
 
@@ -43,10 +44,18 @@ install_deb() {
 
 main() {
   if has apt-get; then format=deb; elif has dnf || has zypper; then format=rpm; else format=tar; fi
-  if [ $# = 3 ] && [ "$1" = --format ]; then format=$2; shift 2; fi
+  download=
+  while [ $# -ge 3 ] && [ -n "$2" ]; do
+    case $1 in
+      --format) format=$2 ;;
+      --download) download=$2 ;;
+      *) usage ;;
+    esac
+    shift 2
+  done
   case "$# ${1:-}" in '1 '[!-]*) source=${1%/} ;; *) usage ;; esac
   pattern=$(file_pattern)
-  [ "$(id -u)" = 0 ] || die "cannot install packages: run this as root"
+  [ -n "$download" ] || [ "$(id -u)" = 0 ] || die "cannot install packages: run this as root"
   work=$(mktemp -d)
   trap 'rm -rf "$work"' EXIT
   # apt reads the file as an unprivileged user.
@@ -57,9 +66,11 @@ main() {
   [ -n "$line" ] || die "$source/SHA256SUMS lists no $format package for $(uname -m): build one with deploy/package"
   file=${line##*[ *]}
   fetch "$file"
-  cd "$work"
-  echo "$line" | sha256sum -c >/dev/null 2>&1 || die "$file does not match its digest in SHA256SUMS: copy or download both again"
+  (cd "$work" && echo "$line" | sha256sum -c >/dev/null 2>&1) ||
+    die "$file does not match its digest in SHA256SUMS: copy or download both again"
+  if [ -n "$download" ]; then cp -- "$work/$file" "$download"; return; fi
 
+  cd "$work"
   case $format in
     deb) install_deb "./$file" ;;
     rpm) if has dnf; then dnf install -y "./$file"; else zypper --non-interactive install --allow-unsigned-rpm "./$file"; fi ;;

@@ -1,6 +1,7 @@
 //! Additions to clap's help: commands grouped by topic, and examples.
 
 use super::{Cli, Target, advice::advised, run::RunArgs};
+use crate::{printer::Printer, unoptimized};
 use clap::{ArgMatches, Args, Command, CommandFactory, Error, error::ErrorKind};
 use std::{env, ffi::OsString};
 
@@ -61,7 +62,12 @@ pub fn parse(adapt: fn(Command) -> Command) -> ArgMatches {
         let words = with_help_flag(env::args_os().collect(), &error);
         adapt(with_topics(with_examples(Cli::command()))).try_get_matches_from(words)
     });
-    parsed.unwrap_or_else(|error| advised(error).exit())
+    parsed.unwrap_or_else(|error| {
+        if error.kind() == ErrorKind::DisplayVersion {
+            unoptimized::warn(&Printer::from_environment("shoal"));
+        }
+        advised(error).exit()
+    })
 }
 
 /// Treats a final `-h` that lacks its value as `--help`: in `run` and `create`, `-h` sets the hostname.

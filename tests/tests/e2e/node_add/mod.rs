@@ -76,6 +76,16 @@ impl Drop for SshHost<'_> {
 }
 
 #[test]
+fn the_version_is_one_line_and_only_an_unoptimized_binary_warns() -> Result<()> {
+    let output = Command::new(program()?).arg("--version").output()?;
+    let (version, stderr) = (String::from_utf8(output.stdout)?, String::from_utf8(output.stderr)?);
+    let prefix = concat!("shoal ", env!("CARGO_PKG_VERSION"), " (");
+    ensure!(version.starts_with(prefix) && version.lines().count() == 1, "{version}");
+    ensure!(stderr.contains("is unoptimized") == version.ends_with("(debug)\n"), "{version}{stderr}");
+    Ok(())
+}
+
+#[test]
 fn a_host_is_installed_joined_and_upgraded_over_ssh() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     let host = SshHost::start(&cluster)?;

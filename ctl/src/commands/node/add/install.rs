@@ -7,7 +7,7 @@ use super::{
     shell::Shell,
     source::{Format, Source},
 };
-use crate::{args::Cli, printer::Printer};
+use crate::{args::Cli, printer::Printer, unoptimized};
 use clap::CommandFactory;
 use proto::wire::Cluster;
 
@@ -51,6 +51,7 @@ impl Installer<'_> {
             return self.keep(version).await;
         }
         plan::check_platform(self.facts, std::env::consts::ARCH)?;
+        unoptimized::warn(self.printer);
         self.printer.note("Copying the binary");
         self.shell.upload(&mut source.file, "usr/bin/shoal").await?;
         self.shell.run("run the binary on the host", &["try_staged"]).await?;
