@@ -116,6 +116,12 @@ impl TestCluster {
         Self::start_program(Layout::new(managers, workers), daemon_args, |_| Ok(program.to_owned()))
     }
 
+    /// Starts a cluster of this binary in which each node has its own image store.
+    pub fn start_as_with_separate_images(program: &Path, managers: u8, workers: u8) -> Result<Self> {
+        let layout = Layout { separate_images: true, ..Layout::new(managers, workers) };
+        Self::start_program(layout, &ANY_DISK, |_| Ok(program.to_owned()))
+    }
+
     /// Starts a cluster of a program, which may need files in the test's folder.
     fn start_program(
         layout: Layout,

@@ -1,6 +1,6 @@
 //! Encryption of the traffic between nodes, observed on the switch that connects them.
 
-mod capture;
+pub(crate) mod capture;
 mod probe;
 mod traffic;
 
@@ -21,7 +21,7 @@ const DEFAULT_PORT: u16 = 4789;
 const CUSTOM_PORT: u16 = 7789;
 
 /// The default port of WireGuard in a cluster that was created without encryption.
-const SECOND_PORT: u16 = 51820;
+pub(crate) const SECOND_PORT: u16 = 51820;
 
 #[test]
 fn a_live_cluster_turns_encryption_on_and_off_without_resetting_a_connection() -> Result<()> {
@@ -168,7 +168,7 @@ fn form(cluster: &TestCluster, options: &str) -> Result<()> {
 }
 
 /// Waits until all nodes are ready, and `network check` finds no fault on any of them.
-fn await_healthy(cluster: &TestCluster) -> Result<()> {
+pub(crate) fn await_healthy(cluster: &TestCluster) -> Result<()> {
     cluster.wait_until("all nodes are ready and pass `network check`", SOON, || {
         let states = shoal(cluster, "node ls --format {{.Status}}")?;
         ensure!(states.lines().filter(|state| *state == "Ready").count() == NODES.len(), "{states}");
@@ -191,7 +191,7 @@ fn update(cluster: &TestCluster, flag: &str) -> Result<String> {
     Ok(printed)
 }
 
-fn public_keys(cluster: &TestCluster) -> Result<Vec<String>> {
+pub(crate) fn public_keys(cluster: &TestCluster) -> Result<Vec<String>> {
     let key =
         |node: &str| shoal(cluster, &format!("node inspect --format {{{{.WireGuard.PublicKey}}}} {node}"));
     NODES.into_iter().map(key).collect()

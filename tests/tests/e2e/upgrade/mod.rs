@@ -1,14 +1,20 @@
-//! Upgrades from the released binary, which `SHOAL_BIN_BEFORE` names (`deploy/check upgrade` builds it), to the current one.
+//! Upgrades from a release to the current binary. `deploy/check` builds the release, and sets `SHOAL_BIN_BEFORE` to its binary and
+//! `SHOAL_RELEASE_BEFORE` to its version.
 //!
 //! The current feature level is higher than the released one, so the released binary can be a manager only until the cluster's
 //! level has risen.
 
+mod since_0_2;
+
 use crate::isolation::{reaches, serve, urls};
-use anyhow::{Context, Result, anyhow, ensure};
-use proto::{model::cluster::FEATURE_LEVEL, wire::GetClusterRequest};
+use anyhow::{Context, Result, anyhow, bail, ensure};
+use proto::{
+    model::cluster::{FEATURE_LEVEL, IMAGE_CATALOG_LEVEL, NODE_ACCESS_LEVEL},
+    wire::GetClusterRequest,
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
-    fs,
+    env, fs,
     io::{self, Write},
     net::SocketAddr,
     os::unix::net::UnixStream,
@@ -20,9 +26,6 @@ use tests::{
     history::{Call, ClientResponse, Clients, Operation, Registers, check},
 };
 
-/// The feature level of the released binary.
-const RELEASED_LEVEL: u32 = 7;
-
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
 const WORKERS: [&str; 2] = ["w1", "w2"];
 const REGISTERS: usize = 6;
@@ -32,6 +35,17 @@ const SECRET: &str = "a secret stored by the released binary";
 const CONFIG: &str = "a config stored by the released binary";
 /// The file in each node's volume, which holds the node's name.
 const VOLUME_FILE: &str = "/data/node";
+
+/// Returns the feature level of the release that `SHOAL_RELEASE_BEFORE` names.
+fn released_level() -> Result<u32> {
+    match env::var("SHOAL_RELEASE_BEFORE").unwrap_or_default().as_str() {
+        "0.1" => Ok(7),
+        "0.2" => Ok(12),
+        other => {
+            bail!("SHOAL_RELEASE_BEFORE is {other:?}: set it to 0.1 or 0.2, the version of SHOAL_BIN_BEFORE")
+        }
+    }
+}
 
 /// Returns the cluster's feature level.
 fn level(cluster: &TestCluster) -> Result<u32> {
@@ -182,7 +196,7 @@ fn work(cluster: &TestCluster, via: &str, turn: usize) -> Result<()> {
 
 /// Upgrades every node under load, and checks that no write is lost, no request fails and no container restarts.
 fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
-    let pids = deployed_pids(cluster)?;
+    let (pids, old_level) = (deployed_pids(cluster)?, released_level()?);
     let registers = Registers::create(cluster, REGISTERS)?;
     let load = load(cluster)?;
     let clients =
@@ -199,10 +213,14 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
         ("m3", current),
     ];
     for (turn, (name, binary)) in steps.into_iter().enumerate() {
-        ensure!(level(cluster)? == RELEASED_LEVEL, "the feature level rose before m3 was upgraded");
-        let error = cluster.refused(&["swarm", "update", "--node-access"])?;
-        ensure!(error.contains("upgrade all managers first"), "{error}");
-        ensure!(published(cluster)?.is_empty(), "an image was published before m3 was upgraded");
+        ensure!(level(cluster)? == old_level, "the feature level rose before m3 was upgraded");
+        if old_level < NODE_ACCESS_LEVEL {
+            let error = cluster.refused(&["swarm", "update", "--node-access"])?;
+            ensure!(error.contains("upgrade all managers first"), "{error}");
+        }
+        if old_level < IMAGE_CATALOG_LEVEL {
+            ensure!(published(cluster)?.is_empty(), "an image was published before m3 was upgraded");
+        }
         restart(cluster, name, binary)?;
         all_ready(cluster)?;
         work(cluster, MANAGERS[turn % MANAGERS.len()], turn)?;
@@ -210,11 +228,13 @@ fn upgrade_under_load(cluster: &TestCluster, released: &Path, current: &Path) ->
     cluster
         .wait_until("the feature level is the current one", SOON, || Ok(level(cluster)? == FEATURE_LEVEL))?;
     work(cluster, "m2", steps.len())?;
-    let images = published(cluster)?;
-    ensure!(
-        images.contains("docker.io/library/example:1"),
-        "only {images:?} were published after the upgrade"
-    );
+    if old_level < IMAGE_CATALOG_LEVEL {
+        let images = published(cluster)?;
+        ensure!(
+            images.contains("docker.io/library/example:1"),
+            "only {images:?} were published after the upgrade"
+        );
+    }
 
     let histories = clients.end(|histories| Ok(histories.to_vec()))?;
     for history in &histories {
@@ -242,23 +262,30 @@ fn node_access(cluster: &TestCluster) -> Result<bool> {
     })
 }
 
-/// Checks that the upgrade left node access off, and that enabling it applies to a container of the released binary.
-fn enable_node_access(cluster: &TestCluster, released: &Path) -> Result<()> {
+/// Checks that the upgrade kept the node access setting, and that changing it applies to a container of the released binary.
+fn toggle_node_access(cluster: &TestCluster, released: &Path, was_on: bool) -> Result<()> {
     serve(cluster, "w1")?;
     let (client, [url, _]) = (cluster.container("client")?, urls(cluster, "w1"));
     cli(cluster, released, "swarm update --task-history-limit 6")?;
-    ensure!(!node_access(cluster)? && !reaches(&client, &url), "the upgrade enabled node access");
-    cluster.shoal(&["swarm", "update", "--node-access"])?;
+    ensure!(
+        node_access(cluster)? == was_on && reaches(&client, &url) == was_on,
+        "the upgrade changed node access"
+    );
+    cluster.shoal(&["swarm", "update", &format!("--node-access={}", !was_on)])?;
     cli(cluster, released, "swarm update --task-history-limit 5")?;
-    ensure!(node_access(cluster)?, "the released CLI reset node access");
-    cluster.wait_until("the client reaches its node", SOON, || Ok(reaches(&client, &url)))
+    ensure!(node_access(cluster)? != was_on, "the released CLI reset node access");
+    cluster.wait_until("the setting applies to the client", SOON, || Ok(reaches(&client, &url) != was_on))
 }
 
 /// Rolls m2 back after the upgrade, which the released binary rejects, and upgrades it again.
 fn roll_back_after_upgrade(cluster: &TestCluster, released: &Path, current: &Path) -> Result<()> {
     restart(cluster, "m2", released)?;
-    // It may fail to decode a newer log entry before it checks the level.
-    let reasons = [format!("features of level {FEATURE_LEVEL}"), "from a newer version".to_owned()];
+    // Versions 0.1 and 0.2 word the error differently. Both may fail to decode a newer log entry before they check the level.
+    let reasons = [
+        format!("features of level {FEATURE_LEVEL}"),
+        format!("uses feature level {FEATURE_LEVEL}"),
+        "from a newer version".to_owned(),
+    ];
     cluster.wait_until("the released binary logs that it is too old", SOON, || {
         let log = fs::read_to_string(cluster.node("m2").log())?;
         Ok(reasons.iter().any(|reason| log.contains(reason)))
@@ -325,7 +352,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     let cluster = TestCluster::start_as(&released, 3, 2, &ANY_DISK)?;
     let found = level(&cluster)?;
     ensure!(
-        found == RELEASED_LEVEL,
+        found == released_level()?,
         "{} is not the released binary: feature level {found}",
         released.display()
     );
@@ -336,7 +363,8 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     cli(&cluster, &released, "swarm backup create released.backup")?;
 
     upgrade_under_load(&cluster, &released, &current)?;
-    enable_node_access(&cluster, &released)?;
+    let had_node_access = found >= NODE_ACCESS_LEVEL;
+    toggle_node_access(&cluster, &released, had_node_access)?;
     roll_back_after_upgrade(&cluster, &released, &current)?;
 
     cli(&cluster, &current, "service update -q --force --update-parallelism 0 --update-monitor 100ms store")?;
@@ -352,7 +380,7 @@ fn a_released_cluster_is_upgraded_under_load_and_keeps_its_data() -> Result<()> 
     restore(&cluster, &current)?;
     let restored = objects(&cluster)?;
     ensure!(restored == backed_up, "the backup had {backed_up:#?}, but {restored:#?} was restored");
-    ensure!(!node_access(&cluster)?, "restoring the released backup enabled node access");
+    ensure!(node_access(&cluster)? == had_node_access, "restoring the released backup changed node access");
     check_new_stores(&cluster, &WORKERS, &old_stores)?;
     cluster.wait_until("the restored service serves", SOON, || {
         Ok(cluster.http("w2", "w1", 8080)?.starts_with("shoal example 1"))
@@ -426,7 +454,7 @@ fn standalone_containers_of_the_released_binary_are_listed_and_controlled() -> R
     ] {
         cli(&cluster, &released, line)?;
     }
-    // The released CLI has no `create`.
+    // The CLI of 0.1 has no `create`.
     let body = r#"{"Image":"test:1"}"#;
     let mut docker = UnixStream::connect(cluster.node("m1").docker_socket())?;
     let head = "POST /containers/create?name=created HTTP/1.1\r\nHost: docker\r\nConnection: close";
