@@ -3,7 +3,7 @@
 //! ```text
 //! # a comment
 //! $ docker node ls          a command, run by the shell
-//! - ^NAME                   what ours need not answer: a pattern for lines
+//! - ^NAME                   an excuse: a pattern for lines that may differ
 //!   NAME  STATUS            what it wrote
 //!   ! no such thing         what it wrote to standard error
 //!   ? 1                     its exit code, if it is not 0
@@ -12,10 +12,11 @@
 //! Of JSON every value is a line with its path; an engine may answer more than another, so only missing and other values count. Of
 //! lists, which is what `inspect` answers, only the kinds of values are told, since much of it is the engine's own.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use regex_lite::Regex;
 use serde_json::Value;
 use std::{
+    collections::BTreeSet,
     ffi::OsString,
     path::{Path, PathBuf},
     process::Command,
@@ -196,10 +197,64 @@ fn gist(line: &str, words: &[&str]) -> String {
     format!("(refused: {})", words.join(", "))
 }
 
-/// How an answer differs from a recorded one; nothing if it is as good.
-pub fn differences(recorded: &Step, excused: &[String], ours: &[String]) -> Result<Vec<String>> {
-    let excused = excused.iter().map(|text| Regex::new(text).with_context(|| format!("bad pattern {text}")));
-    let excused: Vec<Regex> = excused.collect::<Result<_>>()?;
+/// Compares Shoal's output for each command with the recording. Returns the differences, and the excuses that excuse nothing.
+///
+/// A command that has an answer of its own must print exactly that, in place of the recorded one.
+pub fn compare(commands: &[Step], recording: &[Step], played: &[Step]) -> Result<Vec<String>> {
+    let lengths = [commands, recording, played].map(<[Step]>::len);
+    ensure!(
+        lengths == [commands.len(); 3],
+        "the listed, recorded and played commands number {lengths:?}: record them again"
+    );
+    let is_global = |excuse: &String| commands.iter().all(|step| step.excused.contains(excuse));
+    let mut unused: BTreeSet<&String> =
+        commands.iter().take(1).flat_map(|step| &step.excused).filter(|excuse| is_global(excuse)).collect();
+    let mut problems = Vec::new();
+    for ((step, recorded), ours) in commands.iter().zip(recording).zip(played) {
+        ensure!(
+            step.command == recorded.command,
+            "`{}` is not in the recording: record it again",
+            step.command
+        );
+        let mut found = differences(recorded, &step.excused, &ours.answer)?;
+        if !step.answer.is_empty() {
+            found = if step.answer != ours.answer {
+                vec![format!("  expected {:?}, got {:?}", step.answer, ours.answer)]
+            } else if found.is_empty() {
+                vec!["  matches the recording: remove the expected output".to_owned()]
+            } else {
+                Vec::new()
+            };
+        }
+        let unexcused = differences(recorded, &[], &ours.answer)?;
+        for excuse in &step.excused {
+            if differences(recorded, std::slice::from_ref(excuse), &ours.answer)? != unexcused {
+                unused.remove(excuse);
+            } else if !is_global(excuse) {
+                found.push(format!("  remove the unused excuse `{excuse}`"));
+            }
+        }
+        if !found.is_empty() {
+            problems.push(format!("$ {}\n{}", step.command, found.join("\n")));
+        }
+    }
+    problems.extend(unused.iter().map(|excuse| format!("remove the unused excuse `{excuse}`")));
+    Ok(problems)
+}
+
+fn parse_excuse(text: &str) -> Result<Regex> {
+    let excuse =
+        Regex::new(text).with_context(|| format!("the excuse `{text}` is not a regular expression"))?;
+    ensure!(
+        !excuse.is_match("? 1"),
+        "the excuse `{text}` matches an exit code: state the expected output instead"
+    );
+    Ok(excuse)
+}
+
+/// Returns the lines that only the recording (`-`) or only Shoal (`+`) has, and that are not excused.
+fn differences(recorded: &Step, excused: &[String], ours: &[String]) -> Result<Vec<String>> {
+    let excused: Vec<Regex> = excused.iter().map(|text| parse_excuse(text)).collect::<Result<_>>()?;
     let counts = |line: &String| !excused.iter().any(|pattern| pattern.is_match(line));
     let words: Vec<&str> = LOOKED_FOR
         .into_iter()
@@ -218,6 +273,36 @@ pub fn differences(recorded: &Step, excused: &[String], ours: &[String]) -> Resu
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// Compares two commands, of which only `x` differs from the recording.
+    fn problems(commands: &str) -> Result<Vec<String>> {
+        compare(&parse(commands), &parse("$ x\n  a\n$ y\n  c"), &parse("$ x\n  b\n$ y\n  c"))
+    }
+
+    #[test]
+    fn an_unused_excuse_is_a_problem() {
+        assert_eq!(problems("- a\n$ x\n- b\n$ y").unwrap(), [""; 0]);
+        assert_eq!(problems("- c\n$ x\n- a|b\n$ y").unwrap(), ["remove the unused excuse `c`"]);
+        assert_eq!(problems("- a|b\n$ x\n$ y\n- c").unwrap(), ["$ y\n  remove the unused excuse `c`"]);
+    }
+
+    #[test]
+    fn an_expected_output_must_match_and_differ_from_the_recording() {
+        assert_eq!(problems("$ x\n  b\n$ y").unwrap(), [""; 0]);
+        assert_eq!(
+            problems("$ x\n  d\n$ y\n  c").unwrap(),
+            [
+                "$ x\n  expected [\"d\"], got [\"b\"]",
+                "$ y\n  matches the recording: remove the expected output"
+            ]
+        );
+    }
+
+    #[test]
+    fn a_wildcard_excuse_and_an_unrecorded_command_are_rejected() {
+        assert!(problems("$ x\n- .*\n$ y").unwrap_err().to_string().contains("matches an exit code"));
+        assert!(problems("$ x\n$ y\n$ z").unwrap_err().to_string().contains("record them again"));
+    }
 
     #[test]
     fn what_differs_each_time_is_taken_out() {

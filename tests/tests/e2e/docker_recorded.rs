@@ -12,7 +12,7 @@ use tests::{
     cluster::TestCluster,
     docker_clients::{docker, docker_clients},
     images,
-    transcript::{Player, Step, differences, parse, write},
+    transcript::{self, Player, Step, parse, write},
 };
 
 const COMMANDS: &str = include_str!("../../docker/commands.txt");
@@ -21,6 +21,7 @@ const STACK: &str = include_str!("../../docker/stacks/small.yml");
 #[test]
 fn dockers_client_gets_the_answers_it_gets_from_a_real_engine() -> Result<()> {
     let engine = env::var("DOCKER_RECORD").ok();
+    let mut has_compared = false;
     for client in docker_clients()? {
         let version = version(&client)?;
         let recording = Path::new(env!("CARGO_MANIFEST_DIR")).join(format!("docker/recorded/{version}.txt"));
@@ -42,10 +43,14 @@ fn dockers_client_gets_the_answers_it_gets_from_a_real_engine() -> Result<()> {
             continue;
         }
         if !recording.is_file() {
-            eprintln!("NOT TESTED: nothing was recorded with docker {version}");
+            test_skip::unsupported_host(&format!("there is no recording for the Docker client {version}"));
             continue;
         }
         compare(&client, &recording)?;
+        has_compared = true;
+    }
+    if !has_compared && engine.is_none() {
+        test_skip::missing_tool("a Docker client of a recorded version");
     }
     Ok(())
 }
@@ -58,16 +63,13 @@ fn compare(client: &Path, recording: &Path) -> Result<()> {
     let player =
         player(client, &node.docker_socket(), &cluster.dir(), (node.name(), &node.addr().to_string()))?;
     let recorded = parse(&fs::read_to_string(recording)?);
-    let (mut told, mut wrong) = (String::new(), 0);
-    for (step, recorded) in play(&player)?.iter().zip(&recorded) {
-        ensure!(step.command == recorded.command, "record anew: `{}` is not what was recorded", step.command);
-        let differences = differences(recorded, &step.excused, &step.answer)?;
-        if !differences.is_empty() {
-            wrong += 1;
-            told += &format!("\n$ {}\n{}\n", step.command, differences.join("\n"));
-        }
-    }
-    ensure!(wrong == 0, "{wrong} of {} answers differ (- theirs, + ours):\n{told}", recorded.len());
+    let problems = transcript::compare(&parse(COMMANDS), &recorded, &play(&player)?)?;
+    ensure!(
+        problems.is_empty(),
+        "compared with {} (- Docker, + Shoal):\n{}",
+        recording.display(),
+        problems.join("\n")
+    );
     // The last command left the cluster; one is needed to look for what was left behind.
     cluster.shoal(&["swarm", "init"])?;
     cluster.finish()
