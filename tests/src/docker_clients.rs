@@ -7,8 +7,7 @@ use std::{
     process::{Child, Command, Stdio},
 };
 
-/// The clients to test with: those that `DOCKER_CLIENTS` names, separated by colons, else the one in `PATH`, if there is
-/// one.
+/// Returns the clients in the colon-separated `DOCKER_CLIENTS`, else the one in `PATH`. Reports a missing tool if there is none.
 pub fn docker_clients() -> Result<Vec<PathBuf>> {
     if let Some(named) = env::var_os("DOCKER_CLIENTS") {
         let clients: Vec<PathBuf> = env::split_paths(&named).collect();
@@ -20,7 +19,7 @@ pub fn docker_clients() -> Result<Vec<PathBuf>> {
     let folders = env::var_os("PATH").unwrap_or_default();
     let found = env::split_paths(&folders).map(|folder| folder.join("docker")).find(|path| path.is_file());
     if found.is_none() {
-        eprintln!("NOT TESTED: there is no docker client; name one in DOCKER_CLIENTS");
+        test_skip::missing_tool("a Docker client in DOCKER_CLIENTS or PATH");
     }
     Ok(found.into_iter().collect())
 }
@@ -48,13 +47,12 @@ pub fn start_docker(client: &Path, socket: &Path, args: &[&str]) -> Result<Child
     command.spawn().with_context(|| format!("{} can't be run", client.display()))
 }
 
-/// Where a library or program is that speaks docker's API, if `deploy/check` has fetched it into the folder that
-/// `DOCKER_LIBRARIES` names.
+/// Returns the path of a Docker API client in the directory that `DOCKER_LIBRARIES` names, or reports a missing tool.
 pub fn library(name: &str) -> Option<PathBuf> {
     let found = env::var_os("DOCKER_LIBRARIES").map(|folder| PathBuf::from(folder).join(name));
     let found = found.filter(|path| path.exists());
     if found.is_none() {
-        eprintln!("NOT TESTED: {name} is not in the folder that DOCKER_LIBRARIES names");
+        test_skip::missing_tool(&format!("{name} in DOCKER_LIBRARIES"));
     }
     found
 }

@@ -128,19 +128,17 @@ fn what_docker_prints_becomes_the_same_stack() {
 }
 
 #[test]
-#[allow(clippy::print_stderr, reason = "who runs the test is to know that nothing was compared")]
 fn what_was_recorded_is_what_docker_prints() {
-    let client = Command::new("docker").args(["stack", "config", "--help"]).output();
-    if !client.is_ok_and(|output| output.status.success()) {
-        eprintln!(
-            "not compared: there is no docker client here that knows `stack config` (version 23 or newer)"
-        );
-        return;
-    }
+    // The client of Debian 12 has no `stack config`.
+    let client =
+        std::env::var_os("DOCKER_BUILD_CLIENTS").map(|directory| PathBuf::from(directory).join("bin/docker"));
+    let Some(client) = client.filter(|client| client.exists()) else {
+        return test_skip::missing_tool("docker in DOCKER_BUILD_CLIENTS (from micromamba)");
+    };
     let folder = fixtures();
     for name in ACCEPTED {
         let file = format!("{name}.yml");
-        let mut docker = Command::new("docker");
+        let mut docker = Command::new(&client);
         docker.args(["stack", "config", "-c", &file]).current_dir(&folder).env("GITLAB_HOME", "/srv");
         let output = docker.output().expect("it was there a moment ago");
         let printed =

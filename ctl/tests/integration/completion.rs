@@ -44,7 +44,7 @@ async fn offered(
     match command.env("SHOAL_HOST", fake.host()).output().await {
         Ok(said) => Some(String::from_utf8_lossy(&said.stdout).trim().to_owned()),
         Err(error) if error.kind() == ErrorKind::NotFound => {
-            eprintln!("not tested: {shell} is not installed");
+            test_skip::missing_tool(shell);
             None
         }
         Err(error) => panic!("{shell}: {error}"),

@@ -22,6 +22,8 @@ from scenarios import SCENARIOS
 from session import Transcript, play
 
 KNOWN = Path(__file__).with_name("known_differences.toml")
+# The exit code that docker_differential.rs reports as a missing tool.
+OTHER_VERSION = 77
 
 
 def parse_arguments() -> argparse.Namespace:
@@ -46,8 +48,8 @@ def main() -> int:
         binds = Path(stack.enter_context(tempfile.TemporaryDirectory(prefix="binds-")))
         reference = stack.enter_context(dockerd.running(args.dockerd_root))
         if not (version := reference.get("/version")["Version"]).startswith(known.dockerd_version):
-            print(f"NOT TESTED: {KNOWN.name} is for dockerd {known.dockerd_version}, and this is {version}")
-            return 0
+            print(f"{KNOWN.name} is for dockerd {known.dockerd_version}, and this is {version}")
+            return OTHER_VERSION
         subject = args.shoal_socket or stack.enter_context(dockerd.running(args.dockerd_root)).socket
         engines = [Engine(reference.socket, image, binds / "a"), Engine(subject, image, binds / "b")]
         for engine in engines:

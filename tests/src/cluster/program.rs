@@ -23,7 +23,7 @@ pub fn program() -> Result<PathBuf> {
 pub fn program_before() -> Option<PathBuf> {
     let named = env::var_os("SHOAL_BIN_BEFORE").filter(|name| !name.is_empty());
     if named.is_none() {
-        eprintln!("not tested: SHOAL_BIN_BEFORE names no older program; `deploy/check upgrade` builds one");
+        test_skip::missing_tool("the released binary in SHOAL_BIN_BEFORE");
     }
     named.map(PathBuf::from)
 }

@@ -62,7 +62,7 @@ pub(crate) fn build_clients() -> Option<PathBuf> {
     let bin = env::var_os("DOCKER_BUILD_CLIENTS").map(|directory| PathBuf::from(directory).join("bin"));
     let bin = bin.filter(|bin| bin.join("docker-buildx").exists());
     if bin.is_none() {
-        eprintln!("NOT TESTED: buildx is not in the directory that DOCKER_BUILD_CLIENTS names");
+        test_skip::missing_tool("buildx in DOCKER_BUILD_CLIENTS (from micromamba)");
     }
     bin
 }

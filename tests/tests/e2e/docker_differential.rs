@@ -8,10 +8,13 @@ use serde_json::json;
 use std::{env, path::Path, process::Command};
 use tests::{cluster::TestCluster, images};
 
+/// The exit code of the comparison if the known differences are those of another version of dockerd.
+const OTHER_VERSION: i32 = 77;
+
 #[test]
 fn responses_and_effects_match_dockerd() -> Result<()> {
     let Some(dockerd) = env::var_os("DOCKERD_ROOT") else {
-        eprintln!("NOT TESTED: DOCKERD_ROOT is not set; run `deploy/check long`");
+        test_skip::missing_tool("dockerd in DOCKERD_ROOT");
         return Ok(());
     };
     let cluster = TestCluster::standalone()?;
@@ -23,6 +26,10 @@ fn responses_and_effects_match_dockerd() -> Result<()> {
     comparison.arg("--shoal-socket").arg(cluster.node("m1").docker_socket());
     comparison.arg("--dockerd-root").arg(dockerd).arg("--image").arg(&archive);
     let status = comparison.status().context("cannot run python3")?;
+    if status.code() == Some(OTHER_VERSION) {
+        test_skip::missing_tool("the version of dockerd that known_differences.toml describes");
+        return cluster.finish();
+    }
     ensure!(status.success(), "the comparison with dockerd failed ({status}): see its output");
     cluster.finish()
 }

@@ -17,11 +17,11 @@ use tokio::{
 /// Default for `DOCKER_SCHEMA_EXAMPLES`, the number of generated requests per endpoint. `deploy/check long` sets 8.
 const EXAMPLES: &str = "2";
 
-/// What a variable names, if that is there.
+/// Returns the path in a variable if it exists, or reports a missing tool.
 fn named(variable: &str) -> Option<PathBuf> {
     let found = env::var_os(variable).map(PathBuf::from).filter(|path| path.exists());
     if found.is_none() {
-        eprintln!("NOT TESTED: {variable} names nothing that is there");
+        test_skip::missing_tool(&format!("the path in {variable}"));
     }
     found
 }

@@ -138,6 +138,8 @@ fn a_container_goes_through_its_lifecycle_with_dockers_statuses() -> Result<()> 
         let top = api.get("/containers/web/top?ps_args=aux")?;
         has(&top, &[("/Titles/0", json!("USER"))])?;
         ensure!(top["Processes"].to_string().contains("sleep 600"), "{top}");
+    } else {
+        test_skip::missing_tool("/usr/bin/ps");
     }
 
     api.post(204, "/containers/web/pause")?;

@@ -121,7 +121,7 @@ fn limits_apply_at_once_and_survive_a_restart_with_the_writable_layer() -> Resul
 fn a_bind_of_dockers_default_socket_is_this_nodes_also_after_a_daemon_restart() -> Result<()> {
     const DEFAULT: &str = "/var/run/docker.sock";
     if Path::new(DEFAULT).exists() {
-        eprintln!("NOT TESTED: another engine has {DEFAULT}");
+        test_skip::unsupported_host(&format!("another engine has {DEFAULT}"));
         return Ok(());
     }
     with_docker(|cluster, docker| {

@@ -41,7 +41,7 @@ fn run(cluster: &TestCluster, command: &mut Command) -> Result<()> {
 /// Returns the source for Traefik's socket: the default path, unless that could give it another engine of this host.
 fn socket_source(cluster: &TestCluster) -> PathBuf {
     if Path::new(DEFAULT_SOCKET).exists() {
-        eprintln!("NOT TESTED: {DEFAULT_SOCKET} as the source of a bind, because it exists on this host");
+        test_skip::unsupported_host(&format!("another engine has {DEFAULT_SOCKET}, so it is not bound"));
         return cluster.node("m1").docker_socket();
     }
     DEFAULT_SOCKET.into()

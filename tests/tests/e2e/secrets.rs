@@ -353,7 +353,7 @@ fn a_daemon_that_crashes_leaves_its_memory_in_no_file() -> Result<()> {
     let mut other = Command::new("prlimit");
     other.args(["--core=unlimited", "sh", "-c", "kill -ABRT $$"]).current_dir(machine.path(""));
     if !other.status()?.core_dumped() {
-        println!("nobody's memory is written to a file on this machine: there is nothing to see");
+        test_skip::unsupported_host("the host writes no core dumps");
         return Ok(());
     }
     ensure!(!machine.start("a", &[])?.crash()?, "all keys are in a file");

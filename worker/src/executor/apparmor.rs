@@ -101,7 +101,7 @@ mod tests {
     #[test]
     fn the_profile_is_one_to_the_program_that_loads_it() {
         let Some(parser) = parser() else {
-            eprintln!("not tested: there is no apparmor_parser; install the package apparmor");
+            test_skip::missing_tool("apparmor_parser");
             return;
         };
         for (label, has_abi) in [("unconfined", Path::new(ABI).exists()), ("/usr/bin/shoal (enforce)", false)]

@@ -252,10 +252,11 @@ async fn a_port_in_use_and_invalid_requests_are_reported() {
 }
 
 #[tokio::test]
-#[ignore = "needs a kernel with WireGuard"]
 async fn the_kernel_and_a_process_interoperate() {
     let (host, a, b) = (Namespace::new(), Node::new(1), Node::new(2));
-    assert!(host.ip("link add wg0 type wireguard"));
+    if !host.ip("link add wg0 type wireguard") {
+        return test_skip::unsupported_host("the kernel has no WireGuard");
+    }
     let underlay = std::os::fd::AsRawFd::as_raw_fd(&a.underlay.0);
     assert!(host.ip(&format!("link set wg0 netns /proc/{}/fd/{underlay}", std::process::id())));
     let kernel = a.underlay.run(|| Device::kernel(LINK)).unwrap();

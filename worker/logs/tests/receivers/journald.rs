@@ -46,7 +46,7 @@ fn journal(tag: &str) -> Vec<String> {
 #[tokio::test]
 async fn the_journal_has_every_line_however_much_comes_with_it() {
     if !Path::new(PROGRAM).exists() {
-        return eprintln!("{PROGRAM} is not here: apt install systemd");
+        return test_skip::missing_tool(PROGRAM);
     }
     have_own_run();
     let _server = Server(Command::new(PROGRAM).spawn().unwrap());

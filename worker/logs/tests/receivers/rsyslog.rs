@@ -15,7 +15,7 @@ const PROGRAM: &str = "/usr/sbin/rsyslogd";
 #[tokio::test]
 async fn rsyslog_reads_every_form_by_every_way() {
     if !Path::new(PROGRAM).exists() {
-        return eprintln!("{PROGRAM} is not here: apt install rsyslog");
+        return test_skip::missing_tool(PROGRAM);
     }
     let folder = tempfile::tempdir().unwrap();
     let path = |name: &str| folder.path().join(name).display().to_string();

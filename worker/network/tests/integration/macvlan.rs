@@ -329,7 +329,7 @@ async fn a_vlan_is_made_when_asked_for_and_goes_with_its_network() {
         let lacks = std::error::Error::source(&error).unwrap().to_string();
         assert!(lacks.contains("CONFIG_VLAN_8021Q"), "{error}: {lacks}");
         assert!(ip(&world.host, "-o link show").await.lines().all(|link| !link.contains("wan0.5")));
-        return;
+        return test_skip::unsupported_host("the kernel has no VLANs");
     }
     network.macvlans().apply(&two).await.unwrap();
     let (container, own) = member(&network, &two, 20).await;

@@ -38,6 +38,8 @@ fn containers_run_with_version_2_cgroups() {
 fn containers_run_with_version_1_cgroups() {
     if Path::new("/sys/fs/cgroup/unified/cgroup.controllers").exists() {
         again_after("umount /sys/fs/cgroup/unified", &[&TESTS[..], &OF_LIMITS].concat());
+    } else if Path::new("/sys/fs/cgroup/cgroup.controllers").exists() {
+        test_skip::unsupported_host("the host has no cgroup v1");
     }
 }
 
@@ -48,7 +50,7 @@ fn exec_joins_the_main_process_in_a_nested_cgroup() {
     let top = Path::new(&top);
     let controllers = fs::read_to_string(top.join("cgroup.controllers")).unwrap_or_default();
     let Some(controller) = controllers.split_whitespace().next() else {
-        return eprintln!("not tested: no cgroup v2 controller is available");
+        return test_skip::unsupported_host("no cgroup v2 controller is available for nested cgroups");
     };
     let cgroup_of_exec = || sleeper.run(script("grep ^0:: /proc/self/cgroup")).1;
     // The same steps as systemd and the entrypoint of docker:dind.

@@ -177,7 +177,9 @@ fn swap_and_the_use_of_a_disk_are_limited_as_was_asked() {
     let cgroups = node.runtime.node_cgroups();
     let disks = fs::read_dir("/sys/block").into_iter().flatten().flatten();
     let numbers = disks.filter_map(|disk| fs::read_to_string(disk.path().join("dev")).ok()).min();
-    let Some(disk) = numbers.as_deref().map(str::trim) else { return };
+    let Some(disk) = numbers.as_deref().map(str::trim) else {
+        return test_skip::unsupported_host("the host has no block device");
+    };
     let (major, minor) = disk.split_once(':').unwrap();
     let (major, minor) = (major.parse().unwrap(), minor.parse().unwrap());
     let (swap, rate, expected) = match cgroups.version {
@@ -192,6 +194,9 @@ fn swap_and_the_use_of_a_disk_are_limited_as_was_asked() {
             ("67108864\n", format!("{disk} rbps=1048576 wbps=max riops=max wiops=max")),
         ),
     };
+    if !cgroups.limits_swap {
+        test_skip::unsupported_host("the kernel cannot limit swap");
+    }
     let swap = if cgroups.limits_swap { (swap, expected.0) } else { ("", "") };
     let mut request = Request::script(&format!("cd /sys/fs/cgroup; cat {} {rate}", swap.0));
     request.limits = Limits {

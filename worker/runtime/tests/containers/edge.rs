@@ -9,7 +9,7 @@ use worker_runtime::{ContainerStart, Outcome, logs::LogOptions};
 fn check_proxy(users: Option<UserMap>, root: u32) {
     // Another binary has the real proxy, and other runtimes cannot run one.
     if [PROGRAM, RUNTIME].iter().any(|name| env::var_os(name).is_some()) {
-        return;
+        return test_skip::unsupported_host(&format!("{PROGRAM} or {RUNTIME} replaces the test shim"));
     }
     let node = Node::new();
     let mut request = Request { users, ..Request::command(&[]) };

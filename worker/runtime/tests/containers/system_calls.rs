@@ -73,8 +73,10 @@ fn written_down(which: &str) -> BTreeSet<(char, String)> {
 }
 
 #[test]
-#[cfg_attr(not(target_arch = "x86_64"), ignore = "the differences are those of this architecture")]
 fn the_filter_lets_through_what_another_engines_does_but_for_what_is_written_down() {
+    if !cfg!(target_arch = "x86_64") {
+        return test_skip::unsupported_host("the known differences are those of x86_64");
+    }
     let profile = fs::read_to_string(OTHER).expect("install the package golang-github-containers-common");
     let other = Seccomp::Profile(profile.parse().unwrap());
     let node = Node::new();
