@@ -6,8 +6,11 @@
 //! something now and then waits, [`log_lines`] how the log is written, and [`events`] how who follows a cluster and a node hears both.
 
 pub mod aligned_timer;
+pub mod backoff;
+pub mod byte_size;
 pub mod content_digest;
 pub mod convert;
+pub mod duration;
 pub mod error_chain;
 pub mod events;
 pub mod framing;
@@ -20,6 +23,7 @@ pub mod log_lines;
 pub mod model;
 pub mod network_promotion;
 pub mod rate_limit;
+pub mod shell;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod tmpfs;

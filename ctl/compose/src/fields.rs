@@ -258,7 +258,7 @@ impl<'a> Fields<'a> {
             if known.contains(key.text.as_str()) || key.text.starts_with("x-") {
                 continue;
             }
-            let near = known.iter().map(|known| (distance(known, &key.text), known)).min();
+            let near = known.iter().map(|known| (strsim::levenshtein(known, &key.text), known)).min();
             let hint = match near {
                 Some((far, near)) if far <= 2.min(key.text.len() / 3 + 1) => {
                     format!(": did you mean {near}?")
@@ -282,20 +282,4 @@ fn means_nothing(node: &Node) -> bool {
         Value::Map(map) => map.is_empty(),
         Value::Bool(true) | Value::Int(_) | Value::Float(_) | Value::Text(_) => false,
     }
-}
-
-/// How many letters must be changed, added or taken out to make one word of the other.
-fn distance(one: &str, other: &str) -> usize {
-    let other: Vec<char> = other.chars().collect();
-    let mut row: Vec<usize> = (0..=other.len()).collect();
-    for (nth, a) in one.chars().enumerate() {
-        let mut diagonal = row[0];
-        row[0] = nth + 1;
-        for (at, b) in other.iter().enumerate() {
-            let changed = diagonal + usize::from(a != *b);
-            diagonal = row[at + 1];
-            row[at + 1] = changed.min(row[at] + 1).min(row[at + 1] + 1);
-        }
-    }
-    row[other.len()]
 }

@@ -4,7 +4,8 @@ use nix::{
     errno::Errno,
     mount::{MntFlags, umount2},
 };
-use std::{ffi::OsString, fs, io, os::unix::ffi::OsStringExt, path::PathBuf};
+use std::{fs, io, path::PathBuf};
+use worker_runtime::mountinfo::{self, MountEntry};
 
 /// Those of this thread, which takes them off: it may have a mount namespace of its own.
 const MOUNTINFO: &str = "/proc/thread-self/mountinfo";
@@ -34,10 +35,18 @@ pub(crate) struct Mount {
     pub namespace: Option<u64>,
 }
 
+impl From<MountEntry> for Mount {
+    fn from(entry: MountEntry) -> Self {
+        let root = entry.root.to_str().filter(|_| entry.file_system == "nsfs");
+        let namespace = root.and_then(|root| root.strip_prefix("net:[")?.strip_suffix(']')?.parse().ok());
+        Self { point: entry.point, namespace }
+    }
+}
+
 /// The mounts at or below any of the paths, in the order they were made.
 pub(crate) fn within(paths: &[PathBuf]) -> Result<Vec<Mount>, MountsError> {
     let text = fs::read(MOUNTINFO).map_err(MountsError::Read)?;
-    let mounts = text.split(|&byte| byte == b'\n').filter_map(parse);
+    let mounts = mountinfo::parse(&text).into_iter().map(Mount::from);
     Ok(mounts.filter(|mount| paths.iter().any(|path| mount.point.starts_with(path))).collect())
 }
 
@@ -55,56 +64,18 @@ pub(crate) fn unmount_below(folders: &[PathBuf]) -> Result<(), MountsError> {
     }
 }
 
-/// Reads a line of mountinfo (proc(5)): `ID PARENT DEVICE ROOT POINT OPTIONS ... - KIND SOURCE ...`.
-fn parse(line: &[u8]) -> Option<Mount> {
-    let mut fields = line.split(|&byte| byte == b' ');
-    let root = fields.nth(3)?;
-    let point = PathBuf::from(OsString::from_vec(unescape(fields.next()?)));
-    let kind = fields.skip_while(|field| *field != b"-").nth(1)?;
-    let inode = || std::str::from_utf8(root).ok()?.strip_prefix("net:[")?.strip_suffix(']')?.parse().ok();
-    Some(Mount { point, namespace: (kind == b"nsfs").then(inode).flatten() })
-}
-
-/// Puts back the spaces and the like that the kernel writes as a backslash and three octal digits.
-fn unescape(field: &[u8]) -> Vec<u8> {
-    let mut text = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let Some((&first, others)) = rest.split_first() {
-        let octal = others.get(..3).filter(|_| first == b'\\').and_then(|digits| {
-            digits.iter().try_fold(0u32, |value, digit| {
-                digit.checked_sub(b'0').filter(|digit| *digit < 8).map(|digit| value * 8 + u32::from(digit))
-            })
-        });
-        match octal.and_then(|value| u8::try_from(value).ok()) {
-            Some(byte) => {
-                text.push(byte);
-                rest = &others[3..];
-            }
-            None => {
-                text.push(first);
-                rest = others;
-            }
-        }
-    }
-    text
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_bound_namespace_is_known_by_its_inode() {
+        let parse = |line: &[u8]| mountinfo::parse(line).pop().map(Mount::from);
         let line = b"99 24 0:4 net:[4026532281] /run/a\\040b/netns/m1 rw shared:9 - nsfs nsfs rw";
         let mount = Mount { point: "/run/a b/netns/m1".into(), namespace: Some(4_026_532_281) };
         assert_eq!(parse(line), Some(mount));
         let overlay = b"99 24 0:50 / /var/lib/x/rootfs rw - overlay overlay rw,lowerdir=/a";
         assert_eq!(parse(overlay), Some(Mount { point: "/var/lib/x/rootfs".into(), namespace: None }));
         assert_eq!(parse(b"nonsense"), None);
-    }
-
-    #[test]
-    fn backslashes_that_are_no_escape_stay() {
-        assert_eq!(unescape(br"a\134b\9\04"), br"a\b\9\04");
     }
 }

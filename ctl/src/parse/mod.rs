@@ -6,7 +6,6 @@ pub mod build;
 pub mod choice;
 pub mod cpus;
 pub mod disk_rate;
-pub mod duration;
 pub mod endpoint;
 pub mod env;
 pub mod external_ca;
@@ -23,6 +22,7 @@ pub mod standalone;
 
 pub use compose::{csv, words};
 pub use docker_core::options::{bind, bytes, entrypoint, log_driver, log_options, number, tmpfs};
+pub use proto::duration;
 
 #[cfg(test)]
 pub(crate) mod text_tests;

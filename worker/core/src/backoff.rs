@@ -16,12 +16,12 @@ pub struct Backoff {
 }
 
 impl Backoff {
-    /// Notes one more failure and says how long to wait: a random time between half of the step and
-    /// all of it, so that nodes that lost the same manager do not come back together.
+    /// Records a failure and returns the delay: between half of the step and all of it, so that nodes that lost the same
+    /// manager do not reconnect together.
     ///
     /// `jitter` is a random number.
     pub fn after_failure(&mut self, jitter: u32) -> Duration {
-        let step = FIRST.saturating_mul(1 << self.failures.min(16)).min(LONGEST);
+        let step = proto::backoff::delay(FIRST, LONGEST, self.failures);
         self.failures = self.failures.saturating_add(1);
         let half = step / 2;
         half + half.mul_f64(f64::from(jitter) / f64::from(u32::MAX))

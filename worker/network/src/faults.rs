@@ -16,7 +16,7 @@ pub(crate) struct Faults<P>(BTreeMap<P, Fault>);
 #[derive(Debug)]
 struct Fault {
     error: String,
-    pause: Duration,
+    retries: u32,
     again: Instant,
 }
 
@@ -25,13 +25,14 @@ impl<P: Ord + Clone> Faults<P> {
         Self(BTreeMap::new())
     }
 
-    /// Notes what became of a try; returns the error if it is to be said, as it is another one than before.
+    /// Records the result of an attempt. Returns the error to log, unless it repeats the previous one.
     pub(crate) fn note(&mut self, place: P, tried: Result<(), String>, now: Instant) -> Option<String> {
         let before = self.0.remove(&place);
         let error = tried.err()?;
         let is_known = before.as_ref().is_some_and(|before| before.error == error);
-        let pause = before.map_or(FIRST, |before| (before.pause * 2).min(LAST));
-        self.0.insert(place, Fault { error: error.clone(), pause, again: now + pause });
+        let retries = before.map_or(0, |before| before.retries.saturating_add(1));
+        let again = now + proto::backoff::delay(FIRST, LAST, retries);
+        self.0.insert(place, Fault { error: error.clone(), retries, again });
         (!is_known).then_some(error)
     }
 

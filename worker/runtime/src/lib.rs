@@ -22,6 +22,7 @@ pub mod identity;
 mod interfaces;
 mod left_files;
 pub mod logs;
+pub mod mountinfo;
 mod output;
 mod overlay;
 pub mod preflight;

@@ -1,9 +1,6 @@
 //! Building blocks of the shell commands in remedies.
 
-/// Quotes a string as one argument.
-pub fn quote(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
-}
+use proto::shell::quote;
 
 /// Returns a command that writes a file which unprivileged services can read, whatever the umask. The path is not quoted.
 pub fn write_file<'a>(directory: &str, file: &str, lines: impl IntoIterator<Item = &'a str>) -> String {

@@ -1,51 +1,19 @@
-//! Which file system a folder is on, from `/proc/self/mountinfo`.
+//! Queries on the mount table in `/proc/PID/mountinfo`.
 
-use std::{
-    ffi::OsString,
-    os::unix::ffi::OsStringExt,
-    path::{Path, PathBuf},
-};
+use std::path::{Path, PathBuf};
+use worker_runtime::mountinfo;
 
-/// Returns the kind of the file system that an absolute path without links is on.
-pub fn file_system_of(mountinfo: &[u8], path: &Path) -> Option<String> {
-    let mounts = mountinfo.split(|byte| *byte == b'\n').filter_map(mount);
-    let above = mounts.filter(|(point, _)| path.starts_with(point));
-    // Of several at one point the last one is on top.
-    above.max_by_key(|(point, _)| point.components().count()).map(|(_, kind)| kind)
+/// Returns the type of the file system that holds a canonical path.
+pub fn file_system_of(table: &[u8], path: &Path) -> Option<String> {
+    let above = mountinfo::parse(table).into_iter().filter(|mount| path.starts_with(&mount.point));
+    // Of several mounts at one point, the last is on top.
+    above.max_by_key(|mount| mount.point.components().count()).map(|mount| mount.file_system)
 }
 
 /// Returns the files that namespaces are bound to.
-pub fn namespaces(mountinfo: &[u8]) -> Vec<PathBuf> {
-    let mounts = mountinfo.split(|byte| *byte == b'\n').filter_map(mount);
-    mounts.filter(|(_, kind)| kind == "nsfs").map(|(point, _)| point).collect()
-}
-
-/// Reads a line (proc(5)): `ID PARENT DEVICE ROOT POINT OPTIONS ... - KIND SOURCE ...`.
-fn mount(line: &[u8]) -> Option<(PathBuf, String)> {
-    let mut fields = line.split(|byte| *byte == b' ');
-    let point = unescaped(fields.nth(4)?);
-    let kind = fields.skip_while(|field| *field != b"-").nth(1)?;
-    Some((PathBuf::from(OsString::from_vec(point)), String::from_utf8_lossy(kind).into_owned()))
-}
-
-/// Undoes `\040` and the like, which the kernel writes for blanks, tabs, line ends and backslashes.
-fn unescaped(field: &[u8]) -> Vec<u8> {
-    let mut bytes = Vec::with_capacity(field.len());
-    let mut rest = field;
-    while let Some((first, after)) = rest.split_first() {
-        let octal = after.first_chunk::<3>().and_then(|digits| std::str::from_utf8(digits).ok());
-        match octal.and_then(|digits| u8::from_str_radix(digits, 8).ok()) {
-            Some(byte) if *first == b'\\' => {
-                bytes.push(byte);
-                rest = &after[3..];
-            }
-            _ => {
-                bytes.push(*first);
-                rest = after;
-            }
-        }
-    }
-    bytes
+pub fn namespaces(table: &[u8]) -> Vec<PathBuf> {
+    let mounts = mountinfo::parse(table).into_iter();
+    mounts.filter(|mount| mount.file_system == "nsfs").map(|mount| mount.point).collect()
 }
 
 #[cfg(test)]

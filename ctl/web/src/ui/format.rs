@@ -1,11 +1,6 @@
 //! Compact text for numbers, times and commands.
 
-/// Formats a size in powers of 1024, such as `1.5 GiB`.
-pub fn bytes(count: u64) -> String {
-    const UNITS: [&str; 7] = ["B", "KiB", "MiB", "GiB", "TiB", "PiB", "EiB"];
-    let power = count.max(1).ilog(1024);
-    format!("{} {}", decimal(count as f64 / 1024u64.pow(power) as f64), UNITS[power as usize])
-}
+pub use proto::{byte_size::format as bytes, shell::quote_if_needed as shell_word};
 
 pub fn cpus(nano_cpus: u64) -> String {
     decimal(nano_cpus as f64 / 1e9)
@@ -44,31 +39,12 @@ pub fn sentence(text: &str) -> String {
     text
 }
 
-/// Quotes a word for a POSIX shell, if necessary.
-pub fn shell_word(word: &str) -> String {
-    let is_plain =
-        !word.is_empty() && word.chars().all(|c| c.is_ascii_alphanumeric() || "-_./:@".contains(c));
-    if is_plain { word.to_owned() } else { format!("'{}'", word.replace('\'', r"'\''")) }
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn values_are_compact() {
-        assert_eq!([0, 1536, u64::MAX].map(bytes), ["0 B", "1.5 KiB", "16 EiB"]);
         assert_eq!([-90_000, 1, 7_200_000].map(|at| relative(at, 0)), ["1m ago", "now", "in 2h"]);
-    }
-
-    proptest::proptest! {
-        #![proptest_config(crate::fixtures::seeded())]
-
-        #[test]
-        fn a_shell_reads_a_quoted_word_unchanged(word in "[qé '\"\\\\$`;*#~(){}\n-]{0,8}") {
-            let script = format!("printf %s {}", shell_word(&word));
-            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
-            assert_eq!(output.stdout, word.into_bytes());
-        }
     }
 }

@@ -105,12 +105,13 @@ pub(crate) fn closest<'a>(word: &str, candidates: impl IntoIterator<Item = &'a s
         return None;
     }
     let limit = if word.len() < 6 { 1 } else { 2 };
+    let lowercase = word.to_ascii_lowercase();
     candidates
         .into_iter()
         .take(500)
         .filter(|candidate| *candidate != word && candidate.len().abs_diff(word.len()) <= limit)
-        .map(|candidate| (edit_distance(word.as_bytes(), candidate.as_bytes()), candidate))
-        .filter(|(distance, _)| *distance <= limit && *distance < word.len())
+        .map(|candidate| (strsim::osa_distance(&lowercase, &candidate.to_ascii_lowercase()), candidate))
+        .filter(|(distance, _)| *distance <= limit && *distance < word.chars().count())
         .min_by_key(|(distance, _)| *distance)
         .map(|(_, candidate)| candidate)
 }
@@ -121,23 +122,4 @@ pub(crate) fn suggest(word: &str, choices: &[&str]) -> String {
         Some(choice) => format!("did you mean {}?", quote(choice)),
         None => format!("use one of {}", printable(&choices.join(", "), 300)),
     }
-}
-
-/// Counts insertions, deletions, substitutions and swaps of neighbors, ignoring case.
-fn edit_distance(a: &[u8], b: &[u8]) -> usize {
-    let is_same = |i: usize, j: usize| a[i - 1].eq_ignore_ascii_case(&b[j - 1]);
-    let mut rows: Vec<Vec<usize>> = vec![(0..=b.len()).collect()];
-    for i in 1..=a.len() {
-        let mut row = vec![i];
-        for j in 1..=b.len() {
-            let substituted = rows[i - 1][j - 1] + usize::from(!is_same(i, j));
-            let mut distance = substituted.min(rows[i - 1][j] + 1).min(row[j - 1] + 1);
-            if i > 1 && j > 1 && is_same(i, j - 1) && is_same(i - 1, j) {
-                distance = distance.min(rows[i - 2][j - 2] + 1);
-            }
-            row.push(distance);
-        }
-        rows.push(row);
-    }
-    rows[a.len()][b.len()]
 }

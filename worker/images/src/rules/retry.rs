@@ -39,7 +39,7 @@ impl RetryPolicy {
         retry_after: Option<Duration>,
     ) -> Option<Duration> {
         let left = self.budget.checked_sub(elapsed).filter(|left| !left.is_zero())?;
-        let backoff = self.first_delay.saturating_mul(2u32.saturating_pow(retries)).min(MAX_BACKOFF);
+        let backoff = proto::backoff::delay(self.first_delay, MAX_BACKOFF, retries);
         let delay = backoff.min(left).max(retry_after.unwrap_or_default());
         (delay <= left).then_some(delay)
     }

@@ -7,6 +7,7 @@ mod freezer;
 mod texts;
 mod usage;
 
+use crate::mountinfo;
 pub(crate) use entry::Entry;
 pub use error::CgroupError;
 use nix::{
@@ -53,8 +54,9 @@ impl Hierarchies {
             let all = vec![Hierarchy { root: ROOT.into(), words: Vec::new() }];
             return Ok(Self { version: CgroupVersion::V2, all });
         }
-        let mounts = fs::read_to_string("/proc/self/mountinfo").map_err(CgroupError::Mounts)?;
-        let all: Vec<Hierarchy> = mounts.lines().filter_map(texts::hierarchy).collect();
+        let mounts = fs::read("/proc/self/mountinfo").map_err(CgroupError::Mounts)?;
+        let all: Vec<Hierarchy> =
+            mountinfo::parse(&mounts).into_iter().filter_map(texts::hierarchy).collect();
         if all.is_empty() { Err(CgroupError::None) } else { Ok(Self { version: CgroupVersion::V1, all }) }
     }
 

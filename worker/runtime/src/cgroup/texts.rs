@@ -1,21 +1,17 @@
 //! Reads what the kernel says about cgroups.
 
 use super::Hierarchy;
+use crate::mountinfo::MountEntry;
 use std::path::Path;
 
-/// A hierarchy, if a line of `mountinfo` is one (proc(5)). Beside those of version 1 there may be one of version 2, in which runc
-/// puts containers too.
-pub(super) fn hierarchy(line: &str) -> Option<Hierarchy> {
-    let (mount, source) = line.split_once(" - ")?;
-    let root = mount.split(' ').nth(4)?.into();
-    let mut source = source.split(' ');
-    match (source.next(), source.nth(1)) {
-        (Some("cgroup"), Some(words)) => {
-            Some(Hierarchy { root, words: words.split(',').map(str::to_owned).collect() })
-        }
-        (Some("cgroup2"), _) => Some(Hierarchy { root, words: Vec::new() }),
-        _ => None,
-    }
+/// Returns the hierarchy of a cgroup mount. A v1 host may also have a v2 hierarchy, in which runc puts containers too.
+pub(super) fn hierarchy(mount: MountEntry) -> Option<Hierarchy> {
+    let words = match mount.file_system.as_str() {
+        "cgroup" => mount.super_options.split(',').map(str::to_owned).collect(),
+        "cgroup2" => Vec::new(),
+        _ => return None,
+    };
+    Some(Hierarchy { root: mount.point, words })
 }
 
 /// The controllers that are mounted, by lines `name hierarchy cgroups enabled` (cgroups(7)).
@@ -42,6 +38,7 @@ mod tests {
 
     #[test]
     fn hierarchies_are_found_among_the_mounts() {
+        let hierarchy = |line: &str| hierarchy(crate::mountinfo::parse(line.as_bytes()).remove(0));
         let line =
             "33 24 0:29 / /sys/fs/cgroup/cpu,cpuacct rw,relatime shared:9 - cgroup cgroup rw,cpu,cpuacct";
         let found = hierarchy(line).unwrap();

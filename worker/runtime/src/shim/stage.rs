@@ -2,7 +2,7 @@
 
 use super::users::Users;
 use crate::{
-    device,
+    device, mountinfo,
     staged::{Beneath, StagedMount, StagedOrigin, open_beneath},
 };
 use nix::{
@@ -103,7 +103,7 @@ fn propagate(at: &Path, mount: &StagedMount) -> Result<(), String> {
         Propagation::Private => change(Flags::DOWNSTREAM | below).and_then(|()| change(Flags::PRIVATE)),
         Propagation::RSlave | Propagation::Slave => change(Flags::DOWNSTREAM | below),
         Propagation::RShared | Propagation::Shared => {
-            let mounts = fs::read_to_string("/proc/self/mountinfo").map_err(|error| text(at, &error))?;
+            let mounts = fs::read("/proc/self/mountinfo").map_err(|error| text(at, &error))?;
             match is_shared(&mounts, at) {
                 true => Ok(()),
                 false => Err(format!(
@@ -127,13 +127,9 @@ fn shown(mount: &StagedMount) -> String {
     }
 }
 
-/// Whether the last mount at a path has peers, by the node's list of mounts (proc_pid_mountinfo(5)).
-fn is_shared(mounts: &str, at: &Path) -> bool {
-    let at = at.to_string_lossy();
-    let last = mounts.lines().rfind(|line| line.split(' ').nth(4) == Some(&at));
-    last.is_some_and(|line| {
-        line.split(' ').skip(6).take_while(|word| *word != "-").any(|word| word.starts_with("shared:"))
-    })
+/// Reports whether the topmost mount at a path is shared.
+fn is_shared(table: &[u8], at: &Path) -> bool {
+    mountinfo::parse(table).iter().rfind(|mount| mount.point == at).is_some_and(|mount| mount.is_shared)
 }
 
 fn whole(path: &Path) -> Result<OwnedFd, String> {
@@ -211,12 +207,12 @@ mod tests {
 
     #[test]
     fn the_last_mount_at_a_path_says_whether_it_has_peers() {
-        let mounts = "\
+        let mounts = b"\
             30 1 254:0 / / rw - ext4 /dev/vda rw\n\
-            31 30 0:5 / /a rw shared:7 - tmpfs x rw\n\
+            31 30 0:5 / /a\\040b rw shared:7 - tmpfs x rw\n\
             32 30 0:6 / /b rw shared:8 master:1 - tmpfs shared:9 rw\n\
             33 32 0:7 / /b rw master:1 - tmpfs shared:9 rw\n";
-        assert!(is_shared(mounts, Path::new("/a")));
+        assert!(is_shared(mounts, Path::new("/a b")));
         assert!(!is_shared(mounts, Path::new("/b")) && !is_shared(mounts, Path::new("/")));
     }
 

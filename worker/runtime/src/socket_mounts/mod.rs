@@ -7,10 +7,13 @@
 //! In a user namespace inherited mounts are locked: they can be covered but not unmounted, and the kernel mounts nothing
 //! on a deleted file. Such containers mount a [`pin`], a hard link that outlives the socket's own name.
 
-mod mountinfo;
-
-use crate::{cgroup::Hierarchies, container_dir::ContainerDir, protocol::cgroup_of, shim::os};
-use mountinfo::MountEntry;
+use crate::{
+    cgroup::Hierarchies,
+    container_dir::ContainerDir,
+    mountinfo::{self, MountEntry},
+    protocol::cgroup_of,
+    shim::os,
+};
 use nix::{
     errno::Errno,
     fcntl::{OFlag, OpenHow, ResolveFlag, open, openat2},

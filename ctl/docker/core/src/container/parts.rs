@@ -173,11 +173,6 @@ impl KnownContainer {
     }
 }
 
-/// Returns the container's name with Docker's leading slash.
-pub fn slashed_name(task: &Task) -> String {
-    format!("/{}", full_name(task))
-}
-
 /// Returns `created`, `running` or `exited`. A task alone does not show that its container is paused or restarting.
 pub fn state(task: &Task) -> &'static str {
     state_name(task_state(task))

@@ -5,6 +5,7 @@ use crate::{
     judge::shell,
 };
 use ipnet::IpNet;
+use proto::shell::quote;
 
 /// Incoming traffic to accept.
 #[derive(Debug, Clone)]
@@ -64,7 +65,7 @@ pub fn allow_input(table: &Table, chain: &str, openings: &[Opening]) -> String {
 
 fn input_rule(table: &Table, chain: &str, Opening { source, protocol, port, zone }: &Opening) -> String {
     let is_ipv6 = matches!(source, Some(IpNet::V6(_)));
-    let zone = zone.as_ref().map(|zone| format!(" --zone={}", shell::quote(zone))).unwrap_or_default();
+    let zone = zone.as_ref().map(|zone| format!(" --zone={}", quote(zone))).unwrap_or_default();
     match (table.owner(), source) {
         (Owner::Ufw, None) => format!("ufw allow {port}/{protocol}"),
         // An appended rule would come after the user's rules that deny the port.
@@ -100,5 +101,5 @@ fn iptables(table: &Table, chain: &str) -> Option<String> {
 }
 
 fn nft_insert(Table { family, name, .. }: &Table, chain: &str, matches: &str) -> String {
-    format!("nft {}", shell::quote(&format!("insert rule {family} {name} {chain} {matches} accept")))
+    format!("nft {}", quote(&format!("insert rule {family} {name} {chain} {matches} accept")))
 }

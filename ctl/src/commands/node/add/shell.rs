@@ -3,6 +3,7 @@
 //! Commands travel on the shell's stdin, so the user authenticates once and the arguments of a step appear in no process list.
 
 use super::error::AddError;
+use proto::shell::quote;
 use std::process::Stdio;
 use tokio::{
     fs::File,
@@ -91,28 +92,6 @@ impl Shell {
                 Some(_) => return Err(AddError::Step { action, output: output.trim().to_owned() }),
                 None => output.push_str(&line),
             }
-        }
-    }
-}
-
-/// Quotes a word for a POSIX shell.
-fn quote(word: &str) -> String {
-    format!("'{}'", word.replace('\'', r"'\''"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::quote;
-    use proptest::{prelude::*, test_runner::RngSeed};
-
-    proptest! {
-        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
-
-        #[test]
-        fn a_quoted_word_reaches_the_command_unchanged(word in "[qé '\"\\\\$`;*#(){}\n-]{0,12}") {
-            let script = format!("printf %s {}", quote(&word));
-            let output = std::process::Command::new("sh").args(["-c", &script]).output().unwrap();
-            prop_assert_eq!(output.stdout, word.into_bytes());
         }
     }
 }

@@ -7,6 +7,7 @@ use super::{
     words::split_first,
 };
 use crate::diagnostic::quote;
+use proto::duration::parse_go_nanos;
 
 const DURATIONS: [(&str, &str); 4] = [
     ("--interval", "Interval"),
@@ -40,7 +41,7 @@ impl<'a> Parser<'a> {
 
     fn duration(&mut self, flags: &Flags, flag: &str) -> Option<u64> {
         let Word { text, position } = flags.value(flag)?;
-        let nanoseconds = parse_duration(&text).filter(|&value| value == 0 || value >= 1_000_000);
+        let nanoseconds = parse_go_nanos(&text).filter(|&value| value == 0 || value >= 1_000_000);
         if nanoseconds.is_none() {
             let next = "use 1ms or more, such as 30s or 1m30s";
             self.errors.add(position, format!("invalid duration {} for `{flag}`: {next}", quote(&text)));
@@ -56,33 +57,5 @@ impl<'a> Parser<'a> {
                 .add(position, format!("invalid value {} for `--retries`: use 0 or more", quote(&text)));
         }
         retries
-    }
-}
-
-/// Parses a duration in Go's syntax into nanoseconds.
-fn parse_duration(text: &str) -> Option<u64> {
-    let is_numeric = |c: char| c.is_ascii_digit() || c == '.';
-    let mut rest = text.strip_prefix('+').unwrap_or(text);
-    if rest == "0" {
-        return Some(0);
-    }
-    let mut total = 0u64;
-    loop {
-        let (number, after) = rest.split_at(rest.find(|c| !is_numeric(c))?);
-        let (unit, after) = after.split_at(after.find(is_numeric).unwrap_or(after.len()));
-        let scale = match unit {
-            "ns" => 1.0,
-            "us" | "\u{b5}s" | "\u{3bc}s" => 1e3,
-            "ms" => 1e6,
-            "s" => 1e9,
-            "m" => 60e9,
-            "h" => 3600e9,
-            _ => return None,
-        };
-        total = total.checked_add((number.parse::<f64>().ok()? * scale).round() as u64)?;
-        if after.is_empty() {
-            return i64::try_from(total).is_ok().then_some(total);
-        }
-        rest = after;
     }
 }

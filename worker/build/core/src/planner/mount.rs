@@ -9,6 +9,7 @@ use crate::{
     dockerfile::{ast::Word, parse_bool},
     plan::{Access, Mount, Sharing, Source},
 };
+use proto::byte_size;
 use std::collections::BTreeMap;
 
 /// Each type of mount, with its options.
@@ -158,9 +159,9 @@ impl MountOptions {
             },
             "tmpfs" => {
                 let size = self.get("size").map(|text| {
-                    parse_size(text).ok_or_else(|| {
-                        format!("invalid size {}: use bytes, or a unit as in 64m", quote(text))
-                    })
+                    byte_size::parse_lenient(text).filter(|&size| i64::try_from(size).is_ok()).ok_or_else(
+                        || format!("invalid size {}: use bytes, or a unit as in 64m", quote(text)),
+                    )
                 });
                 Mount::Tmpfs {
                     target: required_target()?,
@@ -206,16 +207,4 @@ fn split_fields(record: &str) -> Vec<String> {
     }
     fields.push(field);
     fields
-}
-
-/// Parses a size with an optional binary unit, such as `1.5g` or `64MiB`.
-fn parse_size(text: &str) -> Option<u64> {
-    let text = text.to_ascii_lowercase();
-    let (number, unit) =
-        text.split_at(text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len()));
-    let unit = unit.trim_start();
-    let prefix = unit.strip_suffix("ib").or(unit.strip_suffix('b')).unwrap_or(unit);
-    let power = ["", "k", "m", "g", "t", "p"].iter().position(|known| *known == prefix)?;
-    let bytes = number.parse::<f64>().ok()? * (1u64 << (10 * power)) as f64;
-    (bytes < i64::MAX as f64).then_some(bytes as u64)
 }

@@ -1,8 +1,8 @@
-//! Durations as Go writes them: `1m30s`, `1.5h`, `300ms`. As in Compose, `d` is a day and `w` a week.
+//! Parses and formats durations in Go's syntax: `1m30s`, `1.5h`, `300ms`. As in Compose, `d` is a day and `w` a week.
 
 use std::time::Duration;
 
-/// Says why a text is not a duration.
+/// Why a string is not a duration.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DurationError {
     /// Not numbers with units.
@@ -11,25 +11,31 @@ pub enum DurationError {
     /// A fraction of a millisecond.
     #[error("`{0}` is finer than a millisecond: use whole milliseconds, such as 5ms")]
     TooFine(String),
-    /// More than can be counted.
+    /// Out of range.
     #[error("duration `{0}` is too long")]
     TooLong(String),
 }
 
 const NANOS_PER_MS: u128 = 1_000_000;
 
-/// Reads a duration of whole milliseconds; `0` needs no unit.
+/// Parses a duration of whole milliseconds; `0` needs no unit.
 pub fn parse_ms(text: &str) -> Result<u64, DurationError> {
     let nanos = parse_nanos(text)?;
     if !nanos.is_multiple_of(NANOS_PER_MS) {
         return Err(DurationError::TooFine(shown(text)));
     }
-    // Spans are kept as signed 64-bit numbers in other clients, so the same bound holds here.
+    // Other clients store durations as signed 64-bit integers, so the same bound holds here.
     let ms = nanos / NANOS_PER_MS;
     u64::try_from(ms)
         .ok()
         .filter(|ms| i64::try_from(*ms).is_ok())
         .ok_or_else(|| DurationError::TooLong(shown(text)))
+}
+
+/// Parses nanoseconds within Go's own limits, which apply to Dockerfiles: no days or weeks, and at most `i64::MAX`.
+pub fn parse_go_nanos(text: &str) -> Option<u64> {
+    let nanos = parse_nanos(text).ok().filter(|_| !text.contains(['d', 'w']))?;
+    i64::try_from(nanos).ok().map(i64::unsigned_abs)
 }
 
 fn parse_nanos(text: &str) -> Result<u128, DurationError> {
@@ -68,7 +74,7 @@ fn unit_nanos(unit: &str) -> Option<u128> {
     })
 }
 
-/// `number`, which may have a fraction, times `unit`; `None` if it is no number or too large.
+/// Multiplies a decimal number by `unit`. Returns `None` if it is malformed or too large.
 fn scaled(number: &str, unit: u128) -> Option<u128> {
     let (whole, fraction) = number.split_once('.').unwrap_or((number, ""));
     if whole.is_empty() && fraction.is_empty() || fraction.contains('.') {
@@ -89,7 +95,7 @@ fn shown(text: &str) -> String {
     text.chars().take(40).collect()
 }
 
-/// Writes a span of milliseconds as Go does: `2160h0m0s`, `1m30s`, `500ms`, `0s`.
+/// Formats milliseconds as Go does: `2160h0m0s`, `1m30s`, `500ms`, `0s`.
 pub fn go_text(ms: u64) -> String {
     if ms == 0 {
         return "0s".into();
@@ -113,6 +119,7 @@ pub fn go_text(ms: u64) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use proptest::prelude::*;
 
     #[test]
     fn durations_are_read_as_go_reads_them() {
@@ -152,6 +159,29 @@ mod tests {
         ] {
             assert_eq!(go_text(ms), text);
             assert_eq!(parse_ms(text), Ok(ms));
+        }
+    }
+
+    #[test]
+    fn go_has_nanoseconds_but_no_days_or_weeks() {
+        assert_eq!(["0", "1.5ms", "1s1ns"].map(parse_go_nanos), [0, 1_500_000, 1_000_000_001].map(Some));
+        assert_eq!(["", "1d", "1w", "2562048h"].map(parse_go_nanos), [None; 4]);
+        assert_eq!(parse_ms("1w1d"), Ok(8 * 86_400_000));
+    }
+
+    proptest! {
+        #![proptest_config(crate::testing::seeded())]
+
+        #[test]
+        fn a_formatted_duration_parses_to_the_same_value(bits: u64, shift in 1..64u32) {
+            prop_assert_eq!(parse_ms(&go_text(bits >> shift)), Ok(bits >> shift));
+        }
+
+        #[test]
+        fn any_duration_is_survived_and_means_the_same_in_go(text in r"([0-9.]{0,4}(µs|ms|s|h|w)){1,2}|[0-9.]{0,40}h|\PC{0,9}") {
+            if let (Ok(ms), Some(nanos)) = (parse_ms(&text), parse_go_nanos(&text)) {
+                prop_assert_eq!(ms * 1_000_000, nanos);
+            }
         }
     }
 }
