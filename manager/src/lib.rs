@@ -7,8 +7,8 @@
 //! | --- | --- |
 //! | [`api`] | the gRPC services for users and joining nodes |
 //! | [`leader`] | the loops that run only on the leader |
-//! | [`images`] | image distribution: the tracker, replication and publishing |
 //! | [`dispatcher`] | sessions with the agents |
+//! | [`images`] | image distribution: the tracker, replication and publishing |
 //! | [`recovery`] | bootstrap, backups, forcing a new cluster, autolock |
 //! | [`rpc`] | authentication, rate limits, forwarding to the leader, error statuses |
 //! | [`consensus`] | Raft, elections, and the store through which all state changes go |

@@ -1,6 +1,11 @@
 //! Checks that every end-to-end test audits its cluster for leftovers, that the tests listed in
 //! `docs/design/testing.md` exist, and that the client-only build has only portable dependencies.
 
+#[path = "audits/layers.rs"]
+mod layers;
+#[path = "audits/wording.rs"]
+mod wording;
+
 use anyhow::{Context, Result, anyhow, ensure};
 use std::{
     fs,

@@ -2,8 +2,8 @@
 
 use crate::{
     data_path::TunnelKeyStore,
+    events::OwnEvents,
     session::{Jitter, connect::Connector},
-    standalone::OwnEvents,
 };
 use proto::model::{NodeDescription, log::LogConfig};
 use std::{collections::BTreeMap, path::PathBuf, sync::Arc};

@@ -4,10 +4,11 @@ use crate::{
     blocking::blocking,
     board::Board,
     clock::Clock,
+    events::OwnEvents,
     executor::Executor,
     ledger::{Ledger, LedgerError, Noted},
     session::{Incoming, Line},
-    standalone::{OwnEvents, Wished},
+    standalone::Wished,
 };
 use proto::model::TaskId;
 use std::{future::Future, time::Duration};

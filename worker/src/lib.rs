@@ -24,6 +24,7 @@
 //! | `network` | cluster networks, DNS servers, published ports |
 //! | `storage` | volumes, volume plugins, disk pressure |
 //! | [`ledger`] | the task store, which survives a restart; `recover` matches it with the running containers |
+//! | `events` | the log of the node's recent events |
 //! | `clearing` | removes leftover containers when the node leaves its cluster |
 //!
 //! # Invariants
@@ -40,6 +41,7 @@ mod config;
 mod containers;
 mod data_path;
 mod driver;
+mod events;
 mod executor;
 pub mod ledger;
 mod logs;
@@ -61,6 +63,7 @@ pub use clearing::{StandaloneState, clear_cluster, clear_machine, standalone_sta
 pub use config::{BuiltinConnections, CacheReclaimer, DaemonSockets, Facilities, WorkerConfig};
 pub use containers::{ContainerFiles, ContainerFilesError, Containers};
 pub use data_path::{KeyStoreError, TunnelKeyStore};
+pub use events::OwnEvents;
 pub use executor::devices::{FOLDERS as DEVICE_FOLDERS, offered as offered_devices};
 pub use executor::userns::{RemapError, users_in};
 pub use network::host_routes::surrounded;
@@ -71,8 +74,7 @@ pub use session::connect::{ConnectError, Connector, ManagerPeer};
 pub use session::description::describe;
 pub use standalone::plugins::RunningPlugins;
 pub use standalone::{
-    Join, NewContainer, OwnEvents, PlaceError, Removal, StandaloneContainers, StandaloneError, Stop,
-    WaitCondition,
+    Join, NewContainer, PlaceError, Removal, StandaloneContainers, StandaloneError, Stop, WaitCondition,
 };
 pub use storage::plugins::{InstalledPlugin, InstalledPlugins, PluginsError};
 pub use storage::usage::{container_sizes, volume_size};

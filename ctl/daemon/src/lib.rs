@@ -9,14 +9,16 @@
 //! | `dashboard` | hosting of the dashboard: connections of edge proxies, logins, and RPCs as the user |
 //! | `registry` | the cluster's registry: the OCI Distribution API |
 //! | `builds` | image builds, on this node and relayed to another |
-//! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
 //! | `images` | the node's images, and access to registries |
+//! | `node` | the node's lifecycle: init, join, resume, promotion, demotion, leave |
+//! | `build_cache` | the node's builder, and the builds that use it |
 //! | `distribution` | blobs between nodes, replicas, and the image catalog |
 //! | `managers` | the known managers, and connecting to one |
 //! | `identity` | the node's certificate, addresses and membership record |
 //! | `config` | the daemon's settings |
 
 mod api;
+mod build_cache;
 mod builds;
 mod config;
 mod dashboard;

@@ -5,18 +5,21 @@ use crate::{
         docker::{self, DockerError},
         docker_link::DockerLink,
         local_service::LocalService,
+        manager_images::ManagerImagesService,
         socket::{self, Access, SocketError, Switch},
     },
+    builds::{relay, service::BuildsService},
     config::DaemonConfig,
-    dashboard::{self, DashboardHandler},
+    dashboard::{self, DashboardHandler, tunnel::RelayService},
+    images::lookup::ImageLookup,
     metrics::{self, MetricsError},
-    node::{Node, NodeError},
+    node::{Node, NodeError, Services},
     registry::{self, server::ListenError},
     systemd,
 };
 use docker_api::Listener;
 use futures::future::{LocalBoxFuture, join_all};
-use manager::recovery::autolock::VaultError;
+use manager::{leader::image_watch::LookUp, recovery::autolock::VaultError};
 use nix::sys::{
     prctl,
     stat::{Mode, umask},
@@ -26,13 +29,15 @@ use proto::{
     error_chain::full_chain,
 };
 use std::{
-    fs::Permissions, io, net::SocketAddr, os::unix::fs::PermissionsExt, path::PathBuf, time::Duration,
+    fs::Permissions, io, net::SocketAddr, os::unix::fs::PermissionsExt, path::PathBuf, sync::Arc,
+    time::Duration,
 };
 use tokio::{
     net::TcpListener,
     sync::mpsc,
     time::{Instant, timeout},
 };
+use tonic::service::Routes;
 use tracing::{error, info, warn};
 use worker::BuiltinConnections;
 use worker_images::{ImageStore, StoreError};
@@ -144,16 +149,16 @@ async fn run_until(
         .map_err(|source| DaemonError::Images { path: config.image_dir.clone(), source })?;
     let others = metrics_listener.iter().chain(registry_listener.iter().map(|listener| &listener.tcp));
     let ((registry, to_registry), (dashboard, to_dashboard)) = (mpsc::channel(1), mpsc::channel(1));
-    let node = Node::new(config.clone())
+    let node = Node::new(config.clone(), Arc::new(NodeServices { dashboard: handler.clone() }))
         .with_api_listeners(tcp_addresses(&docker_listeners, others))
-        .with_builtin(BuiltinConnections { registry, dashboard }, handler);
+        .with_builtin(BuiltinConnections { registry, dashboard });
     // The socket answers from the first moment on, so that a node in trouble can say so.
     let resuming = tokio::spawn(take_part(node.clone()));
     info!(socket = %config.socket.display(), version = config.version, "daemon started");
     let telling = metrics_listener.map(|listener| tokio::spawn(metrics::serve(listener, node.clone())));
     let serving_registry =
         tokio::spawn(registry::server::serve(registry_listener, to_registry, node.clone()));
-    let serving_dashboard = tokio::spawn(dashboard::serve(to_dashboard, node.clone()));
+    let serving_dashboard = tokio::spawn(dashboard::serve(to_dashboard, node.clone(), handler));
     let switch = Switch::new(LocalService { node: node.clone(), store });
     let stopping = node.stopping().clone();
     let backend = docker::backend(node.clone(), switch.clone());
@@ -196,6 +201,28 @@ async fn run_until(
         info!("daemon stopped; service containers keep running");
     }
     served.map_err(DaemonError::Serve)
+}
+
+/// The services of the layers above `node`.
+struct NodeServices {
+    dashboard: DashboardHandler,
+}
+
+impl Services for NodeServices {
+    fn worker_routes(&self, node: &Node) -> Routes {
+        relay::server::add_to(node.distribution.routes(), node.clone())
+    }
+
+    fn manager_routes(&self, node: &Node) -> Routes {
+        self.worker_routes(node)
+            .add_service(ManagerImagesService::server(node.clone()))
+            .add_service(RelayService::server(node.clone(), self.dashboard.clone()))
+            .add_service(BuildsService::for_cluster(node.clone()))
+    }
+
+    fn image_lookup(&self, node: &Node) -> Arc<dyn LookUp> {
+        Arc::new(ImageLookup::new(node.clone()))
+    }
 }
 
 /// Returns the addresses that the TCP listeners are bound to. Unlike the configured ones, they never have port 0.

@@ -8,7 +8,6 @@ mod addresses;
 mod connecting;
 mod create;
 mod error;
-mod events;
 mod local_networks;
 mod place_error;
 mod places;
@@ -26,7 +25,6 @@ mod wait;
 
 pub use create::NewContainer;
 pub use error::StandaloneError;
-pub use events::OwnEvents;
 pub use places::{Join, PlaceError};
 pub use remove::Removal;
 pub use stop::Stop;

@@ -3,7 +3,7 @@
 use crate::{
     api::{containers, disk_usage, standalone, volumes},
     distribution::catalog::Actor,
-    images::{self, archives, push, resolve},
+    images::{self, archives, push, registries::Registries, resolve},
     node::{Initialized, Node, NodeError, Snapshot, Standing},
 };
 use docker_api::RemoteClient;
@@ -325,7 +325,7 @@ impl node_local_server::NodeLocal for LocalService {
         &self,
         request: Request<CheckLoginRequest>,
     ) -> Result<Response<CheckLoginResponse>, Status> {
-        let registries = self.node.registries();
+        let registries = Registries::of(&self.node);
         resolve::check_login(&registries, request.into_inner()).await.map(Response::new)
     }
 

@@ -2,7 +2,7 @@
 
 use crate::{
     api::local_service::LocalService,
-    images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, telling},
+    images::{STEPS_WAITING, of_pull, of_store, pulled_as, reference, registries::Registries, telling},
 };
 use proto::{
     error_chain::full_chain,
@@ -51,7 +51,7 @@ impl node_plugins_server::NodePlugins for LocalService {
     ) -> Result<Response<GetPluginPrivilegesResponse>, Status> {
         let GetPluginPrivilegesRequest { reference: wanted, registry_login } = request.into_inner();
         let wanted = reference(&wanted)?;
-        let options = self.node.registries().options(&wanted, registry_login);
+        let options = Registries::of(&self.node).options(&wanted, registry_login);
         let config = plugin_config(&wanted, &options).await.map_err(|error| of_pull(&error))?;
         let config = plugin::parse(&config).map_err(|error| unusable(&wanted, &error))?;
         Ok(Response::new(GetPluginPrivilegesResponse { privileges: plugin::privileges(&config) }))
@@ -66,7 +66,7 @@ impl node_plugins_server::NodePlugins for LocalService {
         let wanted = reference(&wanted)?;
         let taken = name.clone();
         self.with_plugins(move |plugins| plugins.check_name(&taken)).await?;
-        let options = self.node.registries().options(&wanted, registry_login);
+        let options = Registries::of(&self.node).options(&wanted, registry_login);
         let options = PullOptions { kind: ContentKind::Plugin, ..options };
         let (steps, receiver) = mpsc::channel(STEPS_WAITING);
         let this = self.clone();

@@ -5,58 +5,25 @@
 //! credentials.
 
 use crate::{
-    images::{catalog_lookup, of_pull, of_store},
+    images::{catalog_lookup, of_pull, of_store, registries::Registries},
     node::Node,
 };
 use build_core::plan::ImageRequest;
 use builder::{BaseImages, Client, Progress};
 use manager_core::images::{access, is_internal};
 use proto::{error_chain::full_chain, model::User};
-use std::{
-    collections::BTreeMap,
-    error::Error,
-    sync::{Mutex, MutexGuard, PoisonError},
-};
+use std::error::Error;
 use tonic::Status;
 use worker_images::{
-    CatalogEntry, Digest, Image, ImageId, ImageStore, LayerState, Platform, PullNames, PullOptions,
-    PullProgress, Reference,
+    CatalogEntry, Digest, Image, ImageStore, LayerState, Platform, PullNames, PullOptions, PullProgress,
+    Reference,
 };
 
-/// The maximum number of remembered pulls.
-const GRANTS_MAX: usize = 4096;
 /// The length of an abbreviated image ID.
 const SHORT_ID_LENGTH: usize = 12;
 
 /// Receives the name of a transfer, the bytes so far, and the total.
 pub(super) type Report<'a> = &'a (dyn Fn(&str, u64, u64) + Send + Sync);
-
-/// The images that registries have served, by the digest of the reference, the platform and the credentials. They let an
-/// unchanged build skip the registry where the store's tag cannot be used.
-#[derive(Default)]
-pub(super) struct Grants(Mutex<BTreeMap<Digest, ImageId>>);
-
-impl Grants {
-    pub(super) fn clear(&self) {
-        self.lock().clear();
-    }
-
-    fn get(&self, key: Digest) -> Option<ImageId> {
-        self.lock().get(&key).copied()
-    }
-
-    fn insert(&self, key: Digest, image: ImageId) {
-        let mut grants = self.lock();
-        if grants.len() >= GRANTS_MAX {
-            grants.pop_first();
-        }
-        grants.insert(key, image);
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Digest, ImageId>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
 
 /// Resolves the base images of one build.
 #[derive(Clone)]
@@ -209,7 +176,7 @@ impl Resolver {
             reference.registry().clone_into(&mut login.registry);
             login
         });
-        Ok(self.node.registries().options(reference, login))
+        Ok(Registries::of(&self.node).options(reference, login))
     }
 
     async fn pull(

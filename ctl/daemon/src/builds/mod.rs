@@ -8,10 +8,8 @@
 //! | `base_images` | the images of `FROM` and `--from` |
 //! | `publish` | tags and pushes after a build |
 //! | `relay` | builds on another node |
-//! | `cache` | the node's builder, and the builds that use it |
 
 mod base_images;
-pub(crate) mod cache;
 mod names;
 mod publish;
 pub(crate) mod relay;

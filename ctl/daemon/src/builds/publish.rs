@@ -3,7 +3,7 @@
 use super::names::Names;
 use crate::{
     distribution::catalog::Actor,
-    images::{cluster_push, of_store, push::of_push, withdraw::withdraw},
+    images::{cluster_push, of_store, push::of_push, registries::Registries, withdraw::withdraw},
     node::Node,
 };
 use builder::{Client, Progress};
@@ -83,8 +83,8 @@ impl Publisher<'_> {
         let login = self.client.credentials(tag.registry()).await?;
         let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
         let options = match (auth, self.actor.user) {
-            (None, None) => self.node.registries().options(tag, None),
-            (auth, _) => self.node.registries().options_as(auth),
+            (None, None) => Registries::of(self.node).options(tag, None),
+            (auth, _) => Registries::of(self.node).options_as(auth),
         };
         let report = |blob: PushStep| {
             let sent = match blob.state {

@@ -63,12 +63,12 @@ impl Connection {
 }
 
 /// Serves the connections of this node's proxies.
-pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node) {
+pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node, handler: DashboardHandler) {
     let (mut connections, dialer) = (JoinSet::new(), Arc::new(Dialer::default()));
     while let Some(stream) = incoming.recv().await {
         while connections.try_join_next().is_some() {}
         if connections.len() < CONNECTIONS_MAX {
-            connections.spawn(forward(stream, node.clone(), dialer.clone()));
+            connections.spawn(forward(stream, node.clone(), handler.clone(), dialer.clone()));
         } else {
             warn!(limit = CONNECTIONS_MAX, "too many dashboard connections");
         }
@@ -76,8 +76,8 @@ pub(crate) async fn serve(mut incoming: mpsc::Receiver<UnixStream>, node: Node) 
 }
 
 /// Connects a proxy to this node's handler, or else to that of another manager.
-async fn forward(mut proxy: UnixStream, node: Node, dialer: Arc<Dialer>) {
-    match connect(&node) {
+async fn forward(mut proxy: UnixStream, node: Node, handler: DashboardHandler, dialer: Arc<Dialer>) {
+    match connect(&node, &handler) {
         Ok(connection) => connection.carry(&mut proxy).await,
         Err(_) => match dialer.open(&node).await {
             Ok(tunnel) => tunnel.carry(&mut proxy).await,
@@ -90,9 +90,9 @@ async fn forward(mut proxy: UnixStream, node: Node, dialer: Arc<Dialer>) {
 }
 
 /// Starts the handler for a new connection.
-fn connect(node: &Node) -> Result<Connection, Status> {
+fn connect(node: &Node, handler: &DashboardHandler) -> Result<Connection, Status> {
     let manager = running_manager(node)?;
-    let (Some(site), Some(handler)) = (Site::of(&manager.store().latest()), &node.dashboard) else {
+    let Some(site) = Site::of(&manager.store().latest()) else {
         return Err(Status::unavailable("the dashboard is off: run `shoal swarm update --dashboard HOST`"));
     };
     let (stream, served) = duplex(BUFFER_BYTES);

@@ -1,6 +1,6 @@
 //! Carries a proxy's connection to a manager, as an RPC over mutual TLS on the cluster port.
 
-use super::{BUFFER_BYTES, CONNECTIONS_MAX, Connection, connect, running_manager};
+use super::{BUFFER_BYTES, CONNECTIONS_MAX, Connection, DashboardHandler, connect, running_manager};
 use crate::node::Node;
 use bytes::Bytes;
 use futures::{StreamExt, stream::BoxStream};
@@ -46,6 +46,7 @@ pub(super) struct Dialer {
 /// A manager's side of tunnels.
 pub(crate) struct RelayService {
     node: Node,
+    handler: DashboardHandler,
     permits: Arc<Semaphore>,
 }
 
@@ -117,8 +118,8 @@ impl Dialer {
 
 impl RelayService {
     /// Returns the gRPC service.
-    pub(crate) fn server(node: Node) -> DashboardRelayServer<Self> {
-        let service = Self { node, permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)) };
+    pub(crate) fn server(node: Node, handler: DashboardHandler) -> DashboardRelayServer<Self> {
+        let service = Self { node, handler, permits: Arc::new(Semaphore::new(CONNECTIONS_MAX)) };
         DashboardRelayServer::new(service).max_decoding_message_size(2 * BUFFER_BYTES)
     }
 }
@@ -137,7 +138,7 @@ impl DashboardRelay for RelayService {
                 "the limit of {CONNECTIONS_MAX} dashboard connections is reached"
             ))
         })?;
-        let Connection { stream, outdated } = connect(&self.node)?;
+        let Connection { stream, outdated } = connect(&self.node, &self.handler)?;
         let (outbound, chunks) = mpsc::channel(1);
         let tunnel = Tunnel { inbound: request.into_inner(), outbound };
         tokio::spawn(async move {

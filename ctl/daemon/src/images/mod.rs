@@ -20,6 +20,7 @@ use proto::{
         LoadImageResponse, PullImageRequest, PullProgress, RemoveImageRequest, RemoveImageResponse,
     },
 };
+use registries::Registries;
 use std::{
     io::{self, Read},
     pin::pin,
@@ -122,7 +123,7 @@ pub fn pull(
     request: PullImageRequest,
 ) -> Result<mpsc::Receiver<Result<PullProgress, Status>>, Status> {
     let reference = reference(&request.reference)?;
-    let options = node.registries().options(&reference, request.registry_login);
+    let options = Registries::of(&node).options(&reference, request.registry_login);
     let (steps, receiver) = mpsc::channel(STEPS_WAITING);
     tokio::spawn(async move {
         // Pulling a missing image, as `docker run` does, must not change the image of services.

@@ -2,7 +2,7 @@
 
 use crate::{
     distribution::catalog::Actor,
-    images::{cluster_push, events, withdraw::withdraw},
+    images::{cluster_push, events, registries::Registries, withdraw::withdraw},
     node::Node,
 };
 use proto::{
@@ -44,7 +44,7 @@ pub fn push(
         });
         return Ok(receiver);
     }
-    let options = node.registries().options(&reference, request.registry_login);
+    let options = Registries::of(&node).options(&reference, request.registry_login);
     tokio::spawn(async move {
         let tell = |now: PushStep| {
             // A slow reader misses steps, not the end.

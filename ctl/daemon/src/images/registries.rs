@@ -1,7 +1,6 @@
 //! Registry access for users on this node: the node's registry settings, and the choice of credentials.
 
-use crate::config::DaemonConfig;
-use manager::Manager;
+use crate::{config::DaemonConfig, node::Node};
 use proto::{image_reference::CLUSTER_REGISTRY, model::RegistryLogin, wire};
 use std::collections::BTreeMap;
 use worker_images::{BasicAuth, ClusterHandle, PullOptions, Reference};
@@ -24,13 +23,14 @@ pub fn settings(config: &DaemonConfig) -> PullOptions {
 
 impl Registries {
     /// The node's registry settings, plus the cluster's current credentials if the node is a manager.
-    pub fn new(config: &DaemonConfig, manager: Option<&Manager>, cluster_images: ClusterHandle) -> Self {
-        let options = settings(config);
+    pub fn of(node: &Node) -> Self {
+        let options = settings(&node.config);
+        let manager = node.snapshot().and_then(|snapshot| snapshot.manager);
         let state = manager.map(|manager| manager.store().snapshot());
         let cluster = state.as_ref().and_then(|state| state.cluster());
         let shared = cluster.into_iter().flat_map(|cluster| &cluster.registry_logins);
         let logins = shared.map(|(registry, shared)| (registry.clone(), shared.login.clone())).collect();
-        Self { options, logins, cluster: cluster_images }
+        Self { options, logins, cluster: node.distribution.handle() }
     }
 
     /// Returns the options for an image: with the user's credentials, else the cluster's. Only a name in the cluster's own

@@ -33,7 +33,7 @@ pub async fn resolve(
     if let Some(resolved) = catalog_lookup::resolve(node, store, &asked, &reference).await? {
         return Ok(resolved);
     }
-    let options = node.registries().options(&reference, request.registry_login);
+    let options = Registries::of(node).options(&reference, request.registry_login);
     let reason = match timeout(RESOLVE_TIMEOUT, look_up(&reference, &options)).await {
         Ok(Ok(found)) => return Ok(pinned_response(&found)),
         Ok(Err(error)) => full_chain(&error),

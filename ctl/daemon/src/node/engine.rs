@@ -226,15 +226,12 @@ fn changing() -> Status {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{
-        config::DaemonConfig,
-        identity::tests::{material, membership},
-    };
+    use crate::identity::tests::{material, membership};
 
     #[tokio::test]
     async fn an_empty_node_starts_no_agent_and_writes_nothing_for_a_query() {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::new(DaemonConfig { data_dir: dir.path().to_owned(), ..DaemonConfig::default() });
+        let node = Node::offline(dir.path());
         node.resume().await.unwrap();
         assert!(node.existing_engine().await.unwrap().is_none());
         assert!(!node.has_task_store() && !node.engine_id_file.exists());
@@ -243,7 +240,7 @@ mod tests {
     #[test]
     fn the_engine_id_is_the_node_id_unless_one_is_stored() {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::new(DaemonConfig { data_dir: dir.path().to_owned(), ..DaemonConfig::default() });
+        let node = Node::offline(dir.path());
         let outside = node.engine_id();
         node.identity.save(&membership(), &material()).unwrap();
         assert_eq!(node.engine_id(), membership().node);

@@ -109,16 +109,13 @@ fn remove_dir(path: PathBuf) -> Result<(), NodeError> {
 #[cfg(test)]
 mod tests {
     use super::{super::Standing, *};
-    use crate::{
-        config::DaemonConfig,
-        identity::tests::{material, membership},
-    };
+    use crate::identity::tests::{material, membership};
     use manager::recovery::autolock::UnlockKey;
     use std::{fs, path::Path};
 
     /// The node as a daemon finds it that starts.
     fn restarted(dir: &Path) -> Node {
-        Node::new(DaemonConfig { data_dir: dir.to_owned(), ..DaemonConfig::default() })
+        Node::offline(dir)
     }
 
     fn lock() -> UnlockKey {

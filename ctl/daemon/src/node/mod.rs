@@ -27,16 +27,16 @@ mod moved;
 mod refound;
 pub(crate) mod role_reconciler;
 mod roles;
+mod services;
+#[cfg(test)]
+mod testing;
 mod transition;
 
 use crate::{
-    api::manager_images::ManagerImagesService,
-    builds::{cache::BuildCache, relay, service::BuildsService},
+    build_cache::BuildCache,
     config::DaemonConfig,
-    dashboard::{DashboardHandler, tunnel::RelayService},
     distribution::Distribution,
     identity::{IdentityStore, Membership, engine_id::EngineIdFile},
-    images::{lookup::ImageLookup, registries::Registries},
     managers::Managers,
 };
 use agent::Agent;
@@ -51,6 +51,7 @@ use proto::{
     model::{Problems, Role},
 };
 use refound::keep_number;
+pub(crate) use services::Services;
 use std::{
     io,
     net::SocketAddr,
@@ -63,7 +64,6 @@ use tokio::{
     task::JoinHandle,
     time::{Instant, sleep, timeout},
 };
-use tonic::service::Routes;
 use tracing::info;
 use worker::BuiltinConnections;
 
@@ -83,8 +83,7 @@ pub struct Node {
     api_listeners: Arc<[SocketAddr]>,
     /// Takes the edge proxies' connections to the registry and the dashboard.
     builtin_connections: Option<BuiltinConnections>,
-    /// Serves the dashboard's HTTP connections while this node is a manager.
-    pub(crate) dashboard: Option<DashboardHandler>,
+    services: Arc<dyn Services>,
     /// The node's part in image distribution.
     pub(crate) distribution: Distribution,
     /// The node's builder and its cache.
@@ -165,8 +164,8 @@ pub struct Snapshot {
 }
 
 impl Node {
-    /// A node with these settings; it is in no cluster before one of the other functions is called.
-    pub fn new(config: DaemonConfig) -> Self {
+    /// Creates a node that is inactive until it resumes, initializes or joins a cluster.
+    pub(crate) fn new(config: DaemonConfig, services: Arc<dyn Services>) -> Self {
         let vault = Vault::new(config.data_key());
         let identity = IdentityStore::new(config.identity_dir(), vault.clone());
         Self {
@@ -177,7 +176,7 @@ impl Node {
             config: Arc::new(config),
             api_listeners: Arc::default(),
             builtin_connections: None,
-            dashboard: None,
+            services,
             identity,
             vault,
             turn: Arc::default(),
@@ -192,8 +191,8 @@ impl Node {
     }
 
     /// Sets the built-in servers that the node's edge proxies reach.
-    pub(crate) fn with_builtin(self, connections: BuiltinConnections, dashboard: DashboardHandler) -> Self {
-        Self { builtin_connections: Some(connections), dashboard: Some(dashboard), ..self }
+    pub(crate) fn with_builtin(self, connections: BuiltinConnections) -> Self {
+        Self { builtin_connections: Some(connections), ..self }
     }
 
     /// Rejoins the cluster that the data directory records. Outside a cluster, recovers the standalone containers.
@@ -296,12 +295,6 @@ impl Node {
         self.active().as_ref().map(|active| active.parts.credentials.material().cert_pem.clone())
     }
 
-    /// The settings and credentials with which this node accesses registries.
-    pub fn registries(&self) -> Registries {
-        let manager = self.snapshot().and_then(|snapshot| snapshot.manager);
-        Registries::new(&self.config, manager.as_deref(), self.distribution.handle())
-    }
-
     /// Its manager, if that runs and nothing is wrong: then a call to the cluster needs to know no more of the node.
     pub fn answering_manager(&self) -> Option<Arc<Manager>> {
         if self.vault.locked().is_some() || self.trouble().is_some() {
@@ -382,19 +375,10 @@ impl Node {
             advertise_addr: membership.advertise_addr.clone(),
             further_addrs: self.config.manager_addrs.clone(),
             credentials: credentials.clone(),
-            registries: Arc::new(ImageLookup::new(self.clone())),
-            node_services: self
-                .peer_routes()
-                .add_service(ManagerImagesService::server(self.clone()))
-                .add_service(RelayService::server(self.clone()))
-                .add_service(BuildsService::for_cluster(self.clone())),
+            registries: self.services.image_lookup(self),
+            node_services: self.services.manager_routes(self),
             blobs: Arc::new(self.distribution.clone()),
         }
-    }
-
-    /// Returns the services that every node offers to other nodes on its cluster port.
-    fn peer_routes(&self) -> Routes {
-        relay::server::add_to(self.distribution.routes(), self.clone())
     }
 
     /// Begins the node's work; if its agent does not start, its manager is stopped as well.

@@ -269,7 +269,7 @@ async fn use_worker_port(node: &Node, parts: &Parts) {
     }
     loop {
         tokio::select! {
-            () = Distribution::serve(&membership.listen_addr, &parts.credentials, node.peer_routes()) => {}
+            () = Distribution::serve(&membership.listen_addr, &parts.credentials, node.services.worker_routes(node)) => {}
             () = parts.managers.lost() => {}
         }
         tokio::select! {

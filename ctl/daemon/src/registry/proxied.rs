@@ -69,7 +69,7 @@ fn client_address(headers: &HeaderMap) -> IpAddr {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::{config::DaemonConfig, node::Node, registry::server::serve};
+    use crate::{node::Node, registry::server::serve};
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[test]
@@ -85,7 +85,7 @@ mod tests {
     #[tokio::test]
     async fn a_proxy_reaches_the_registry_without_a_registry_port() {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::new(DaemonConfig { data_dir: dir.path().to_owned(), ..DaemonConfig::default() });
+        let node = Node::offline(dir.path());
         let (connections, incoming) = mpsc::channel(1);
         let server = tokio::spawn(serve(None, incoming, node));
         for _ in 0..2 {

@@ -213,13 +213,12 @@ pub(crate) async fn linger(stream: &mut (impl AsyncRead + Unpin)) {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::config::DaemonConfig;
     use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
     #[tokio::test]
     async fn a_node_outside_a_cluster_responds_with_503_and_limits_connections() {
         let dir = tempfile::tempdir().unwrap();
-        let node = Node::new(DaemonConfig { data_dir: dir.path().to_owned(), ..DaemonConfig::default() });
+        let node = Node::offline(dir.path());
         let listener = bind(&RegistryConfig { addr: ([127, 0, 0, 1], 0).into(), tls: None }).await.unwrap();
         let addr = listener.tcp.local_addr().unwrap();
         let server = tokio::spawn(serve(Some(listener), mpsc::channel(1).1, node));

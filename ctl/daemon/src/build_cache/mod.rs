@@ -1,9 +1,11 @@
 //! The node's builder, which is opened on first use, and the builds that are running.
 
-use super::base_images::Grants;
+mod grants;
+
 use crate::config::DaemonConfig;
 use builder::Builder;
 use futures::FutureExt;
+use grants::Grants;
 use proto::wire::{
     BuildCacheRecord, ListBuildCacheResponse, PruneBuildCacheRequest, PruneBuildCacheResponse,
 };
@@ -41,7 +43,7 @@ struct Shared {
 }
 
 /// Registers a running build until it is dropped.
-pub(super) struct RunningBuild {
+pub(crate) struct RunningBuild {
     /// Canceled when the node stops or leaves its cluster.
     pub stop: CancellationToken,
     _running: OwnedRwLockReadGuard<()>,
@@ -120,11 +122,11 @@ impl BuildCache {
         })
     }
 
-    pub(super) async fn list(&self, stack: &str) -> Result<ListBuildCacheResponse, Status> {
+    pub(crate) async fn list(&self, stack: &str) -> Result<ListBuildCacheResponse, Status> {
         Ok(ListBuildCacheResponse { records: self.records(stack).await?, limit_bytes: self.0.limit_bytes })
     }
 
-    pub(super) async fn prune(
+    pub(crate) async fn prune(
         &self,
         request: &PruneBuildCacheRequest,
     ) -> Result<PruneBuildCacheResponse, Status> {
@@ -135,17 +137,17 @@ impl BuildCache {
         Ok(PruneBuildCacheResponse { removed })
     }
 
-    pub(super) async fn register(&self) -> RunningBuild {
+    pub(crate) async fn register(&self) -> RunningBuild {
         let running = self.0.running.clone().read_owned().await;
         let stop = self.0.stop.lock().unwrap_or_else(PoisonError::into_inner).clone();
         RunningBuild { stop, _running: running }
     }
 
-    pub(super) fn grants(&self) -> &Grants {
+    pub(crate) fn grants(&self) -> &Grants {
         &self.0.grants
     }
 
-    pub(super) async fn builder(&self) -> Result<Builder, Status> {
+    pub(crate) async fn builder(&self) -> Result<Builder, Status> {
         let mut slot = self.0.builder.lock().await;
         if let Some(builder) = slot.as_ref() {
             return Ok(builder.clone());

@@ -1,0 +1,33 @@
+//! A node for unit tests.
+
+use super::{Node, Services};
+use crate::config::DaemonConfig;
+use manager::leader::image_watch::LookUp;
+use std::{path::Path, sync::Arc};
+use tonic::service::Routes;
+
+impl Node {
+    /// Creates a node with default settings that must not become active in a cluster.
+    pub(crate) fn offline(data_dir: &Path) -> Self {
+        Self::new(
+            DaemonConfig { data_dir: data_dir.to_owned(), ..DaemonConfig::default() },
+            Arc::new(Offline),
+        )
+    }
+}
+
+struct Offline;
+
+impl Services for Offline {
+    fn worker_routes(&self, _: &Node) -> Routes {
+        panic!("an offline node opened its cluster port")
+    }
+
+    fn manager_routes(&self, _: &Node) -> Routes {
+        panic!("an offline node started a manager")
+    }
+
+    fn image_lookup(&self, _: &Node) -> Arc<dyn LookUp> {
+        panic!("an offline node started a manager")
+    }
+}
