@@ -8,17 +8,18 @@ use bytes::Bytes;
 use docker_core::container::file::{base, path_stat};
 use futures::{Stream, StreamExt, TryStreamExt, stream};
 use http::{HeaderValue, StatusCode};
-use proto::wire::{
-    ContainerInput, CopyInRequest, CopyOutRequest, FoundFile, LookRequest, StdinEnd, container_input,
-    container_output::Kind, container_request::Action,
+use proto::{
+    legacy_errors,
+    wire::{
+        ContainerInput, ContainerRefusal, CopyInRequest, CopyOutRequest, FoundFile, LookRequest, StdinEnd,
+        container_input, container_output::Kind, container_request::Action,
+    },
 };
 use std::{future::pending, pin::pin, time::Duration};
 use tokio::{sync::mpsc, time::timeout};
 
 /// Where clients look for what is at the path.
 const PATH_STAT: &str = "x-docker-container-path-stat";
-/// The description of `EROFS`, which nodes of all versions include in their error.
-const READ_ONLY: &str = "Read-only file system";
 /// The largest piece of an archive that is sent on at once.
 const PIECE: usize = 1 << 20;
 /// How long a client may go on sending an archive that was refused.
@@ -74,7 +75,10 @@ pub async fn write(backend: &Backend, call: Call) -> Result<ApiResponse, ApiErro
     };
     let (inputs, mut pieces) = (taken.inputs.clone(), pin!(call.into_pieces()));
     let answer = tokio::select! {
-        answer = conversation::first(&mut taken) => answer.map_err(extraction_error),
+        output = taken.outputs.message() => match output.map(|output| output?.kind) {
+            Ok(Some(Kind::Refused(refused))) => Err(extraction_error(refused)),
+            other => other.map_err(ApiError::from),
+        },
         broken = send_on(&mut pieces, inputs) => Err(broken),
     };
     match answer {
@@ -116,15 +120,12 @@ fn start_write<'a>(
 }
 
 /// Gives a failed extraction Docker's status code.
-fn extraction_error(error: ApiError) -> ApiError {
-    match error.status {
-        StatusCode::CONFLICT if error.message.contains(READ_ONLY) => ApiError::new(
-            StatusCode::FORBIDDEN,
-            format!("container rootfs or mounted volume is marked read-only: {}", error.message),
-        ),
-        StatusCode::CONFLICT => ApiError::internal(error.message),
-        _ => error,
+fn extraction_error(refused: ContainerRefusal) -> ApiError {
+    if legacy_errors::is_read_only(&refused) {
+        let message = format!("container rootfs or mounted volume is marked read-only: {}", refused.reason);
+        return ApiError::new(StatusCode::FORBIDDEN, message);
     }
+    ApiError::internal(refused.reason)
 }
 
 async fn open(

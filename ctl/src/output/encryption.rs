@@ -1,6 +1,7 @@
 //! The state of data path encryption, and the progress of a change.
 
 use proto::{
+    legacy_errors::encryption_obstacles,
     model::data_path::WIREGUARD_PORT,
     wire::{DataPathSpec, EncryptionStage, EncryptionStatus, NetworkSpec},
 };
@@ -15,9 +16,6 @@ const STAGES: [&str; 3] = [
     "stage 2 of 3, lowering MTUs",
     "stage 3 of 3, switching the networks",
 ];
-
-/// The prefix of the entries in `waiting` that describe a node that is down, and delay nothing.
-const NOT_WAITING: &str = "not waiting for";
 
 /// The number of obstacles in one line of progress.
 const OBSTACLES_SHOWN: usize = 3;
@@ -74,12 +72,12 @@ fn stage(status: &EncryptionStatus) -> usize {
 
 /// Returns the reasons why a switch or a key rotation is not complete.
 pub fn obstacles(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
-    status.waiting.iter().map(String::as_str).filter(|line| !line.starts_with(NOT_WAITING))
+    status.waiting.iter().map(String::as_str).take(encryption_obstacles(status))
 }
 
 /// Returns the consequences for the nodes that are down.
 pub fn absent_nodes(status: &EncryptionStatus) -> impl Iterator<Item = &str> {
-    status.waiting.iter().map(String::as_str).filter(|line| line.starts_with(NOT_WAITING))
+    status.waiting.iter().map(String::as_str).skip(encryption_obstacles(status))
 }
 
 /// Returns whether all nodes that are up encrypt with a current key.
@@ -161,5 +159,12 @@ mod tests {
             mtu_warning(&network, &status(On, &[])).is_some()
         };
         assert!(warns("", 1391) && !warns("", 1390) && !warns("macvlan", 1500));
+    }
+
+    #[test]
+    fn completion_does_not_depend_on_the_wording() {
+        let counted = |count, line| EncryptionStatus { obstacles: Some(count), ..status(On, &[line]) };
+        assert!(is_complete(&counted(0, "node c is skipped")));
+        assert!(!is_complete(&counted(1, "not waiting for long")));
     }
 }

@@ -5,7 +5,7 @@ use super::{
     quote,
 };
 use docker_core::words;
-use proto::{model::PULLING_IMAGE, wire::TaskState};
+use proto::wire::TaskState;
 use std::fmt::Write;
 
 /// The most places that get a line of their own.
@@ -89,11 +89,8 @@ fn is_slot(line: &Line) -> bool {
 
 fn place(nth: usize, line: &Line, step: &Step, width: usize) -> String {
     let name = if is_slot(line) { format!("{}/{}", nth + 1, step.wanted) } else { line.name.clone() };
-    // An image name with a digest would push the progress of the pull past the end of the line.
-    if let Some((_, progress)) =
-        line.reason.strip_prefix(PULLING_IMAGE).and_then(|rest| rest.split_once(": "))
-    {
-        return format!("{name}: {PULLING_IMAGE}: {}", quote::one_line(progress));
+    if let Some(pull) = &line.pull {
+        return format!("{name}: {}", quote::one_line(pull));
     }
     match line.state {
         Some(state) if line.reason.is_empty() && !line.before.is_empty() => {
@@ -139,6 +136,7 @@ mod tests {
             state: *state,
             reason: reason.to_string(),
             before: String::new(),
+            pull: None,
         };
         Step {
             arrived: 1,

@@ -40,6 +40,7 @@ fn line(name: &str, step: &Step) -> Line {
         state,
         reason: waits.filter(|_| !arrived).map(|line| line.reason.clone()).unwrap_or_default(),
         before: behind.map(|line| line.before.clone()).unwrap_or_default(),
+        pull: waits.filter(|_| !arrived).and_then(|line| line.pull.clone()),
     }
 }
 
@@ -53,6 +54,7 @@ mod tests {
             state: Some(*state),
             reason: reason.to_string(),
             before: String::new(),
+            pull: None,
         };
         let arrived = states.iter().filter(|(state, _)| *state == TaskState::Running).count();
         let lines = states.iter().map(line).collect();

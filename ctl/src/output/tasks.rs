@@ -12,7 +12,8 @@ use docker_core::{
 };
 use gotmpl::Value;
 use proto::{
-    model::Problems,
+    legacy_errors::wire_task_reason,
+    model::{Problems, TaskReason},
     wire::{DesiredState, Node, Task, TaskState, TaskStatus},
 };
 use std::{cmp::Reverse, collections::BTreeMap};
@@ -113,15 +114,10 @@ pub fn status(task: &Task) -> TaskStatus {
 /// connections; empty if there is nothing to say.
 pub fn reason(task: &Task) -> String {
     let status = status(task);
-    let waits = match status.state() {
-        TaskState::Pending => task.desired() <= DesiredState::Running,
-        // The one step of these that may take minutes.
-        TaskState::Preparing => {
-            task.desired() <= DesiredState::Running && status.message.starts_with("pulling ")
-        }
-        // Its node would have started it by now, unless it has just been told to.
-        TaskState::Ready => task.desired() == DesiredState::Running && status.message != "prepared",
-        _ => false,
+    let waits = match wire_task_reason(&status) {
+        Some(TaskReason::PullingImage) => task.desired() <= DesiredState::Running,
+        Some(TaskReason::WaitingForTask) => task.desired() == DesiredState::Running,
+        _ => status.state() == TaskState::Pending && task.desired() <= DesiredState::Running,
     };
     let started = (TaskState::Starting..=TaskState::Running).contains(&status.state());
     let unready = status.health.filter(|health| started && !health.ready).map(|health| health.message);
@@ -282,5 +278,18 @@ taskpending0   web.10      nginx:1.27             Running         Pending 3 minu
         assert_eq!(names(&["node=host-1", "desired-state=running"]), "tasknew00000 task20000000 ");
         assert_eq!(names(&["id=taskn", "id=taskp"]), "tasknew00000 taskpending0 ");
         assert_eq!(names(&["node=host-2"]), "");
+    }
+
+    #[test]
+    fn a_message_is_shown_for_its_reason_whatever_its_wording() {
+        for (state, code) in
+            [(TaskState::Preparing, TaskReason::PullingImage), (TaskState::Ready, TaskReason::WaitingForTask)]
+        {
+            let mut task = fixtures::task("task", "1", state);
+            task.status.as_mut().unwrap().message = "reworded".into();
+            assert_eq!(reason(&task), "");
+            task.status.as_mut().unwrap().set_reason(Some(code).into());
+            assert_eq!(reason(&task), "reworded");
+        }
     }
 }

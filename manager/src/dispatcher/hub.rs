@@ -289,7 +289,8 @@ impl Hub {
         let stored = EncryptionStatus::from(state.cluster()?.encryption.as_ref()?);
         let progress = encryption::progress(state, &self.tunnels.reports());
         let stale_keys = u32::try_from(progress.stale_keys).unwrap_or(u32::MAX);
-        Some(EncryptionStatus { waiting: progress.waiting, stale_keys, ..stored })
+        let obstacles = u32::try_from(progress.obstacles).ok();
+        Some(EncryptionStatus { waiting: progress.waiting, obstacles, stale_keys, ..stored })
     }
 
     /// Waits until a proxy runs, and all running proxies on nodes that are not down serve the configuration of a committed state

@@ -7,8 +7,8 @@ use super::{
 };
 use crate::{
     model::{
-        DesiredState, ExitStatus, HealthStatus, ServiceSpec, SlotKey, Task, TaskExtras, TaskState,
-        TaskStatus, Timestamp, task::LAST_LINES_MAX,
+        DesiredState, ExitStatus, HealthStatus, ServiceSpec, SlotKey, Task, TaskExtras, TaskReason,
+        TaskState, TaskStatus, Timestamp, task::LAST_LINES_MAX,
     },
     wire,
 };
@@ -65,6 +65,31 @@ impl From<&TaskStatus> for wire::TaskStatus {
             running_at: status.running_at.map(|at| at.0),
             last_lines: status.last_lines.to_vec(),
             oom_kills: status.oom_kills,
+            reason: wire::TaskReason::from(status.reason).into(),
+        }
+    }
+}
+
+impl From<Option<TaskReason>> for wire::TaskReason {
+    fn from(reason: Option<TaskReason>) -> Self {
+        match reason {
+            None => Self::Unspecified,
+            Some(TaskReason::PullingImage) => Self::PullingImage,
+            Some(TaskReason::PullFailed) => Self::PullFailed,
+            Some(TaskReason::WaitingForTask) => Self::WaitingForTask,
+            Some(TaskReason::ConnectFailed) => Self::ConnectFailed,
+        }
+    }
+}
+
+impl From<wire::TaskReason> for Option<TaskReason> {
+    fn from(reason: wire::TaskReason) -> Self {
+        match reason {
+            wire::TaskReason::Unspecified => None,
+            wire::TaskReason::PullingImage => Some(TaskReason::PullingImage),
+            wire::TaskReason::PullFailed => Some(TaskReason::PullFailed),
+            wire::TaskReason::WaitingForTask => Some(TaskReason::WaitingForTask),
+            wire::TaskReason::ConnectFailed => Some(TaskReason::ConnectFailed),
         }
     }
 }
@@ -127,6 +152,7 @@ impl TryFrom<wire::TaskStatus> for TaskStatus {
         if wire.oom_killed && wire.exit_code.is_none() {
             return Err(WireError::Missing { field: "exit_code" });
         }
+        let reason = wire.reason().into();
         Ok(TaskStatus {
             state: well_formed("state", TaskState::try_from(wire.state))?,
             at: Timestamp(wire.at),
@@ -142,6 +168,7 @@ impl TryFrom<wire::TaskStatus> for TaskStatus {
             running_at: wire.running_at.map(Timestamp),
             last_lines: wire.last_lines.into_iter().take(LAST_LINES_MAX).map(shortened).collect(),
             oom_kills: wire.oom_kills,
+            reason,
         })
     }
 }
@@ -201,5 +228,11 @@ mod tests {
             let wire = wire::TaskState::try_from(state as i32).unwrap();
             assert_eq!(wire.as_str_name(), format!("TASK_STATE_{}", state.as_str().to_uppercase()));
         }
+    }
+
+    #[test]
+    fn a_status_with_the_reason_of_a_newer_node_is_accepted() {
+        let status = wire::TaskStatus { reason: 99, ..Default::default() };
+        assert_eq!(TaskStatus::try_from(status).unwrap().reason, None);
     }
 }

@@ -30,7 +30,8 @@ use std::{
 /// | 10 | build constraints |
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
-pub const FEATURE_LEVEL: u32 = 12;
+/// | 13 | reasons in the status of tasks and rollouts |
+pub const FEATURE_LEVEL: u32 = 13;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
 pub const AUDIT_BYTES: u64 = 1 << 20;
@@ -52,6 +53,9 @@ pub const FIXED_ADDRESS_LEVEL: u32 = 11;
 
 /// First level with routes and everything that depends on them, [`ClusterSpec::edge`] and [`ClusterSpec::data_path`].
 pub const INGRESS_LEVEL: u32 = 12;
+
+/// First level at which the state stores a [`TaskReason`](super::TaskReason) or a [`RolloutReason`](super::RolloutReason).
+pub const REASONS_LEVEL: u32 = 13;
 
 pub use unreleased_levels::*;
 

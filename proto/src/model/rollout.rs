@@ -159,6 +159,16 @@ pub struct Rollout {
     /// Since when it waits for the service's disruption budget, if it does.
     #[serde(default)]
     pub stuck_since: Option<Timestamp>,
+    /// Why it failed, if a later decision depends on that. Read it with [`crate::legacy_errors::rollout_reason`].
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<RolloutReason>,
+}
+
+/// Why a rollout failed. It is stored, so a new variant needs a new feature level.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum RolloutReason {
+    /// An image pull failed, or did not finish within the progress deadline.
+    PullFailed,
 }
 
 /// What has become of the slots of a rollout.

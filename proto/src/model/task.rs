@@ -161,6 +161,22 @@ pub struct TaskStatus {
     /// How many processes of its container the kernel has killed because memory was used up.
     #[serde(default)]
     pub oom_kills: u32,
+    /// Classifies `message` or `error`. Read it with [`crate::legacy_errors::task_reason`], because older nodes omit it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub reason: Option<TaskReason>,
+}
+
+/// Why a task is waiting or has failed. It is stored, so a new variant needs a new feature level and task store format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum TaskReason {
+    /// The node is pulling the image.
+    PullingImage,
+    /// The image is not on the node, and the pull failed.
+    PullFailed,
+    /// Another task on the node must first release a port or a volume.
+    WaitingForTask,
+    /// The node failed to change the container's network connections, and is retrying.
+    ConnectFailed,
 }
 
 /// How many lines of a task that failed are kept.
@@ -208,6 +224,7 @@ impl TaskStatus {
             running_at: None,
             last_lines: SparseBox::default(),
             oom_kills: 0,
+            reason: None,
         }
     }
 }

@@ -15,7 +15,7 @@ use std::{fmt, str::FromStr};
 ///
 /// `Orphaned` is given by the managers to a task whose node was down for a day.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[repr(i32)]
+#[repr(i16)]
 pub enum TaskState {
     /// Created by an orchestrator.
     New = 0,

@@ -2,8 +2,8 @@
 
 use super::{cluster::generic_resources, id, service::service_spec, timestamp};
 use crate::model::{
-    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskExtras, TaskState,
-    TaskStatus, task::LAST_LINES_MAX,
+    DesiredState, ExitStatus, HealthStatus, Moved, Preemptor, SlotKey, Task, TaskExtras, TaskReason,
+    TaskState, TaskStatus, task::LAST_LINES_MAX,
 };
 use proptest::{collection, option, prelude::*, sample::select};
 use std::sync::Arc;
@@ -55,7 +55,13 @@ pub fn task() -> impl Strategy<Value = Task> {
 /// Any status, also ones that no task reaches, such as a process id in `New`.
 pub fn task_status() -> impl Strategy<Value = TaskStatus> {
     let exit = (any::<i32>(), any::<bool>()).prop_map(|(code, oom_killed)| ExitStatus { code, oom_killed });
-    let ended = (option::of("\\PC{1,20}"), option::of(exit));
+    let reasons = vec![
+        TaskReason::PullingImage,
+        TaskReason::PullFailed,
+        TaskReason::WaitingForTask,
+        TaskReason::ConnectFailed,
+    ];
+    let ended = (option::of("\\PC{1,20}"), option::of(exit), option::of(select(reasons)));
     let health = ("\\PC{0,20}", any::<u64>(), any::<bool>());
     let health = health.prop_map(|(message, serial, ready)| HealthStatus { serial, ready, message });
     let place = (option::of(any::<u32>()), any::<u64>(), option::of(health));
@@ -65,7 +71,7 @@ pub fn task_status() -> impl Strategy<Value = TaskStatus> {
             state,
             at,
             message,
-            (error, exit),
+            (error, exit, reason),
             (pid, connections_version, health),
             (running_at, last_lines, oom_kills),
         )| TaskStatus {
@@ -80,6 +86,7 @@ pub fn task_status() -> impl Strategy<Value = TaskStatus> {
             running_at,
             last_lines: last_lines.into(),
             oom_kills,
+            reason,
         },
     )
 }

@@ -155,7 +155,7 @@ impl World {
             _ if unlucky => Outcome::Failed { error: "the registry does not answer".into() },
             _ => Outcome::Prepared,
         };
-        let halfway = Outcome::Progress { message: "pulling the image".into() };
+        let halfway = Outcome::Progress { message: "pulling the image".into(), reason: None };
         self.comes_of(host, task.id, order, delay / 2, halfway);
         self.comes_of(host, task.id, order, delay, outcome);
     }

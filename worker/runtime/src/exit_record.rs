@@ -37,6 +37,9 @@ pub enum Outcome {
     NotStarted {
         /// Why, in words for the user.
         reason: String,
+        /// Whether the executable or its interpreter does not exist.
+        #[serde(default)]
+        is_missing: bool,
     },
     /// Its supervisor ended before it did, so nobody knows its exit code. It was killed.
     SupervisorDied {
@@ -92,7 +95,7 @@ impl ExitRecord {
         match &self.outcome {
             Outcome::Exited { oom_killed: true, .. } => Some("its memory limit was reached".into()),
             Outcome::Exited { .. } => None,
-            Outcome::NotStarted { reason } => Some(reason.clone()),
+            Outcome::NotStarted { reason, .. } => Some(reason.clone()),
             Outcome::SupervisorDied { last_words } if last_words.is_empty() => Some("its shim died".into()),
             Outcome::SupervisorDied { last_words } => Some(format!("its shim died: {last_words}")),
         }
@@ -176,5 +179,11 @@ mod tests {
         fs::write(&path, "{").unwrap();
         let error = ExitRecord::read(&path).unwrap_err();
         assert!(error.to_string().contains("exit.json"), "{error}");
+    }
+
+    #[test]
+    fn the_failed_start_of_an_older_shim_is_read() {
+        let outcome: Outcome = serde_json::from_str(r#"{"not_started":{"reason":"any"}}"#).unwrap();
+        assert_eq!(outcome, Outcome::NotStarted { reason: "any".into(), is_missing: false });
     }
 }

@@ -96,6 +96,8 @@ pub enum StartError {
     Refused {
         /// Why, in words for the user.
         reason: String,
+        /// Whether the executable or its interpreter does not exist.
+        is_missing: bool,
     },
 }
 
@@ -103,7 +105,7 @@ impl StartError {
     /// What a shell would exit with, if the container's program is what could not be run: 127 if there is none, else 126.
     pub fn exit_code(&self) -> Option<i32> {
         match self {
-            StartError::Refused { reason } => Some(exit_code(reason)),
+            StartError::Refused { is_missing, .. } => Some(exit_code(*is_missing)),
             _ => None,
         }
     }
@@ -163,8 +165,8 @@ pub(crate) fn run_shim(
         }
         Some(answer) => match serde_json::from_slice(&answer) {
             Ok(Event::Started { pid }) => Ok(pid),
-            Ok(Event::Ended(ExitRecord { outcome: Outcome::NotStarted { reason }, .. })) => {
-                Err(StartError::Refused { reason })
+            Ok(Event::Ended(ExitRecord { outcome: Outcome::NotStarted { reason, is_missing }, .. })) => {
+                Err(StartError::Refused { reason, is_missing })
             }
             Ok(_) | Err(_) => Err(StartError::Silent { last_words: last_words(dir) }),
         },

@@ -17,7 +17,7 @@ use std::{
     error::Error,
     fs,
     future::pending,
-    io,
+    io, iter,
     path::{Path, PathBuf},
     thread,
     time::Duration,
@@ -228,7 +228,10 @@ fn with_users(root: Root, users: Option<UserMap>) -> Root {
 }
 
 fn failed(error: &(dyn Error + 'static)) -> ContainerRefusal {
-    refusal(Chain(error).to_string())
+    let read_only = iter::successors(Some(error), |&error| error.source())
+        .filter_map(|error| error.downcast_ref::<io::Error>())
+        .any(|error| error.kind() == io::ErrorKind::ReadOnlyFilesystem);
+    ContainerRefusal { read_only, ..refusal(Chain(error).to_string()) }
 }
 
 /// Whom the users of a process are on the node, if they are others there.

@@ -231,7 +231,7 @@ impl Joined<'_> {
 /// Returns why the container could not be started, if that is the case.
 fn never_ran(status: &TaskStatus) -> Option<ContainerRefusal> {
     let code = status.exit.map_or(NOT_RUN, |exit| exit.code);
-    status.running_at.is_none().then(|| ContainerRefusal { reason: status.reason(), code })
+    status.running_at.is_none().then(|| ContainerRefusal { reason: status.reason(), code, read_only: false })
 }
 
 fn ended(id: TaskId) -> ContainerRefusal {

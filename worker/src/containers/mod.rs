@@ -244,7 +244,7 @@ impl Containers {
 }
 
 fn refusal(reason: String) -> ContainerRefusal {
-    ContainerRefusal { reason, code: NOT_RUN }
+    ContainerRefusal { reason, code: NOT_RUN, read_only: false }
 }
 
 /// Says something; `false` once nobody listens.

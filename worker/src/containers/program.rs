@@ -94,7 +94,7 @@ impl Containers {
             Err(ExecError::NotStarted { reason, code }) => {
                 events.started();
                 events.exited(code);
-                Err(ContainerRefusal { reason, code })
+                Err(ContainerRefusal { reason, code, read_only: false })
             }
             Err(ExecError::Paused) => Err(refusal(format!("container {task} is paused: unpause it first"))),
             Err(ExecError::Ended | ExecError::Container(_)) => {

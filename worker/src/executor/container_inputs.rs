@@ -9,7 +9,7 @@ use super::{
     secret_mounts::{self, SecretMountsError},
 };
 use crate::blocking::blocking;
-use proto::model::{BindOptions, standalone::ContainerOptions};
+use proto::model::{BindOptions, TaskReason, standalone::ContainerOptions};
 use std::path::PathBuf;
 use worker_core::{
     cdi::{ContainerEdits, HeldDevice},
@@ -48,7 +48,7 @@ pub(super) struct ContainerInputs {
     pub held: Vec<HeldDevice>,
 }
 
-impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
+impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     /// Returns the image that a standalone container was created from, or else finds or pulls the task's image. That of an
     /// edge proxy is empty.
     pub(super) async fn image_source(&self) -> Result<ImageSource, PrepareError> {
@@ -209,7 +209,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let lacking =
             self.node.payloads.known().borrow().lacks(self.task).map(|(kind, used)| (kind, &used.name));
         if let Some((kind, name)) = lacking {
-            (self.progress)(format!("waiting for {kind} {name} from the managers"));
+            (self.progress)(format!("waiting for {kind} {name} from the managers"), None);
         }
         let files = self.node.payloads.files(self.task, &self.node.description);
         let files = self.unless_cancelled(files).await?.map_err(SecretMountsError::from)?;

@@ -23,7 +23,7 @@ use crate::{
     ledger::{Holding, LedgerError},
     network::networks::NetworkFault,
 };
-use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork};
+use proto::model::{Mount, MountKind, PULL_FAILED, ProbeKind, ServiceSpec, Task, TaskNetwork, TaskReason};
 use std::{
     future::Future,
     net::{Ipv4Addr, Ipv6Addr},
@@ -159,7 +159,7 @@ pub(super) struct Preparation<'a, P> {
     pub progress: P,
 }
 
-impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
+impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     /// Does every step, with the task's templates filled in. What was taken until it fails is to be given back by the
     /// caller.
     pub(super) async fn run(self) -> Result<Prepared, PrepareError> {
@@ -198,7 +198,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         host_ports::check_free(self.node.network.host(), &ports).await?;
         let image = self.image_source().await?;
         self.go_on()?;
-        (self.progress)("preparing volumes and network".into());
+        (self.progress)("preparing volumes and network".into(), None);
         // The one mostly waits for the disk, the other for the kernel.
         let inputs = self.furnish(image, standalone.map(|it| &it.options));
         let (mut has, connection) =

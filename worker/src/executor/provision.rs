@@ -78,7 +78,7 @@ async fn provision_filled(
         return Err(PrepareError::UnknownRuntime(runtime.clone()));
     }
     let cancel = CancellationToken::new();
-    let preparation = Preparation { node, task: &task, cancel: &cancel, progress: |_: String| {} };
+    let preparation = Preparation { node, task: &task, cancel: &cancel, progress: |_, _| {} };
     preparation.check_disk_pressure(is_plugin(&task))?;
     let users = preparation.users()?;
     let mut warnings = limits::check(node, &task, options).await?;

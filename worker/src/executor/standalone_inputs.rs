@@ -9,7 +9,7 @@ use super::{
 };
 use crate::blocking::blocking;
 use oci_spec::runtime::Spec;
-use proto::model::{ContainerSpec, Task, TaskNetwork, standalone::ContainerOptions};
+use proto::model::{ContainerSpec, Task, TaskNetwork, TaskReason, standalone::ContainerOptions};
 use worker_core::{
     oci_spec::{CgroupVersion, DiskWeight, cgroup_options, standalone},
     own_task::is_own,
@@ -25,7 +25,7 @@ pub(super) struct StandaloneInputs {
     disk_weights: Vec<DiskWeight>,
 }
 
-impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
+impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     /// Reads and resolves the options. Returns `None` for a service's task.
     pub(super) async fn standalone_inputs(
         &self,

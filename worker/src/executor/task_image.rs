@@ -1,7 +1,11 @@
 //! Finds the image of a task: the local one, a newer one under the same tag, or one that has to be pulled.
 
 use super::prepare::{Preparation, PrepareError};
-use proto::{error_chain::Chain, image_reference::CLUSTER_REGISTRY, model::PULLING_IMAGE};
+use proto::{
+    error_chain::Chain,
+    image_reference::CLUSTER_REGISTRY,
+    model::{PULLING_IMAGE, TaskReason},
+};
 use std::{sync::Arc, time::Duration};
 use tracing::warn;
 use worker_core::own_task::is_own;
@@ -16,7 +20,7 @@ const PERCENT_STEP: u64 = 20;
 /// Smaller transfers are reported by layer only.
 const PERCENT_BYTES_MIN: u64 = 16 << 20;
 
-impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
+impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
     /// Returns the task's image, and pulls it if it is missing.
     ///
     /// A service's task uses a tag that was loaded on this node, else the cluster's catalog, else the registry. A tag is
@@ -104,7 +108,7 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         catalog_entry: Option<CatalogEntry>,
     ) -> Result<Image, PrepareError> {
         let image = &self.task.spec.task.container.image;
-        (self.progress)(format!("{PULLING_IMAGE} {image}"));
+        (self.progress)(format!("{PULLING_IMAGE} {image}"), Some(TaskReason::PullingImage));
         let options = PullOptions { catalog_entry, ..self.pull_options(reference) };
         let pull = self.node.images.pull(reference, &options, self.progress_reporter());
         self.unless_cancelled(pull)
@@ -132,7 +136,10 @@ impl<P: Fn(String) + Send + Sync> Preparation<'_, P> {
         let mut reported = String::new();
         move |progress: &PullProgress| {
             if let Some(summary) = summary(progress).filter(|summary| *summary != reported) {
-                (self.progress)(format!("{PULLING_IMAGE} {image}: {summary}"));
+                (self.progress)(
+                    format!("{PULLING_IMAGE} {image}: {summary}"),
+                    Some(TaskReason::PullingImage),
+                );
                 reported = summary;
             }
         }

@@ -164,7 +164,8 @@ impl TaskRunner {
         let cancel = CancellationToken::new();
         let (outcomes, id) = (self.outcomes.clone(), self.id);
         // Only for people: one that finds no room is made up for by the next.
-        let progress = move |message| drop(outcomes.try_send((id, Outcome::Progress { message })));
+        let progress =
+            move |message, reason| drop(outcomes.try_send((id, Outcome::Progress { message, reason })));
         let node = self.node.clone();
         let preparation = Preparation { node: &node, task, cancel: &cancel, progress };
         let work = preparation.run();
@@ -185,6 +186,9 @@ impl TaskRunner {
             Ok(prepared) if !unwanted => {
                 self.place = ContainerPhase::Prepared(Box::new(prepared));
                 self.tell(Outcome::Prepared).await;
+            }
+            Err(error @ PrepareError::Pull { .. }) if !unwanted => {
+                self.fail_as("cannot prepare task", &error, |error| Outcome::PullFailed { error }).await;
             }
             Err(error) if !unwanted => self.fail("cannot prepare task", &error).await,
             Ok(_) | Err(PrepareError::Cancelled) => self.stopped().await,

@@ -38,9 +38,7 @@ impl StandaloneContainers {
                 match run.started().await {
                     Some(status) if status.running_at.is_some() => started(id, status.pid),
                     Some(status) => refused(&status),
-                    None => {
-                        Kind::Refused(ContainerRefusal { reason: missing(id).to_string(), code: NOT_RUN })
-                    }
+                    None => refusal(missing(id).to_string(), NOT_RUN),
                 }
             };
             let kind = tokio::select! {
@@ -48,7 +46,7 @@ impl StandaloneContainers {
                 kind = outcome => kind,
                 () = outputs.closed() => return,
                 () = board.closed() => {
-                    Kind::Refused(ContainerRefusal { reason: StandaloneError::Ended.to_string(), code: NOT_RUN })
+                    refusal(StandaloneError::Ended.to_string(), NOT_RUN)
                 }
             };
             // Sending fails only if the client is gone.
@@ -134,8 +132,9 @@ fn started(id: TaskId, pid: Option<u32>) -> Kind {
 }
 
 fn refused(status: &TaskStatus) -> Kind {
-    Kind::Refused(ContainerRefusal {
-        reason: status.reason(),
-        code: status.exit.map_or(NOT_RUN, |exit| exit.code),
-    })
+    refusal(status.reason(), status.exit.map_or(NOT_RUN, |exit| exit.code))
+}
+
+fn refusal(reason: String, code: i32) -> Kind {
+    Kind::Refused(ContainerRefusal { reason, code, read_only: false })
 }

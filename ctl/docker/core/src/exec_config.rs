@@ -175,7 +175,9 @@ mod tests {
     #[test]
     fn a_missing_working_directory_is_not_a_missing_executable() {
         let config = ExecConfig { cmd: vec!["pwd".into()], ..Default::default() };
-        let failure = |reason: &str| config.failure(&ContainerRefusal { reason: reason.into(), code: 127 });
+        let failure = |reason: &str| {
+            config.failure(&ContainerRefusal { reason: reason.into(), code: 127, read_only: false })
+        };
         assert!(failure("the image has no program `pwd`").contains("executable file not found"));
         let reason = "working directory `/x`: no such file or directory in the container";
         assert_eq!(failure(reason), format!("OCI runtime exec failed: exec failed: {reason}"));

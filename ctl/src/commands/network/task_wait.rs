@@ -6,14 +6,16 @@ use crate::{
     output::networks,
 };
 use docker_core::task::full_name;
-use proto::wire::{GetServiceRequest, Network, ServiceView, Task, TaskState};
+use proto::{
+    legacy_errors::wire_task_reason,
+    model::TaskReason,
+    wire::{GetServiceRequest, Network, ServiceView, Task, TaskState},
+};
 use std::{pin::pin, time::Duration};
 use tonic::{Code, Status};
 
 /// After how long it is said what is waited for.
 const LONG: Duration = Duration::from_secs(5);
-/// What a node begins with to say of a task that runs if nothing is wrong with its connections.
-const AT_EASE: [&str; 2] = ["started", "running"];
 
 /// How far a task's node is with one of its connections.
 #[derive(Debug, PartialEq, Eq)]
@@ -89,9 +91,10 @@ fn progress(view: &ServiceView, task: &str, version: u64) -> Progress {
     match status.filter(|status| status.state() == TaskState::Running) {
         None => Progress::Ended,
         Some(status) if status.connections_version >= version => Progress::Done,
-        Some(status) => Progress::Waiting(
-            Some(status.message).filter(|said| !AT_EASE.iter().any(|ease| said.starts_with(ease))),
-        ),
+        Some(status) if wire_task_reason(&status) == Some(TaskReason::ConnectFailed) => {
+            Progress::Waiting(Some(status.message))
+        }
+        Some(_) => Progress::Waiting(None),
     }
 }
 
@@ -111,7 +114,9 @@ mod tests {
         let id = fixtures::id("task1");
         let shown = |state, version, message| progress(&view(state, version, message), &id, 7);
         assert_eq!(shown(TaskState::Running, 6, "started"), Progress::Waiting(None));
-        assert_eq!(shown(TaskState::Running, 6, "no way"), Progress::Waiting(Some("no way".into())));
+        let mut failing = view(TaskState::Running, 6, "no way");
+        failing.tasks[0].status.as_mut().unwrap().set_reason(proto::wire::TaskReason::ConnectFailed);
+        assert_eq!(progress(&failing, &id, 7), Progress::Waiting(Some("no way".into())));
         assert_eq!(shown(TaskState::Running, 7, "running"), Progress::Done);
         assert_eq!(shown(TaskState::Failed, 7, "failed"), Progress::Ended);
         assert_eq!(progress(&ServiceView::default(), &id, 7), Progress::Ended);

@@ -53,6 +53,8 @@ pub struct Line {
     pub reason: String,
     /// Why the task before it ended, if that is known.
     pub before: String,
+    /// The progress of an image pull, short enough for one line of a terminal.
+    pub pull: Option<String>,
 }
 
 /// What is known after one more view.
@@ -202,6 +204,7 @@ impl Progress {
             state: slot.state,
             reason: slot.reason.clone(),
             before: slot.before.clone(),
+            pull: slot.pull.clone(),
         }
     }
 }

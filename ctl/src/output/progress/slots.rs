@@ -1,10 +1,14 @@
 //! What stands in each place of a service.
 
-use crate::output::tasks;
-use proto::wire::{
-    DesiredState, RolloutStatus, Service, ServiceView, Task, TaskState,
-    restart_policy::Condition,
-    service_spec::{Mode, Replicated},
+use crate::output::{services, tasks};
+use proto::{
+    legacy_errors::wire_task_reason,
+    model::TaskReason,
+    wire::{
+        DesiredState, RolloutStatus, Service, ServiceView, Task, TaskState,
+        restart_policy::Condition,
+        service_spec::{Mode, Replicated},
+    },
 };
 use std::collections::BTreeMap;
 
@@ -19,6 +23,8 @@ pub struct SlotView<'a> {
     pub reason: String,
     /// Why the one before it ended, if known.
     pub before: String,
+    /// The progress of an image pull, short enough for one line of a terminal.
+    pub pull: Option<String>,
     /// Whether that task runs, or has done its work.
     pub arrived: bool,
     /// Whether any task here, of whatever version, still is to run.
@@ -73,6 +79,7 @@ fn slot<'a>(key: &str, mut tasks: Vec<&'a Task>, service: &Service) -> SlotView<
         state,
         reason: newest.filter(|_| !running).map(tasks::reason).unwrap_or_default(),
         before: newest.filter(|_| !running).map(|task| before(task, &tasks)).unwrap_or_default(),
+        pull: newest.and_then(|task| pull(task, service)),
         arrived: match service.job {
             Some(_) => tasks.iter().any(|task| tasks::status(task).state() == TaskState::Complete),
             None => newest.is_some_and(|task| is_running(task) || has_done_its_work(task, service)),
@@ -91,6 +98,18 @@ fn is_rolled(service: &Service) -> bool {
 fn before(newest: &Task, tasks: &[&Task]) -> String {
     let before = tasks.iter().rev().find(|task| task.created_at < newest.created_at);
     before.map(|task| tasks::reason(task)).unwrap_or_default()
+}
+
+/// Returns the progress of a pull without the image name, whose digest would push the rest past the end of the line.
+fn pull(task: &Task, service: &Service) -> Option<String> {
+    if wire_task_reason(task.status.as_ref()?) != Some(TaskReason::PullingImage) {
+        return None;
+    }
+    // A view may omit the specs of its tasks.
+    let spec = [&task.spec, &service.spec].into_iter().find_map(|spec| spec.as_ref()?.task.as_ref())?;
+    let text = tasks::reason(task);
+    let (action, progress) = text.split_once(&format!(" {}:", services::image(spec)))?;
+    Some(format!("{action}:{progress}"))
 }
 
 fn is_alive(task: &Task) -> bool {

@@ -343,9 +343,18 @@ fn a_global_service_waits_for_every_node_and_names_it() {
 #[test]
 fn a_transfer_between_nodes_is_shown_for_services_and_stacks_and_fits_a_terminal() {
     const PROGRESS: &str = "1 of 2 layers from other nodes, 40%";
-    let message = format!("pulling image shoal.internal/app:1@sha256:{}: {PROGRESS}", "a".repeat(64));
+    let image = format!("shoal.internal/app:1@sha256:{}", "a".repeat(64));
+    let message = format!("pulling image {image}: {PROGRESS}");
     let (service, mut pulling) = (service(1), task("1", 0, TaskState::Preparing, ""));
     pulling.status.as_mut().unwrap().message.clone_from(&message);
+    pulling
+        .spec
+        .get_or_insert_default()
+        .task
+        .get_or_insert_default()
+        .container
+        .get_or_insert_default()
+        .image = image;
     let step = spec_progress(&service).view(&view(&service, &[pulling]), NOW_MS).unwrap();
     let part = stack_progress::Part { name: "shop_web".into(), step: Some(step.clone()) };
     for (step, name) in [(step, "1/1"), (stack_progress::together([&part].into_iter()), "shop_web 0/1")] {

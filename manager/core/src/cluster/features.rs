@@ -7,7 +7,10 @@ use crate::{
     Decision,
     state::{Change, Expect, ObjectId, State},
 };
-use proto::model::{Cluster, Node, Timestamp, cluster::FEATURE_LEVEL};
+use proto::model::{
+    Cluster, Node, Timestamp,
+    cluster::{FEATURE_LEVEL, REASONS_LEVEL},
+};
 
 /// Raises the level to what the oldest manager understands.
 pub fn decide(state: &State, now: Timestamp) -> Decision {
@@ -22,6 +25,11 @@ pub fn decide(state: &State, now: Timestamp) -> Decision {
         decision.propose(Some(expect), [Change::PutCluster(Box::new(raised))]);
     }
     decision
+}
+
+/// Returns whether the reasons of tasks and rollouts may be stored. An older manager would drop them, and diverge.
+pub fn stores_reasons(state: &State) -> bool {
+    state.cluster().is_some_and(|cluster| cluster.feature_level >= REASONS_LEVEL)
 }
 
 #[cfg(test)]

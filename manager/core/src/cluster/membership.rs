@@ -111,8 +111,12 @@ pub fn check_removal(node: &Node, force: bool) -> Result<(), MembershipError> {
 
 /// Returns the audit event for a node that leaves; only once, although the node retries after a leader change.
 pub fn record_of_leaving(state: &State, node: &Node, now: Timestamp) -> Option<Change> {
-    let deed = || AuditEvent::by_root(node, "Leave", format!("node {}", name_of(node)), now);
-    (state.cluster().is_some() && node.status.message != LEFT).then(|| Change::Audit(Box::new(deed())))
+    let event = |at| AuditEvent::by_root(node, "Leave", format!("node {}", name_of(node)), at);
+    // The event is committed together with the status, and has the same time.
+    let earlier = event(node.status.since);
+    let is_recorded =
+        node.status.state == NodeState::Down && state.audit(0).any(|record| record.deed == earlier);
+    (state.cluster().is_some() && !is_recorded).then(|| Change::Audit(Box::new(event(now))))
 }
 
 /// Gives up the tasks of a node that left and stops them itself: to be proposed in order.
@@ -260,7 +264,11 @@ mod tests {
             objects: vec!["node node-1".into()],
         };
         assert_eq!(record(&harness), Some(Change::Audit(Box::new(deed))));
-        harness.edit_node(id, |node| node.status.message = LEFT.into());
+        let now = harness.now;
+        harness.edit_node(id, |node| (node.status.state, node.status.since) = (NodeState::Down, now));
+        let event = record(&harness).expect("a node that is down has not left yet");
+        harness.change(event);
+        harness.now = now + std::time::Duration::from_secs(1);
         assert_eq!(record(&harness), None, "it asks again");
     }
 

@@ -25,6 +25,8 @@ const ERROR_CHARS_MAX: usize = 400;
 pub struct Progress {
     /// The reasons why it is not complete, followed by the nodes that are not waited for.
     pub waiting: Vec<String>,
+    /// The number of leading entries of `waiting` that delay it.
+    pub obstacles: usize,
     /// The number of nodes that are up and have yet to replace their key.
     pub stale_keys: usize,
 }
@@ -84,9 +86,10 @@ pub fn progress(state: &State, reports: &Reports) -> Progress {
     let mut waiting = bounded(lines, "more is pending");
     let stale = || state.nodes().filter(|node| keys::awaits_rotation(node, key_epoch));
     waiting.extend(stale().next().map(|node| format!("node {} is replacing its key", name_of(node))));
+    let obstacles = waiting.len();
     let away = state.nodes_away().filter_map(|node| describe_away(node, encryption.stage, key_epoch));
     waiting.extend(bounded(away, "not waiting for more nodes that are down"));
-    Progress { waiting, stale_keys: stale().count() }
+    Progress { waiting, obstacles, stale_keys: stale().count() }
 }
 
 /// Returns the first `limit` obstacles. There can be one for each pair of nodes.

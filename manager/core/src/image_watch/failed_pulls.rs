@@ -4,16 +4,14 @@
 //! revisions, which every leader has.
 
 use super::digest_of;
-use proto::model::{PULL_FAILED, PULLING_IMAGE, Service, Timestamp};
+use proto::{
+    legacy_errors::rollout_reason,
+    model::{Rollout, RolloutReason, RolloutState, Service, Timestamp},
+};
 use std::time::Duration;
 
 /// The longest delay before a retry, unless the poll interval is longer.
 const MAX_DELAY: Duration = Duration::from_secs(3600);
-
-/// Whether the cause of a rollback is a pull that failed, or that did not finish within the progress deadline.
-pub(super) fn is_pull_failure(cause: &str) -> bool {
-    cause.contains(PULL_FAILED) || cause.contains(&format!(": {PULLING_IMAGE} "))
-}
 
 /// Whether the next attempt to update to `digest` is not due yet.
 ///
@@ -22,8 +20,13 @@ pub(super) fn is_pull_failure(cause: &str) -> bool {
 pub(super) fn is_backing_off(service: &Service, digest: &str, now: Timestamp) -> bool {
     let attempts = service.revisions.iter().filter(|revision| digest_of(&revision.spec) == Some(digest));
     let rollouts = attempts.rev().map_while(|revision| revision.rollout.as_ref());
-    let mut failures =
-        rollouts.map_while(|rollout| rollout.ended_at.filter(|_| is_pull_failure(&rollout.message)));
+    let mut failures = rollouts.map_while(|rollout| rollout.ended_at.filter(|_| is_pull_failure(rollout)));
     let Some(last) = failures.next() else { return false };
     failures.last().is_some_and(|first| now < last + last.since(first).min(MAX_DELAY))
+}
+
+fn is_pull_failure(rollout: &Rollout) -> bool {
+    // The message of a completed rollback quotes the failure of another image.
+    rollout.state != RolloutState::RolledBack
+        && rollout_reason(rollout.reason, &rollout.message) == Some(RolloutReason::PullFailed)
 }

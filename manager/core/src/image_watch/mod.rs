@@ -33,7 +33,8 @@ pub use rounds::{Request, Rounds};
 use proto::{
     convert::registry_of,
     model::{
-        FailureAction, ImageWatch, Platform, RegistryLogin, RolloutConfig, Service, ServiceSpec, TagRange,
+        FailureAction, ImageWatch, Platform, RegistryLogin, RolloutConfig, RolloutReason, Service,
+        ServiceSpec, TagRange,
     },
 };
 use std::time::Duration;
@@ -103,16 +104,19 @@ fn brings_news(service: &Service) -> bool {
     has_it(&service.spec) && !is_everywhere && since.all(|known| has_it(&known.spec))
 }
 
-/// Returns the watch state of a service that rolls back to `to`. The digest that it leaves is rejected, unless the `cause`
+/// Returns the watch state of a service that rolls back to `to`. The digest that it leaves is rejected, unless the `reason`
 /// of an automatic rollback is a failed pull.
-pub(crate) fn gone_back(service: &Service, to: &ServiceSpec, cause: Option<&str>) -> Option<Box<ImageWatch>> {
+pub(crate) fn gone_back(
+    service: &Service,
+    to: &ServiceSpec,
+    reason: Option<RolloutReason>,
+) -> Option<Box<ImageWatch>> {
     let mut watch = service.image_watch.clone();
     let (left, wanted) = (digest_of(&service.spec), digest_of(to));
     if service.spec.image_updates.is_some() && left != wanted {
         let rejected = &mut watch.get_or_insert_default().rejected;
         rejected.retain(|known| ![left, wanted].contains(&Some(known.as_str())));
-        rejected
-            .extend(left.filter(|_| !cause.is_some_and(failed_pulls::is_pull_failure)).map(str::to_owned));
+        rejected.extend(left.filter(|_| reason != Some(RolloutReason::PullFailed)).map(str::to_owned));
         rejected.drain(..rejected.len().saturating_sub(REJECTED_MAX));
     }
     watch

@@ -5,7 +5,7 @@
 
 use super::{
     Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample, level_12_sample,
+    level_11_sample, level_12_sample, level_13_sample,
     samples::{FIRST_RELEASED_LEVEL, audit_event, golden, lost_fields, write_on_demand},
 };
 use crate::{
@@ -30,7 +30,8 @@ struct Journal {
 }
 
 /// The feature levels that have a golden journal, each with its number of `Change` variants.
-const JOURNALS: &[(u32, usize)] = &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40), (11, 40), (12, 46)];
+const JOURNALS: &[(u32, usize)] =
+    &[(6, 31), (7, 39), (8, 39), (9, 40), (10, 40), (11, 40), (12, 46), (13, 46)];
 
 /// Builds a journal that contains every `Change` variant.
 fn eventful() -> Journal {
@@ -111,6 +112,7 @@ fn eventful() -> Journal {
     level_9_sample::add(&mut harness);
     level_11_sample::add(&mut harness, front);
     level_12_sample::add(&mut harness);
+    level_13_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     Journal { before, transactions: harness.journal.unwrap_or_default(), after: harness.state.to_image() }

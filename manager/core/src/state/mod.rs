@@ -22,6 +22,8 @@ mod level_11_sample;
 #[cfg(test)]
 mod level_12_sample;
 #[cfg(test)]
+mod level_13_sample;
+#[cfg(test)]
 mod level_7_sample;
 #[cfg(test)]
 mod level_8_sample;

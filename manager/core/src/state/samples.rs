@@ -4,12 +4,12 @@
 
 use super::{
     AuditEvent, Change, State, StateSnapshot, Transaction, level_7_sample, level_8_sample, level_9_sample,
-    level_11_sample, level_12_sample,
+    level_11_sample, level_12_sample, level_13_sample,
 };
 use crate::testing::{TestHarness, network_in, node, service, stack};
 use proto::model::{
     ManagerStatus, NodeId, PersonId, TaskState, Timestamp, TokenDigest, User, UserRole,
-    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, INGRESS_LEVEL, NODE_ACCESS_LEVEL},
+    cluster::{BUILDS_LEVEL, FEATURE_LEVEL, INGRESS_LEVEL, NODE_ACCESS_LEVEL, REASONS_LEVEL},
 };
 use proto::testing::StoredValue;
 use serde::{Deserialize, Serialize};
@@ -63,6 +63,7 @@ fn sample() -> State {
     level_9_sample::add(&mut harness);
     level_11_sample::add(&mut harness, front);
     level_12_sample::add(&mut harness);
+    level_13_sample::add(&mut harness);
     harness
         .edit_cluster(|cluster| cluster.spec.build_constraints = vec!["node.role==worker".parse().unwrap()]);
     harness.state
@@ -212,6 +213,9 @@ fn states_of_earlier_programs_are_read_whole() {
         }
         if level >= INGRESS_LEVEL {
             level_12_sample::assert_present(&state);
+        }
+        if level >= REASONS_LEVEL {
+            level_13_sample::assert_present(&state);
         }
     }
 }

@@ -1,7 +1,7 @@
 //! Agents that do at once what they are told, except for images that can't run.
 
 use crate::state::{Change, State, Transaction};
-use proto::model::{DesiredState, NodeId, PULL_FAILED, Task, TaskState, TaskStatus, Timestamp};
+use proto::model::{DesiredState, NodeId, Task, TaskReason, TaskState, TaskStatus, Timestamp};
 use std::{collections::BTreeSet, sync::Arc};
 
 /// The image of a container that fails as soon as it is started; with a name before it, as digests have one, others begin so too.
@@ -31,9 +31,12 @@ pub(super) fn report_of<'a>(tasks: impl Iterator<Item = &'a Arc<Task>>, now: Tim
         }
         let state = next.unwrap_or(task.status.state);
         let image = &task.spec.task.container.image;
-        let error = (state == TaskState::Rejected && is_missing_digest(image))
-            .then(|| format!("image `{image}` {PULL_FAILED}").into());
-        let status = TaskStatus { state, error, connections_version: carried_out, ..TaskStatus::new(now) };
+        let reason =
+            (state == TaskState::Rejected && is_missing_digest(image)).then_some(TaskReason::PullFailed);
+        // Not a real node's wording, so that no rule can depend on it.
+        let error = reason.map(|_| format!("no registry has `{image}`").into());
+        let status =
+            TaskStatus { state, error, reason, connections_version: carried_out, ..TaskStatus::new(now) };
         Some(Change::ReportStatus { task: task.id, status })
     });
     Transaction::of(changes.collect())

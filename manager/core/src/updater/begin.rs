@@ -176,6 +176,7 @@ pub(super) fn begun(state: RolloutState, cause: Option<String>, now: Timestamp) 
         counts: RolloutCounts::default(),
         promoted: false,
         stuck_since: None,
+        reason: None,
     }
 }
 

@@ -85,7 +85,7 @@ pub fn cancel(service: &Service, now: Timestamp) -> Result<Service, ControlError
         return Err(refused("it is already rolling back: `shoal service rollback` reverses that"));
     }
     let cause = "update canceled by request".to_owned();
-    revisions::roll_back(service, now, cause).ok_or_else(|| refused("there is no previous spec"))
+    revisions::roll_back(service, now, cause, None).ok_or_else(|| refused("there is no previous spec"))
 }
 
 /// A paused rollout that goes on: what was done well stays done, and the rest is seen anew.
@@ -102,7 +102,7 @@ pub(super) fn resumed(rollout: &Rollout, now: Timestamp) -> Rollout {
     };
     let slots = rollout.slots.iter().filter_map(|(&slot, &progress)| Some((slot, again(progress)?)));
     let (slots, message) = (slots.collect(), message.to_owned());
-    Rollout { state, ended_at: None, message, slots, stuck_since: None, ..rollout.clone() }
+    Rollout { state, ended_at: None, message, slots, stuck_since: None, reason: None, ..rollout.clone() }
 }
 
 fn rollout_of<'a>(service: &'a Service, verb: &'static str) -> Result<&'a Rollout, ControlError> {

@@ -191,7 +191,7 @@ fn fail(service: &Service, cause: &str, now: Timestamp) -> Option<Service> {
     match image_watch::failure_action(service, &service.spec.update) {
         FailureAction::Continue => None,
         FailureAction::Rollback => {
-            revisions::roll_back(service, now, format!("update rolled back due to {cause}"))
+            revisions::roll_back(service, now, format!("update rolled back due to {cause}"), None)
         }
         FailureAction::Pause => {
             let (state, message) = (RolloutState::Paused, format!("update paused due to {cause}"));

@@ -2,10 +2,14 @@
 
 use super::{revisions, view::View};
 use crate::{
+    cluster::features::stores_reasons,
     image_watch,
     state::{Change, State},
 };
-use proto::model::{FailureAction, Rollout, RolloutState, Timestamp};
+use proto::{
+    legacy_errors,
+    model::{FailureAction, Rollout, RolloutReason, RolloutState, TaskReason, Timestamp},
+};
 
 /// The failure action, if it is due.
 pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Change> {
@@ -13,11 +17,11 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
     let failures = view.failures();
     let has_failed = failures > 0 && failures as f32 / view.judged() as f32 > config.max_failure_ratio;
     let is_stuck = view.gives_up_at(state).is_some_and(|at| at <= now);
-    let cause = match (is_stuck, service.spec.min_available) {
+    let (cause, reason) = match (is_stuck, service.spec.min_available) {
         (true, Some(min)) => {
-            format!("too few running tasks: none became safe to stop in time (--min-available {min})")
+            (format!("too few running tasks: none became safe to stop in time (--min-available {min})"), None)
         }
-        _ if has_failed => cause(state, view),
+        _ if has_failed => (cause(state, view), reason(state, view).filter(|_| stores_reasons(state))),
         _ => return None,
     };
     let action = image_watch::failure_action(service, config);
@@ -28,14 +32,16 @@ pub(super) fn judge(state: &State, view: &View<'_>, now: Timestamp) -> Option<Ch
             _ => RolloutState::Paused,
         };
         let (slots, counts) = (view.begun(), view.counts());
-        let rollout = Rollout { state, ended_at: Some(now), message, slots, counts, ..rollout.clone() };
+        let rollout =
+            Rollout { state, ended_at: Some(now), message, slots, counts, reason, ..rollout.clone() };
         Change::PutRollout { service: service.id, rollout: Box::new(rollout) }
     };
     let what = if rollout.state == RolloutState::RollingBack { "rollback" } else { "update" };
     match action {
         FailureAction::Continue if !is_stuck => None,
         FailureAction::Rollback if goes_back => {
-            let restored = revisions::roll_back(service, now, format!("update rolled back due to {cause}"));
+            let restored =
+                revisions::roll_back(service, now, format!("update rolled back due to {cause}"), reason);
             Some(restored.map_or_else(
                 || pause(format!("update paused due to {cause}; there is no previous spec to roll back to")),
                 |service| Change::PutService(Box::new(service)),
@@ -62,5 +68,12 @@ fn cause(state: &State, view: &View<'_>) -> String {
     match &task.status.error {
         Some(error) => format!("{head}: {error}"),
         None => head,
+    }
+}
+
+fn reason(state: &State, view: &View<'_>) -> Option<RolloutReason> {
+    match legacy_errors::task_reason(&state.task(view.culprit?)?.status)? {
+        TaskReason::PullingImage | TaskReason::PullFailed => Some(RolloutReason::PullFailed),
+        TaskReason::WaitingForTask | TaskReason::ConnectFailed => None,
     }
 }

@@ -4,9 +4,10 @@ use super::begin::{as_large, begun, present_of};
 use crate::image_watch;
 use proto::{
     convert::registry_of,
+    legacy_errors,
     model::{
         BegunSlots, PreviousSpec, REVISIONS_MAX, RegistryLogin, Revision, RevisionMark, Rollout,
-        RolloutState, Service, ServiceSpec, Timestamp,
+        RolloutReason, RolloutState, Service, ServiceSpec, Timestamp,
     },
 };
 use std::{collections::BTreeMap, sync::Arc};
@@ -57,16 +58,30 @@ pub fn begin_rollback(service: &Service, back: GoBack, now: Timestamp) -> Result
 
 /// A service that goes back to its previous spec because its update failed or was cancelled; `None` if
 /// there is none. The spec that failed is nothing to go back to, so no previous one is left.
-pub(super) fn roll_back(service: &Service, now: Timestamp, cause: String) -> Option<Service> {
+pub(super) fn roll_back(
+    service: &Service,
+    now: Timestamp,
+    message: String,
+    reason: Option<RolloutReason>,
+) -> Option<Service> {
     let target = target(service, None).ok()?;
-    Some(Service { previous: None, ..restored(service, &target, false, Some(cause), now) })
+    Some(Service {
+        previous: None,
+        ..restored(service, &target, false, Some(Cause { message, reason }), now)
+    })
+}
+
+/// Why an update is rolled back.
+pub(super) struct Cause {
+    message: String,
+    reason: Option<RolloutReason>,
 }
 
 /// The mark of a spec that takes the place of the present one, and the revisions before it.
 pub(super) fn next(
     service: &Service,
     restores: Option<u64>,
-    cause: Option<&str>,
+    cause: Option<&Cause>,
     now: Timestamp,
 ) -> (RevisionMark, Vec<Revision>) {
     let summary = |rollout: &Rollout| {
@@ -80,8 +95,9 @@ pub(super) fn next(
             | RolloutState::RolledBack => return rollout,
         };
         // It will get no further.
-        let message = cause.unwrap_or("replaced before it was complete").to_owned();
-        Rollout { state, message, ended_at: Some(now), ..rollout }
+        let message = cause.map_or("replaced before it was complete", |cause| &cause.message).to_owned();
+        let reason = cause.and_then(|cause| cause.reason);
+        Rollout { state, message, reason, ended_at: Some(now), ..rollout }
     };
     let present = Revision {
         mark: service.revision,
@@ -147,7 +163,7 @@ fn restored(
     service: &Service,
     target: &Target,
     with_replicas: bool,
-    cause: Option<String>,
+    cause: Option<Cause>,
     now: Timestamp,
 ) -> Service {
     let mut spec = as_large(&target.spec, &service.spec);
@@ -158,13 +174,14 @@ fn restored(
     }
     // The same one is held once.
     let spec = if spec == *target.spec { target.spec.clone() } else { Arc::new(spec) };
-    let (revision, revisions) = next(service, target.revision, cause.as_deref(), now);
+    let (revision, revisions) = next(service, target.revision, cause.as_ref(), now);
+    let reason = cause.as_ref().and_then(|cause| legacy_errors::rollout_reason(cause.reason, &cause.message));
     Service {
         registry_login: login(service, &spec),
-        image_watch: image_watch::gone_back(service, &spec, cause.as_deref()),
+        image_watch: image_watch::gone_back(service, &spec, reason),
         spec,
         task_version: target.task_version,
-        rollout: Some(begun(RolloutState::RollingBack, cause, now)),
+        rollout: Some(begun(RolloutState::RollingBack, cause.map(|cause| cause.message), now)),
         // Slots that were given up are tried again.
         restarts: BTreeMap::new(),
         updated_at: now,

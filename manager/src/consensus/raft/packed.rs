@@ -78,6 +78,7 @@ fn pack(change: &Change) -> Packed<'_> {
                     running_at,
                     last_lines,
                     oom_kills: 0,
+                    reason: None,
                 },
         } if last_lines.is_empty() => Packed::Report(task.bits(), *state, *at, message, *pid, *running_at),
         other => Packed::Other(Cow::Borrowed(other)),

@@ -21,8 +21,8 @@ use openraft::{
     },
 };
 use proto::model::{
-    DesiredState, NetworkId, NodeId, ServiceId, SlotKey, TaskId, TaskState, TaskStatus, Timestamp,
-    cluster::FEATURE_LEVEL,
+    DesiredState, NetworkId, NodeId, ServiceId, SlotKey, TaskId, TaskReason, TaskState, TaskStatus,
+    Timestamp, cluster::FEATURE_LEVEL,
 };
 use proto::testing::StoredValue;
 use serde::{Serialize, de::DeserializeOwned};
@@ -132,6 +132,16 @@ fn route_entries() -> AppendEntriesRequest<TypeConfig> {
     AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
 }
 
+/// An entry that reports a task status with a reason at level 13. It has no packed form.
+fn reason_entries() -> AppendEntriesRequest<TypeConfig> {
+    let (state, reason) = (TaskState::Preparing, Some(TaskReason::PullingImage));
+    let status = TaskStatus { state, reason, ..TaskStatus::new(Timestamp(1_000)) };
+    let change = Change::ReportStatus { task: TaskId::from_bits(5), status };
+    let batch = vec![Written::new(Transaction::of(vec![change])).0];
+    let payload = EntryPayload::Normal(Entry { batches: vec![batch].into() });
+    AppendEntriesRequest { entries: vec![openraft::Entry { log_id: log_id(5), payload }], ..entries() }
+}
+
 fn snapshot() -> InstallSnapshotRequest<TypeConfig> {
     let last_membership = StoredMembership::new(Some(log_id(2)), members());
     let meta = SnapshotMeta { last_log_id: Some(log_id(4)), last_membership, snapshot_id: "3-7-4".into() };
@@ -195,6 +205,9 @@ impl Samples {
         }
         if level >= 12 {
             samples.message(&route_entries());
+        }
+        if level >= 13 {
+            samples.message(&reason_entries());
         }
         samples.written
     }

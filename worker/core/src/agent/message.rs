@@ -3,7 +3,7 @@
 use crate::{health::Finding, own_task::is_own};
 use proto::model::{
     DesiredState, ExitStatus, NetworkAddress, ServiceSpec, SparseBox, Task, TaskConnection, TaskId,
-    TaskState, TaskStatus, Timestamp,
+    TaskReason, TaskState, TaskStatus, Timestamp,
 };
 use std::{sync::Arc, time::Duration};
 
@@ -105,6 +105,8 @@ pub enum Outcome {
     Progress {
         /// What it is doing, for people.
         message: String,
+        /// Classifies the message.
+        reason: Option<TaskReason>,
     },
     /// The task can be started.
     Prepared,
@@ -133,6 +135,11 @@ pub enum Outcome {
     /// A step failed for good; nothing of the task runs and what it held is given back.
     Failed {
         /// Why, for people.
+        error: String,
+    },
+    /// Like [`Failed`](Self::Failed), because the image could not be pulled.
+    PullFailed {
+        /// The error message.
         error: String,
     },
     /// Its container's program could not be run; nothing of it runs and what it held is given back.

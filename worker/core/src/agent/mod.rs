@@ -285,7 +285,7 @@ impl Agent {
                 continue;
             }
             match awaited {
-                Some(why) => held.say(why),
+                Some(why) => held.wait_for_task(why),
                 None => held.proceed(now, &mut actions),
             }
             let (status, task) = (held.status(), held.task());

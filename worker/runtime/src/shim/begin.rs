@@ -8,6 +8,7 @@ use super::{
     create::{told, told_so_far},
     dev,
     executor::ProgramExecutor,
+    failure::StartFailure,
     hooks::Hooks,
     inside::Inside,
     terminal::Terminal,
@@ -58,7 +59,7 @@ pub(super) struct Beginning<'a> {
 
 impl Beginning<'_> {
     /// Says the program's process, which is a child of this one; or why it does not run, in words for the user.
-    pub fn begin(self) -> Result<Pid, String> {
+    pub fn begin(self) -> Result<Pid, StartFailure> {
         Validator::validate_spec(&self.spec).map_err(|error| compact_chain(&error))?;
         let is_first = self.rootfs.is_some();
         let (channels, mut shims) = channels::make()?;
@@ -100,8 +101,9 @@ impl Beginning<'_> {
         // What was connected stays so.
         let _ = fs::remove_file(&start);
         // Why it ended says more than that it did.
-        let process = prepared.map_err(|error| told_so_far(&mut report).unwrap_or(error))?;
-        told(report).map_or(Ok(()), Err)?;
+        let process =
+            prepared.map_err(|error| StartFailure::decode(&told_so_far(&mut report).unwrap_or(error)))?;
+        told(report).map_or(Ok(()), |encoded| Err(StartFailure::decode(&encoded)))?;
         hooks.map_or(Ok(()), Hooks::after_start)?;
         Ok(process)
     }

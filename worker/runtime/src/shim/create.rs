@@ -7,6 +7,7 @@ use super::{
     cgroup_view, dev,
     edge::{EdgeMain, Proxy},
     executor::ProgramExecutor,
+    failure::StartFailure,
     oci_runtime::Commands,
     outputs::Output,
     stdio,
@@ -45,7 +46,7 @@ pub(super) struct Streams {
 }
 
 /// Creates and starts a container. The error is in words for the user.
-pub(super) fn create(assignment: &Assignment, edge: Option<EdgeMain>) -> Result<Created, String> {
+pub(super) fn create(assignment: &Assignment, edge: Option<EdgeMain>) -> Result<Created, StartFailure> {
     let proxy = assignment.config.is_edge.then(|| Proxy::prepare(edge, &assignment.config.id)).transpose()?;
     let audience = match assignment.config.is_heard {
         true => AttachClients::at_start()
@@ -71,10 +72,9 @@ pub(super) fn create(assignment: &Assignment, edge: Option<EdgeMain>) -> Result<
     let pid = match Commands::of(&assignment.config, &assignment.container) {
         None => with_libcontainer(assignment, streams, terminal.as_ref(), proxy)?,
         Some(runtime) => {
-            let created = runtime.create(streams, &mut stderr, terminal.is_some());
-            let pid = created.map_err(|error| compact_chain(&error))?;
+            let pid = runtime.create(streams, &mut stderr, terminal.is_some())?;
             terminal.as_ref().map(Terminal::receive).transpose()?;
-            runtime.start().map_err(|error| compact_chain(&error))?;
+            runtime.start()?;
             pid
         }
     };
@@ -90,7 +90,7 @@ fn with_libcontainer(
     Streams { stdin, stdout, stderr }: Streams,
     terminal: Option<&Terminal>,
     proxy: Option<Proxy>,
-) -> Result<Pid, String> {
+) -> Result<Pid, StartFailure> {
     let Assignment { container, config, spec, cgroups, cgroup } = assignment;
     let resources = spec.linux().as_ref().and_then(|linux| linux.resources().as_ref());
     let resources = resources.ok_or("config.json has no resources section")?;

@@ -5,7 +5,9 @@
 //! [`ExecEvent`]. What the program reads and writes never passes through this process.
 
 use super::{
-    exec_start, explain, os,
+    exec_start,
+    failure::{StartFailure, exit_code},
+    os,
     supervise::{readable, wait},
 };
 use crate::{
@@ -40,8 +42,8 @@ pub(super) fn main(container: &ContainerDir, cgroups: &Hierarchies) -> ExitCode 
             return ExitCode::FAILURE;
         }
     };
-    let event = run(container, cgroups, &socket).unwrap_or_else(|reason| {
-        let code = explain::exit_code(&reason);
+    let event = run(container, cgroups, &socket).unwrap_or_else(|StartFailure { reason, is_missing }| {
+        let code = exit_code(is_missing);
         ExecEvent::NotStarted { reason, code }
     });
     match descriptors::send(&socket, &line(&event), &[]) {
@@ -51,7 +53,11 @@ pub(super) fn main(container: &ContainerDir, cgroups: &Hierarchies) -> ExitCode 
     }
 }
 
-fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> Result<ExecEvent, String> {
+fn run(
+    container: &ContainerDir,
+    cgroups: &Hierarchies,
+    socket: &UnixStream,
+) -> Result<ExecEvent, StartFailure> {
     let (request, streams) =
         receive(socket).map_err(|error| format!("cannot read the exec request: {error}"))?;
     env::set_current_dir(container.path())
@@ -67,7 +73,7 @@ fn run(container: &ContainerDir, cgroups: &Hierarchies, socket: &UnixStream) -> 
     drop(terminal);
     let code = Watch { program, socket, is_tied: request.is_tied }.until_ended();
     code.map(|code| ExecEvent::Ended { code })
-        .map_err(|error| format!("cannot wait for the exec process: {error}"))
+        .map_err(|error| format!("cannot wait for the exec process: {error}").into())
 }
 
 fn receive(socket: &UnixStream) -> io::Result<(ExecRequest, Vec<OwnedFd>)> {

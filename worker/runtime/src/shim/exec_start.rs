@@ -1,8 +1,8 @@
 //! Starts an exec process in a running container.
 
 use super::{
-    begin::Beginning, executor::ProgramExecutor, explain, oci_runtime::Commands, os, stdio,
-    terminal::Terminal, users::Beside,
+    begin::Beginning, executor::ProgramExecutor, explain, failure::StartFailure, oci_runtime::Commands, os,
+    stdio, terminal::Terminal, users::Beside,
 };
 use crate::{
     cgroup::Hierarchies,
@@ -32,7 +32,7 @@ pub(super) fn start(
     cgroups: &Hierarchies,
     request: &ExecRequest,
     given: Vec<OwnedFd>,
-) -> Result<(Pid, Option<File>), String> {
+) -> Result<(Pid, Option<File>), StartFailure> {
     let config = ShimConfig::read(container)?;
     let (spec, filter) = filtered(container, &config, protocol::described(container)?)?;
     let main = spec.process().as_ref().ok_or("config.json describes no process")?;
@@ -133,7 +133,7 @@ fn with_runtime(
     process: &Process,
     pipes: Option<[OwnedFd; 3]>,
     terminal: Option<&Terminal>,
-) -> Result<Pid, String> {
+) -> Result<Pid, StartFailure> {
     os::adopt_orphans().map_err(|error| format!("cannot become the parent of the exec process: {error}"))?;
     // Runtimes take a process from a file only. It has the container's variables, and so lies where its description does.
     let config = container.config();
@@ -146,5 +146,5 @@ fn with_runtime(
     let started = runtime.exec(&described, pipes, terminal);
     // It has been read, or never will be.
     let _ = fs::remove_file(&described);
-    started.map_err(|error| compact_chain(&error))
+    Ok(started?)
 }

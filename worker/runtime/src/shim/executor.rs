@@ -1,6 +1,6 @@
 //! The last steps in the container before its program runs: finding the program, and exec.
 
-use super::{edge::Proxy, explain, init, os, users::Beside};
+use super::{edge::Proxy, explain, failure::StartFailure, init, os, users::Beside};
 use libcontainer::workload::{Executor, ExecutorError, ExecutorSetEnvsError, ExecutorValidationError};
 use nix::{
     errno::Errno,
@@ -74,8 +74,8 @@ impl Executor for ProgramExecutor {
         if self.proxy.is_some() {
             return Ok(());
         }
-        let found = process(spec).and_then(|process| find(process).map(drop));
-        found.map_err(ExecutorValidationError::ArgValidationError)
+        let found = process(spec).map_err(StartFailure::from).and_then(find);
+        found.map(drop).map_err(|failure| ExecutorValidationError::ArgValidationError(failure.encode()))
     }
 
     /// The environment is given to the exec, in the spec's order, instead of being set here.
@@ -90,15 +90,16 @@ impl Executor for ProgramExecutor {
         }
         size_terminal(spec);
         let begin = || if self.has_init { init::fork_program(spec) } else { Ok(()) };
-        let reason = match self.take_place(spec).and_then(|()| begin()).and_then(|()| prepare(spec)) {
+        let entered = self.take_place(spec).and_then(|()| begin()).map_err(StartFailure::from);
+        let failure = match entered.and_then(|()| prepare(spec)) {
             Ok(Prepared { program, path, args, env }) => {
                 os::reset_signals();
                 let Err(errno) = execve(&path, &args, &env);
                 explain::exec(&program, errno)
             }
-            Err(reason) => reason,
+            Err(failure) => failure,
         };
-        Err(ExecutorError::Other(reason))
+        Err(ExecutorError::Other(failure.encode()))
     }
 }
 
@@ -122,7 +123,7 @@ struct Prepared {
     env: Vec<CString>,
 }
 
-fn prepare(spec: &Spec) -> Result<Prepared, String> {
+fn prepare(spec: &Spec) -> Result<Prepared, StartFailure> {
     let process = process(spec)?;
     let program = find(process)?;
     let text =
@@ -139,12 +140,12 @@ fn process(spec: &Spec) -> Result<&Process, String> {
 }
 
 /// Finds the program as a shell would: by path, or in `PATH`.
-fn find(process: &Process) -> Result<PathBuf, String> {
+fn find(process: &Process) -> Result<PathBuf, StartFailure> {
     let name = process.args().iter().flatten().next().ok_or("config.json has no command")?;
     if name.contains('/') {
         return check(Path::new(name)).map(|()| name.into()).map_err(|problem| match problem {
-            Problem::Missing => format!("the image has no {name}"),
-            Problem::Unusable(reason) => reason,
+            Problem::Missing => StartFailure::missing(format!("the image has no {name}")),
+            Problem::Unusable(reason) => reason.into(),
         });
     }
     let path =
@@ -155,12 +156,13 @@ fn find(process: &Process) -> Result<PathBuf, String> {
         match check(&candidate) {
             Ok(()) => return Ok(candidate),
             Err(Problem::Missing) => {}
-            Err(Problem::Unusable(reason)) => unusable = unusable.or(Some(reason)),
+            Err(Problem::Unusable(reason)) => unusable = unusable.or(Some(StartFailure::from(reason))),
         }
     }
     let hint = if name.starts_with('-') { "; options must come before the image name" } else { "" };
-    Err(unusable
-        .unwrap_or_else(|| format!("the image has no program `{name}` in its PATH, which is {path}{hint}")))
+    Err(unusable.unwrap_or_else(|| {
+        StartFailure::missing(format!("the image has no program `{name}` in its PATH, which is {path}{hint}"))
+    }))
 }
 
 enum Problem {

@@ -1,6 +1,6 @@
 //! Why a container could not be started, in words.
 
-use super::hooks;
+use super::{failure::StartFailure, hooks};
 use crate::rootfs::Rootfs;
 use libcontainer::{
     process::init::error::InitProcessError,
@@ -45,12 +45,12 @@ pub(super) fn hear_libcontainer() {
     listener.without_time().with_target(false).with_writer(|| Said).init();
 }
 
-/// Why libcontainer could not make this process the program that a description has.
+/// Returns the encoded [`StartFailure`] for an error of libcontainer.
 pub(super) fn creation(error: &InitProcessError, spec: &Spec) -> String {
     if let InitProcessError::WorkloadValidation(ExecutorValidationError::ArgValidationError(reason))
     | InitProcessError::Workload(ExecutorError::Other(reason)) = error
     {
-        // Those words are our own.
+        // Our executor has encoded it already.
         return reason.clone();
     }
     let said = SAID.lock().unwrap_or_else(PoisonError::into_inner);
@@ -105,38 +105,26 @@ fn cause(told: &str) -> &str {
 
 /// What is wrong with the folder that a program was to begin in, below a container's root as the node sees it; `None` if the
 /// program was not started for another reason. Runtimes don't say it, or not so that people know which folder is meant.
-pub(super) fn working_directory(root: &Path, folder: &Path) -> Option<String> {
+pub(super) fn working_directory(root: &Path, folder: &Path) -> Option<StartFailure> {
     let found = Rootfs::open(root).ok()?.find_folder(folder);
     let shown = folder.display();
     match found {
-        Err(Errno::ENOENT) => {
-            Some(format!("working directory `{shown}`: no such file or directory in the container"))
-        }
+        Err(Errno::ENOENT) => Some(StartFailure::missing(format!(
+            "working directory `{shown}`: no such file or directory in the container"
+        ))),
         Err(Errno::ENOTDIR) => {
-            Some(format!("working directory `{shown}` is not a directory in the container"))
+            Some(format!("working directory `{shown}` is not a directory in the container").into())
         }
         _ => None,
     }
 }
 
-/// How runtimes say that there is no such program; they have no other way to tell it.
-const MISSING: &[&str] = &[
-    "the image has no program ",
-    "the image has no /",
-    "executable file not found",
-    "no such file or directory",
-];
-
-/// What a shell would exit with if a program could not be run for this reason: 127 if it is missing, else 126.
-pub(crate) fn exit_code(reason: &str) -> i32 {
-    if MISSING.iter().any(|words| reason.contains(words)) { 127 } else { 126 }
-}
-
 /// Why a program that is there and executable could not be run. Called in the container.
-pub(super) fn exec(program: &Path, errno: Errno) -> String {
+pub(super) fn exec(program: &Path, errno: Errno) -> StartFailure {
     let shown = program.display();
     let head = head(program);
-    match (errno, &head) {
+    let is_missing = matches!((errno, &head), (Errno::ENOENT, Head::Script(_)));
+    let reason = match (errno, &head) {
         (Errno::ENOEXEC, Head::Elf(machine)) if *machine != NATIVE => {
             format!(
                 "exec format error: {shown} is built for {}, but this node is {}",
@@ -159,7 +147,8 @@ pub(super) fn exec(program: &Path, errno: Errno) -> String {
         (Errno::EACCES, _) => format!("permission denied: cannot execute {shown}"),
         (Errno::E2BIG, _) => format!("the combined arguments and environment of {shown} are too long"),
         _ => format!("cannot execute {shown}: {}", errno.desc()),
-    }
+    };
+    StartFailure { reason, is_missing }
 }
 
 /// What a program's file begins with.
@@ -226,7 +215,7 @@ mod tests {
         elf.resize(64, 0);
         elf[18] = 243;
         fs::write(&program, elf).unwrap();
-        let said = exec(&program, Errno::ENOEXEC);
+        let said = exec(&program, Errno::ENOEXEC).reason;
         assert!(said.contains("exec format error") && said.contains("is built for riscv64"), "{said}");
     }
 
@@ -245,17 +234,10 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let script = folder.path().join("run.sh");
         fs::write(&script, "#!/usr/bin/python3 -u\n").unwrap();
-        assert!(exec(&script, Errno::ENOENT).starts_with("the image has no /usr/bin/python3"));
+        let failure = exec(&script, Errno::ENOENT);
+        assert!(failure.is_missing && failure.reason.starts_with("the image has no /usr/bin/python3"));
         fs::write(&script, "echo\n").unwrap();
-        assert!(exec(&script, Errno::ENOEXEC).contains("neither a binary nor a script"));
-    }
-
-    #[test]
-    fn a_missing_program_is_told_from_one_that_can_not_be_run() {
-        assert_eq!(exit_code("the image has no program `x` in its PATH, which is /bin"), 127);
-        assert_eq!(exit_code("exec: \"x\": executable file not found in $PATH"), 127);
-        assert_eq!(exit_code("permission denied: /bin is a directory"), 126);
-        assert_eq!(exit_code("user `x` not found in the image's /etc/passwd"), 126);
+        assert!(exec(&script, Errno::ENOEXEC).reason.contains("neither a binary nor a script"));
     }
 
     #[test]
@@ -264,8 +246,11 @@ mod tests {
         fs::write(root.path().join("file"), "").unwrap();
         let said = |folder: &str| working_directory(root.path(), Path::new(folder));
         let (missing, file) = (said("/srv/app").unwrap(), said("/file").unwrap());
-        assert!(missing.contains("`/srv/app`") && file.contains("`/file`"), "{missing}, {file}");
-        assert_eq!((exit_code(&missing), exit_code(&file), said("/")), (127, 126, None));
+        assert!(
+            missing.reason.contains("`/srv/app`") && file.reason.contains("`/file`"),
+            "{missing:?}, {file:?}"
+        );
+        assert_eq!((missing.is_missing, file.is_missing, said("/")), (true, false, None));
     }
 
     #[test]

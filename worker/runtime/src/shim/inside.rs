@@ -32,7 +32,7 @@ pub(super) struct Inside {
     pub joined_pids: Option<File>,
     /// The way to the shim.
     pub channels: Channels,
-    /// Where it says why it can't become the program.
+    /// Receives an encoded [`StartFailure`](super::failure::StartFailure) if the exec fails.
     pub reporter: PipeWriter,
 }
 

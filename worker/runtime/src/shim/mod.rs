@@ -26,6 +26,7 @@ mod exec;
 mod exec_start;
 mod executor;
 mod explain;
+mod failure;
 mod finish;
 mod forks;
 mod hooks;
@@ -45,7 +46,7 @@ pub(crate) mod users;
 mod workdir;
 
 pub use edge::EdgeMain;
-pub(crate) use explain::exit_code;
+pub(crate) use failure::exit_code;
 
 use crate::{
     cgroup::Hierarchies,
@@ -57,6 +58,7 @@ use crate::{
     spawn::SUBCOMMAND,
 };
 use clients::Clients;
+use failure::StartFailure;
 use finish::Leavings;
 use nix::sys::signal::SigSet;
 use oci_spec::runtime::Spec;
@@ -161,9 +163,10 @@ fn run(container: &ContainerDir, cgroups: Hierarchies, edge: Option<EdgeMain>) -
                 is_build = assignment.config.is_build;
                 supervise::run(assignment, created, listener)
             }
-            Err(reason) => {
-                Leavings { clients: Clients::new(listener), ..Leavings::none(Outcome::NotStarted { reason }) }
-            }
+            Err(StartFailure { reason, is_missing }) => Leavings {
+                clients: Clients::new(listener),
+                ..Leavings::none(Outcome::NotStarted { reason, is_missing })
+            },
         };
     let record = ExitRecord { at: finish::now(), outcome, problems, oom_kills };
     let path = container.exit_record();
@@ -210,7 +213,7 @@ fn start(
     container: &ContainerDir,
     cgroups: Hierarchies,
     edge: Option<EdgeMain>,
-) -> Result<(Assignment, create::Created), String> {
+) -> Result<(Assignment, create::Created), StartFailure> {
     let mut assignment = Assignment::read(container, cgroups)?;
     prepare::root(&mut assignment)?;
     match create::create(&assignment, edge) {

@@ -5,6 +5,7 @@
 
 use super::{
     create::{Streams, told_so_far},
+    failure::StartFailure,
     os, patience,
     terminal::{self, Terminal},
 };
@@ -51,6 +52,19 @@ pub(super) enum OciRuntimeError {
         #[source]
         source: io::Error,
     },
+}
+
+/// The phrases by which OCI runtimes report a missing executable. They have no exit code for it.
+const MISSING: [&str; 2] = ["executable file not found", "no such file or directory"];
+
+impl From<OciRuntimeError> for StartFailure {
+    fn from(error: OciRuntimeError) -> Self {
+        let is_missing = match &error {
+            OciRuntimeError::Refused { said, .. } => MISSING.iter().any(|phrase| said.contains(phrase)),
+            _ => false,
+        };
+        Self { reason: proto::error_chain::compact_chain(&error), is_missing }
+    }
 }
 
 /// The commands of a container's runtime.
@@ -224,5 +238,16 @@ mod tests {
         assert_eq!(said(logged, "anything").as_deref(), Some("no such file"));
         assert_eq!(said("not json", "a\nb\n\n c\nd\n").as_deref(), Some("b; c; d"));
         assert_eq!(said("", "\n"), None);
+    }
+
+    #[test]
+    fn a_missing_executable_is_recognized_in_the_runtimes_output() {
+        let is_missing = |output: &str| {
+            let error =
+                OciRuntimeError::Refused { name: "runc".into(), operation: "create", said: output.into() };
+            StartFailure::from(error).is_missing
+        };
+        assert!(is_missing("exec: \"x\": executable file not found in $PATH"));
+        assert!(!is_missing("exec: \"/bin\": permission denied"));
     }
 }

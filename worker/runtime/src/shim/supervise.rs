@@ -61,7 +61,7 @@ pub(super) fn run(assignment: Assignment, created: Created, listener: UnixListen
         Err(error) => {
             let reason = format!("cannot supervise process {pid}: {error}");
             problems.extend(finish::end_processes(&assignment));
-            Outcome::NotStarted { reason }
+            Outcome::NotStarted { reason, is_missing: false }
         }
     };
     problems.extend(finish::sweep(&assignment));

@@ -48,7 +48,7 @@ fn a_container_whose_hook_fails_does_not_start_and_what_others_did_is_undone() {
     ] {
         let hooks = hooks.poststop(undo.clone()).build().unwrap();
         let refused = node.runtime.start(&with(&node, &request, hooks));
-        let Err(StartError::Refused { reason }) = refused else { panic!("{refused:?}") };
+        let Err(StartError::Refused { reason, .. }) = refused else { panic!("{refused:?}") };
         assert!(reason.contains("hook") && reason.contains("non-zero exit code: 3"), "{reason}");
         node.wait_until_only(&[], request.task);
     }
@@ -67,7 +67,7 @@ fn a_hook_that_hangs_is_ended_and_named() {
     ] {
         let (node, request) = (Node::new(), Request::command(&["true"]));
         let refused = node.runtime.start(&with(&node, &request, hooks.build().unwrap()));
-        let Err(StartError::Refused { reason }) = refused else { panic!("{refused:?}") };
+        let Err(StartError::Refused { reason, .. }) = refused else { panic!("{refused:?}") };
         assert!(reason.contains("did not finish: `/bin/busybox` within 1 s"), "{reason}");
         node.wait_until_only(&[], request.task);
     }

@@ -28,7 +28,9 @@ mod tests {
 
     #[test]
     fn only_a_missing_executable_gets_dockers_phrase() {
-        let text = |reason: &str, code| message(&ContainerRefusal { reason: reason.to_owned(), code });
+        let text = |reason: &str, code| {
+            message(&ContainerRefusal { reason: reason.to_owned(), code, read_only: false })
+        };
         assert_eq!(
             text("the image has no /x", 127),
             "the image has no /x: executable file not found in $PATH"

@@ -63,6 +63,7 @@ fn a_node_that_is_down_is_reported_but_does_not_block_and_catches_up_later() {
     assert_eq!(scene.encryption().stage, EncryptionStage::On);
     let waiting = scene.waiting();
     assert!(waiting.len() == 1 && waiting[0].starts_with("not waiting for node node-3"), "{waiting:?}");
+    assert_eq!(crate::encryption::progress(&scene.harness.state, &scene.reports).obstacles, 0);
     scene.set_state(3, NodeState::Ready);
     scene.settle();
     assert_eq!((scene.config(1).peers.len(), scene.waiting().len()), (3, 0));

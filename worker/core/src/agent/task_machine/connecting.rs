@@ -1,7 +1,7 @@
 //! What the container of a held task is connected to while it runs.
 
 use super::{Now, TaskMachine, Work};
-use proto::model::{Task, TaskState};
+use proto::model::{Task, TaskReason, TaskState};
 use std::time::Duration;
 
 /// How long after a container could not be connected as wanted it is tried again.
@@ -39,7 +39,7 @@ impl TaskMachine {
             self.work = Work::Nothing;
             // What it said before was that it failed.
             if self.connect_at.take().is_some() {
-                self.task.status.message = TaskState::Running.as_str().into();
+                self.set_message(TaskState::Running.as_str(), None);
             }
         }
     }
@@ -49,7 +49,7 @@ impl TaskMachine {
         if self.work == Work::Connecting {
             self.connect_at = Some(now.elapsed.saturating_add(CONNECT_AGAIN));
             self.work = Work::Nothing;
-            self.task.status.message = error.into();
+            self.set_message(error, Some(TaskReason::ConnectFailed));
         }
     }
 }

@@ -12,7 +12,8 @@ use crate::{
 };
 use probing::Probing;
 use proto::model::{
-    DesiredState, ExitStatus, Task, TaskId, TaskState, TaskStatus, container::STOP_GRACE_PERIOD,
+    DesiredState, ExitStatus, StatusMessage, Task, TaskId, TaskReason, TaskState, TaskStatus,
+    container::STOP_GRACE_PERIOD,
 };
 use std::time::Duration;
 
@@ -157,9 +158,14 @@ impl TaskMachine {
         if self.is_own() { spec.name.to_string() } else { format!("{}.{slot}", spec.name) }
     }
 
-    /// Tells people what it waits for.
-    pub(super) fn say(&mut self, message: String) {
-        self.task.status.message = message.into();
+    /// Reports that another task must first release a port or a volume.
+    pub(super) fn wait_for_task(&mut self, message: String) {
+        self.set_message(message, Some(TaskReason::WaitingForTask));
+    }
+
+    /// Sets the status message together with its reason, so that no reason outlasts its message.
+    fn set_message(&mut self, message: impl Into<StatusMessage>, reason: Option<TaskReason>) {
+        (self.task.status.message, self.task.status.reason) = (message.into(), reason);
     }
 
     /// Whether its next step is to be started.
@@ -208,8 +214,8 @@ impl TaskMachine {
             _ if self.state().is_terminal() => {}
             Outcome::Connected { version } => self.connected(version),
             Outcome::NotConnected { error } => self.not_connected(error, now),
-            Outcome::Progress { message } if self.work == Work::Preparing => {
-                self.task.status.message = message.into();
+            Outcome::Progress { message, reason } if self.work == Work::Preparing => {
+                self.set_message(message, reason);
             }
             Outcome::Prepared if self.work == Work::Preparing => {
                 self.work = Work::Nothing;
@@ -237,11 +243,15 @@ impl TaskMachine {
             Outcome::OutOfMemory { kills } => {
                 self.task.status.oom_kills = kills;
                 let since = "started; the container ran out of memory, and the kernel killed processes";
-                self.task.status.message = format!("{since}: {kills} so far").into();
+                self.set_message(format!("{since}: {kills} so far"), None);
             }
             Outcome::Wrote(lines) => self.task.status.last_lines = lines.into(),
             Outcome::Exited(exit) => self.exited(exit, now),
             Outcome::Failed { error } => self.fail(&error, now),
+            Outcome::PullFailed { error } => {
+                self.fail(&error, now);
+                self.task.status.reason = Some(TaskReason::PullFailed);
+            }
             Outcome::NotStarted { error, code } => {
                 self.fail(&error, now);
                 self.not_started(code);
@@ -375,7 +385,7 @@ impl TaskMachine {
     fn advance(&mut self, to: TaskState, message: &str, now: Now) {
         let status = &mut self.task.status;
         if to > status.state {
-            (status.state, status.at, status.message) = (to, now.wall, message.into());
+            (status.state, status.at, status.message, status.reason) = (to, now.wall, message.into(), None);
             if to == TaskState::Running {
                 status.running_at = Some(now.wall);
             }

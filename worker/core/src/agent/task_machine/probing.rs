@@ -19,7 +19,7 @@ impl TaskMachine {
     /// Has the container probed; it counts as running once it is ready.
     pub(super) fn await_ready(&mut self, pid: u32) -> Action {
         self.work = Work::Probing { pid };
-        self.task.status.message = "the container was started and is being probed".into();
+        self.set_message("the container was started and is being probed", None);
         self.probe()
     }
 
@@ -53,9 +53,7 @@ impl TaskMachine {
             Some(Box::new(HealthStatus { serial, ready, message: found.message.clone() }));
         match self.work {
             Work::Probing { pid } if ready => self.runs(pid, "started", now),
-            Work::Probing { .. } if !found.message.is_empty() => {
-                self.task.status.message = found.message.into()
-            }
+            Work::Probing { .. } if !found.message.is_empty() => self.set_message(found.message, None),
             _ => {}
         }
     }

@@ -20,7 +20,7 @@ impl TaskMachine {
     pub(super) fn await_listening(&mut self, pid: u32, now: Now) -> Action {
         let patience = listeners::longest_patience(&listeners::awaited_ports(&self.task.spec));
         self.work = Work::Awaiting { pid, until: now.elapsed.saturating_add(patience) };
-        self.task.status.message = self.unheard().into();
+        self.set_message(self.unheard(), None);
         Action::AwaitListening(Box::new(self.task.clone()))
     }
 

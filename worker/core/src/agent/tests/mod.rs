@@ -10,7 +10,7 @@ mod writers;
 use super::*;
 use proto::model::{
     ContainerSpec, EndpointMode, ExitStatus, NetworkId, PortProtocol, PublishedPort, RolloutConfig,
-    ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskSpec, Timestamp,
+    ServiceId, ServiceMode, ServiceSpec, SlotKey, TaskReason, TaskSpec, Timestamp,
 };
 use std::{num::NonZeroU16, sync::Arc};
 
@@ -143,6 +143,22 @@ fn a_task_is_asked_to_end_then_killed_when_its_grace_period_is_over() {
     assert_eq!((status.state, status.error), (TaskState::Shutdown, None));
     assert_eq!(status.exit, Some(ExitStatus { code: 137, oom_killed: false }));
     assert!(agent.deadline().is_none_or(|deadline| deadline > Duration::from_millis(3100)));
+}
+
+#[test]
+fn the_reason_of_a_pull_lasts_until_its_outcome() {
+    for (outcome, expected) in [
+        (Outcome::Prepared, None),
+        (Outcome::Failed { error: "any".into() }, None),
+        (Outcome::PullFailed { error: "any".into() }, Some(TaskReason::PullFailed)),
+    ] {
+        let mut agent = agent_with(vec![task(1, DesiredState::Running)]);
+        let reason = Some(TaskReason::PullingImage);
+        agent.handle(step(1, Outcome::Progress { message: "any".into(), reason }), at(1));
+        assert_eq!(status(&agent, 1).reason, reason);
+        agent.handle(step(1, outcome), at(2));
+        assert_eq!(status(&agent, 1).reason, expected);
+    }
 }
 
 #[test]
@@ -386,10 +402,12 @@ fn connecting_that_fails_is_told_and_tried_again() {
     let error = "the network can't be set up".to_owned();
     assert_eq!(done(agent.handle(step(1, Outcome::NotConnected { error: error.clone() }), at(200))), []);
     assert_eq!((status(&agent, 1).state, status(&agent, 1).message), (TaskState::Running, error.into()));
+    assert_eq!(status(&agent, 1).reason, Some(TaskReason::ConnectFailed));
     assert_eq!(agent.tasks.values().find_map(TaskMachine::deadline), Some(Duration::from_millis(1200)));
     assert!(matches!(done(agent.handle(Event::Tick, at(1200)))[..], [Action::Connect(_)]));
     agent.handle(step(1, Outcome::Connected { version: 7 }), at(1210));
     assert_eq!(status(&agent, 1).message, "running");
+    assert_eq!(status(&agent, 1).reason, None);
 }
 
 #[test]
