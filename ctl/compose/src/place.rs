@@ -97,6 +97,11 @@ impl<T: PartialEq> PartialEq for At<T> {
 }
 
 impl<T> At<T> {
+    /// Converts the value and keeps its location.
+    pub fn map<U>(self, convert: impl FnOnce(T) -> U) -> At<U> {
+        At { value: convert(self.value), place: self.place, path: self.path }
+    }
+
     /// Another value that stands at the same place.
     pub fn with<U>(&self, value: U) -> At<U> {
         At { value, place: self.place.clone(), path: self.path.clone() }

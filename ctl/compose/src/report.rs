@@ -159,7 +159,8 @@ impl Report {
         self.warnings.borrow().iter().cloned().collect()
     }
 
-    fn finding(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
+    /// Returns a diagnostic without the values of variables, and does not record it.
+    pub fn finding(&self, place: &SourceLocation, path: &KeyPath, message: impl fmt::Display) -> Finding {
         let (message, substitutions) = (message.to_string(), self.substitutions.borrow());
         let (path, message) = match substitutions.get(place) {
             Some(substitution) => (substitution.path(path), substitution.redact(&message)),

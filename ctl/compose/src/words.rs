@@ -45,12 +45,6 @@ pub fn split(text: &str) -> Result<Vec<String>, WordsError> {
     Ok(words)
 }
 
-/// A text that [`split`] makes these words of.
-pub fn join<'a>(words: impl IntoIterator<Item = &'a str>) -> String {
-    let quoted = |word: &str| format!("'{}'", word.replace('\'', r"'\''"));
-    words.into_iter().map(quoted).collect::<Vec<_>>().join(" ")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -69,6 +63,6 @@ mod tests {
     #[test]
     fn words_that_were_joined_are_split_again() {
         let words = ["sh", "-c", "echo 'a b' \"$x\" \\", ""];
-        assert_eq!(split(&join(words)).unwrap(), words);
+        assert_eq!(split(&words.map(proto::shell::quote).join(" ")).unwrap(), words);
     }
 }

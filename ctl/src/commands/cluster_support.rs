@@ -3,7 +3,10 @@
 use super::Session;
 use crate::{client::Client, error::CliError, output::encryption};
 use docker_core::feature_level;
-use proto::wire::{Cluster, GetClusterRequest, NetworkSpec, StackSpec};
+use proto::{
+    model::{Problem, Problems},
+    wire::{Cluster, ErrorObject, GetClusterRequest, NetworkSpec, StackSpec},
+};
 use tonic::Status;
 
 /// Fetches the cluster object.
@@ -20,14 +23,23 @@ pub async fn require(client: &Client, options: &[&str]) -> Result<(), CliError> 
     Ok(feature_level::check(options, level)?)
 }
 
-/// Calls [`require`] for the services and networks of a stack.
-pub async fn require_for_stack(client: &Client, stack: &StackSpec) -> Result<(), CliError> {
+/// Returns the options of a stack's services and networks that the cluster does not support yet.
+pub async fn unsupported_in_stack(client: &Client, stack: &StackSpec) -> Result<Vec<Problem>, CliError> {
     let services = stack.services.iter().filter_map(|service| service.spec.as_ref());
-    let of_networks = stack.networks.iter().flat_map(feature_level::of_network);
-    let mut options: Vec<&str> = services.flat_map(feature_level::of_service).chain(of_networks).collect();
-    options.sort_unstable();
-    options.dedup();
-    require(client, &options).await
+    let services = services.map(|it| (ErrorObject::new("service", &it.name), feature_level::of_service(it)));
+    let networks = stack
+        .networks
+        .iter()
+        .map(|it| (ErrorObject::new("network", &it.name), feature_level::of_network(it)));
+    let used: Vec<_> = services.chain(networks).filter(|(_, options)| !options.is_empty()).collect();
+    let mut problems = Problems::default();
+    if !used.is_empty() {
+        let level = cluster(client).await.map_err(CliError::cluster)?.feature_level;
+        for (object, options) in &used {
+            problems.take_within(object, feature_level::check(options, level));
+        }
+    }
+    Ok(problems.0)
 }
 
 /// Warns about networks whose MTU does not fit into the cluster's tunnels.

@@ -13,6 +13,11 @@ pub fn parse(kind: Kind, text: &str) -> Result<DeviceRate, String> {
             example(kind)
         ));
     };
+    of_device(kind, device, rate)
+}
+
+/// Parses the rate for a device.
+pub fn of_device(kind: Kind, device: &str, rate: &str) -> Result<DeviceRate, String> {
     let per_second = match kind {
         Kind::ReadOperations | Kind::WriteOperations => {
             number::large_count(rate).map_err(|error| error.to_string())?

@@ -52,7 +52,13 @@ pub fn check_scope(text: &str, driver: &str) -> Result<(), ScopeError> {
 
 /// Carries one `--opt` over to the spec.
 pub fn apply_option(text: &str, spec: &mut NetworkSpec) -> Result<(), OptionError> {
-    match text.split_once('=').unwrap_or((text, "")) {
+    let (key, value) = text.split_once('=').unwrap_or((text, ""));
+    set_option(key, value, spec)
+}
+
+/// Sets one driver option.
+pub fn set_option(key: &str, value: &str, spec: &mut NetworkSpec) -> Result<(), OptionError> {
+    match (key, value) {
         ("mtu" | "com.docker.network.driver.mtu", bytes) => {
             spec.mtu = Some(number::count(bytes).map_err(OptionError::Mtu)?);
             Ok(())

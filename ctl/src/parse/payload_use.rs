@@ -42,10 +42,6 @@ pub fn parse(text: &str) -> Result<PayloadUse, PayloadUseError> {
     let (mut used, mut source) = (PayloadUse::default(), String::new());
     for field in csv::split(text).ok_or_else(|| PayloadUseError::Quotes(shown()))? {
         let (key, value) = field.split_once('=').unwrap_or((&field, ""));
-        let number = || {
-            let (key, value) = (key.to_owned(), value.to_owned());
-            value.parse::<u32>().map_err(|_| PayloadUseError::Number { key, value })
-        };
         let slot = match key.to_ascii_lowercase().as_str() {
             "source" | "src" => &mut source,
             "target" => &mut used.target,
@@ -53,11 +49,11 @@ pub fn parse(text: &str) -> Result<PayloadUse, PayloadUseError> {
                 return Err(PayloadUseError::NoValue(key.to_owned()));
             }
             "uid" => {
-                used.uid = number()?;
+                used.uid = owner(key, value)?;
                 continue;
             }
             "gid" => {
-                used.gid = number()?;
+                used.gid = owner(key, value)?;
                 continue;
             }
             "mode" => {
@@ -74,6 +70,11 @@ pub fn parse(text: &str) -> Result<PayloadUse, PayloadUseError> {
         *slot = value.to_owned();
     }
     named(source, used, text)
+}
+
+/// Parses the value of `uid` or `gid`.
+pub(crate) fn owner(key: &str, value: &str) -> Result<u32, PayloadUseError> {
+    value.parse().map_err(|_| PayloadUseError::Number { key: key.to_owned(), value: value.to_owned() })
 }
 
 fn named(source: String, used: PayloadUse, text: &str) -> Result<PayloadUse, PayloadUseError> {

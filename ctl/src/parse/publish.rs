@@ -120,20 +120,13 @@ fn range(text: &str) -> Result<Ports, PublishError> {
 
 fn long(text: &str) -> Result<PublishedPort, PublishError> {
     let shown = || text.chars().take(60).collect::<String>();
-    let mut found = PublishedPort {
-        protocol: Protocol::Tcp.into(),
-        mode: Mode::Ingress.into(),
-        traffic: Traffic::Cluster.into(),
-        ..Default::default()
-    };
+    let mut found = defaults();
     for field in csv::split(text).ok_or_else(|| PublishError::Unknown(shown()))? {
         match field.split_once('=').unwrap_or((&field, "")) {
             ("published", value) => found.published = port(value)?,
             ("target", value) => found.target = port(value)?,
             ("protocol", value) => found.protocol = protocol(value)?.into(),
-            ("mode", "host") => found.mode = Mode::Host.into(),
-            ("mode", "ingress") => found.mode = Mode::Ingress.into(),
-            ("mode", other) => return Err(PublishError::Mode(other.to_owned())),
+            ("mode", value) => found.mode = mode(value)?.into(),
             // With a hyphen as the other options have it, with a low line as Compose files have it.
             ("host-ip" | "host_ip", value) => found.host_ip = value.parse::<HostIp>()?.to_string(),
             ("traffic", "cluster") => found.traffic = Traffic::Cluster.into(),
@@ -148,7 +141,27 @@ fn long(text: &str) -> Result<PublishedPort, PublishError> {
     Ok(found)
 }
 
-fn protocol(word: &str) -> Result<Protocol, PublishError> {
+/// Returns a port with Docker's defaults and no target.
+pub(crate) fn defaults() -> PublishedPort {
+    PublishedPort {
+        protocol: Protocol::Tcp.into(),
+        mode: Mode::Ingress.into(),
+        traffic: Traffic::Cluster.into(),
+        ..Default::default()
+    }
+}
+
+/// Parses `host` or `ingress`.
+pub(crate) fn mode(word: &str) -> Result<Mode, PublishError> {
+    match word {
+        "host" => Ok(Mode::Host),
+        "ingress" => Ok(Mode::Ingress),
+        _ => Err(PublishError::Mode(word.to_owned())),
+    }
+}
+
+/// Parses `tcp`, `udp` or `sctp`, in any case.
+pub(crate) fn protocol(word: &str) -> Result<Protocol, PublishError> {
     match word.to_ascii_lowercase().as_str() {
         "tcp" => Ok(Protocol::Tcp),
         "udp" => Ok(Protocol::Udp),
@@ -157,7 +170,8 @@ fn protocol(word: &str) -> Result<Protocol, PublishError> {
     }
 }
 
-fn port(text: &str) -> Result<u32, PublishError> {
+/// Parses a port number other than zero.
+pub(crate) fn port(text: &str) -> Result<u32, PublishError> {
     let digits = text.chars().all(|c| c.is_ascii_digit());
     let number = text.parse::<u16>().ok().filter(|&number| digits && number > 0);
     number.map(u32::from).ok_or_else(|| PublishError::Port(text.chars().take(40).collect()))

@@ -152,7 +152,7 @@ proptest! {
             prop_assert_eq!(csv::split(&written), Some(fields));
         }
         if let Ok(words) = words::split(&text) {
-            let written = words::join(words.iter().map(String::as_str));
+            let written = words.iter().map(|word| proto::shell::quote(word)).collect::<Vec<_>>().join(" ");
             prop_assert_eq!(words::split(&written), Ok(words));
         }
     }

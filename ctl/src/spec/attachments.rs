@@ -13,6 +13,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 const ADD: &str = "--network-add";
 const REMOVE: &str = "--network-rm";
+/// The error for a network mode in a list of several networks.
+pub const MODE_CONFLICT: &str = "bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks";
 
 /// The ids of networks by what a person called them: stored specs have ids.
 pub type NetworkIds = BTreeMap<String, String>;
@@ -24,8 +26,7 @@ pub fn connect(texts: &[String], task: &mut TaskSpec, problems: &mut Problems) {
         task.network = (*own).into();
     }
     if own.len() > 1 || !own.is_empty() && !cluster.is_empty() {
-        let message = "bridge, host and none cannot be combined with other networks: specify one of them, or only cluster networks";
-        problems.add("--network", message);
+        problems.add("--network", MODE_CONFLICT);
     }
     for attachment in cluster {
         if task.attachments.iter().any(|known| known.network == attachment.network) {

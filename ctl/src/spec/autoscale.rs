@@ -79,26 +79,16 @@ pub fn apply(
         ("cpu", &options.cpu, &mut autoscale.cpu_percent),
         ("memory", &options.memory, &mut autoscale.memory_percent),
     ] {
-        set(
-            problems,
-            &option(name),
-            given,
-            |text| number::count(without_percent(text)),
-            |read| *number = read,
-        );
+        set(problems, &option(name), given, percent, |read| *number = read);
     }
-    let value = |text: &str| {
-        text.parse().map_err(|_| format!("invalid number `{text}`: expected a value such as 100 or 0.5"))
-    };
     for (name, given, target) in [
         ("connections", &options.connections, &mut autoscale.connections),
         ("requests", &options.requests, &mut autoscale.requests),
         ("concurrency", &options.concurrency, &mut autoscale.concurrency),
     ] {
-        set(problems, &option(name), given, value, |read| *target = read);
+        set(problems, &option(name), given, target_value, |read| *target = read);
     }
-    let tolerance = |text: &str| number::count(without_percent(text));
-    set(problems, &option("tolerance"), &options.tolerance, tolerance, |read| {
+    set(problems, &option("tolerance"), &options.tolerance, percent, |read| {
         autoscale.tolerance_percent = Some(read);
     });
     for (name, window, step, pace) in [
@@ -125,11 +115,11 @@ pub fn apply(
     query.query = options.query.clone().unwrap_or(std::mem::take(&mut query.query));
     query.url = options.url.clone().unwrap_or(std::mem::take(&mut query.url));
     query.login = options.login.clone().unwrap_or(std::mem::take(&mut query.login));
-    set(problems, &option("target"), &options.target, value, |read| query.target = read);
+    set(problems, &option("target"), &options.target, target_value, |read| query.target = read);
 }
 
-/// What a service follows that begins to follow anything.
-pub(super) fn new() -> Autoscale {
+/// Returns the default settings.
+pub(crate) fn new() -> Autoscale {
     Autoscale { min: 1, ..Default::default() }
 }
 
@@ -145,8 +135,14 @@ fn set<T, E: Display>(
     }
 }
 
-fn without_percent(text: &str) -> &str {
-    text.strip_suffix('%').unwrap_or(text)
+/// Parses an integer with an optional `%`.
+pub fn percent(text: &str) -> Result<u32, number::NumberError> {
+    number::count(text.strip_suffix('%').unwrap_or(text))
+}
+
+/// Parses the target value of a metric.
+pub fn target_value(text: &str) -> Result<f64, String> {
+    text.parse().map_err(|_| format!("invalid number `{text}`: expected a value such as 100 or 0.5"))
 }
 
 #[cfg(test)]

@@ -79,28 +79,27 @@ pub fn read_profiles(
 ) -> Problems {
     let mut problems = Problems::default();
     for text in texts {
-        let Some(value) = text.strip_prefix("seccomp").and_then(|rest| rest.strip_prefix(['=', ':'])) else {
-            continue;
-        };
-        let is_profile = value.trim_start().starts_with('{');
-        if value.is_empty() || NO_FILE.contains(&value) {
-            continue;
-        }
-        let profile = match is_profile {
-            true => Ok(value.to_owned()),
-            false => read_file(value).map_err(|error| {
-                format!("cannot read {value}: {error}; specify unconfined, or a profile file in Docker's JSON format")
-            }),
-        };
-        let profile = profile.and_then(|profile| {
-            let place = if is_profile { String::new() } else { format!("{value}: ") };
-            profile.parse::<SeccompProfile>().map_err(|error| format!("{place}{error}"))
-        });
-        if let Some(profile) = problems.take(option, profile) {
-            *text = format!("seccomp={profile}");
+        if let Some(inlined) = problems.take(option, inline_profile(text, read_file)) {
+            *text = inlined;
         }
     }
     problems
+}
+
+/// Returns a security option with its seccomp profile, if it has one, inline and in normal form.
+pub fn inline_profile(text: &str, read_file: &dyn Fn(&str) -> io::Result<String>) -> Result<String, String> {
+    let value = text.strip_prefix("seccomp").and_then(|rest| rest.strip_prefix(['=', ':']));
+    let Some(value) = value.filter(|value| !value.is_empty() && !NO_FILE.contains(value)) else {
+        return Ok(text.to_owned());
+    };
+    let profile = if value.trim_start().starts_with('{') {
+        value.parse::<SeccompProfile>().map_err(|error| error.to_string())?
+    } else {
+        let remedy = "specify unconfined, or a profile file in Docker's JSON format";
+        let content = read_file(value).map_err(|error| format!("cannot read {value}: {error}; {remedy}"))?;
+        content.parse::<SeccompProfile>().map_err(|error| format!("{value}: {error}"))?
+    };
+    Ok(format!("seccomp={profile}"))
 }
 
 /// An option with what it adds, and what is removed.
@@ -140,7 +139,8 @@ impl Edits<'_> {
     }
 }
 
-fn name_of(option: &str) -> &str {
+/// Returns the name of a security option.
+pub(crate) fn name_of(option: &str) -> &str {
     option.split(['=', ':']).next().unwrap_or(option)
 }
 

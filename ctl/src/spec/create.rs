@@ -6,15 +6,12 @@ use super::{
 };
 use crate::{
     args::service::{ContainerLists, CreateArgs},
-    parse::{
-        choice::{self, ModeWord},
-        env, mount, publish,
-    },
+    parse::{env, mount, publish},
 };
 use proto::{
     convert::check_image_reference,
     model::{Constraint, Name, PayloadKind, Preference, Problems, ServiceSpec},
-    wire::{self, service_spec::Mode},
+    wire,
 };
 use std::io;
 
@@ -29,7 +26,8 @@ pub struct Surroundings<'a> {
 /// Makes the spec, or says everything that is wrong. Without `--name` its name is empty.
 pub fn create(args: &CreateArgs, surroundings: &Surroundings) -> Result<wire::ServiceSpec, Problems> {
     let mut problems = Problems::default();
-    let mut spec = wire::ServiceSpec { mode: mode(args, &mut problems), ..Default::default() };
+    let mode = problems.take("--mode", task::mode(&args.mode));
+    let mut spec = wire::ServiceSpec { mode, ..Default::default() };
     task::apply(&args.task, &mut spec, &mut problems);
     if let Some(name) = given(&mut problems, "--name", &args.name, str::parse::<Name>) {
         spec.name = name.to_string();
@@ -89,17 +87,6 @@ pub fn create(args: &CreateArgs, surroundings: &Surroundings) -> Result<wire::Se
     problems.finish(spec)
 }
 
-fn mode(args: &CreateArgs, problems: &mut Problems) -> Option<Mode> {
-    problems.take("--mode", choice::mode(&args.mode)).map(|word| match word {
-        ModeWord::Replicated => Mode::Replicated(wire::service_spec::Replicated { replicas: 1 }),
-        ModeWord::Global => Mode::Global(wire::service_spec::Global {}),
-        ModeWord::ReplicatedJob => {
-            Mode::ReplicatedJob(wire::service_spec::ReplicatedJob { total: 1, max_concurrent: 0 })
-        }
-        ModeWord::GlobalJob => Mode::GlobalJob(wire::service_spec::GlobalJob {}),
-    })
-}
-
 /// Those of the files first, so that an option overrides what a file says.
 fn variables(args: &ContainerLists, surroundings: &Surroundings, problems: &mut Problems) -> Vec<String> {
     let mut variables = Vec::new();
@@ -120,6 +107,7 @@ mod tests {
     use super::*;
     use crate::args::{Cli, Command, service::ServiceCommand};
     use clap::Parser;
+    use proto::wire::service_spec::Mode;
 
     fn created(line: &str) -> Result<wire::ServiceSpec, Problems> {
         let words = crate::parse::words::split(line).unwrap();

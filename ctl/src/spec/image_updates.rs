@@ -7,6 +7,9 @@ use proto::{
     wire,
 };
 
+/// The polling interval if neither an interval nor a range is given.
+pub const DEFAULT_INTERVAL: &str = "5m";
+
 /// Changes what was given.
 pub fn apply(args: &ImageArgs, updates: &mut Option<wire::ImageUpdates>, problems: &mut Problems) {
     if args.no_follow_image {
@@ -25,8 +28,8 @@ pub fn check_image(args: &ImageArgs, image: &str, problems: &mut Problems) {
     }
 }
 
-/// Reads a range of versions, a time between two questions, or both with a comma between them, which ranges may have as well.
-fn read(text: &str) -> Result<wire::ImageUpdates, String> {
+/// Parses a version range, a polling interval, or both with a comma between them. A range can also contain commas.
+pub(crate) fn read(text: &str) -> Result<wire::ImageUpdates, String> {
     let time = |text: &str| duration::parse_ms(text.trim()).ok();
     let (tags, interval_ms) = match text.rsplit_once(',') {
         Some((tags, last)) => time(last).map_or((text, None), |ms| (tags, Some(ms))),

@@ -48,7 +48,8 @@ fn put(rates: &mut Vec<DeviceRate>, new: DeviceRate) {
     }
 }
 
-pub(super) fn swap_bytes(text: &str) -> Result<i64, String> {
+/// Parses a limit on memory plus swap, or -1 for no limit.
+pub(crate) fn swap_bytes(text: &str) -> Result<i64, String> {
     match text {
         NONE => Ok(-1),
         _ => {
@@ -58,7 +59,8 @@ pub(super) fn swap_bytes(text: &str) -> Result<i64, String> {
     }
 }
 
-fn swappiness(text: &str) -> Result<Option<u32>, String> {
+/// Parses a swappiness, or -1 for the node's setting.
+pub(crate) fn swappiness(text: &str) -> Result<Option<u32>, String> {
     let known = || text.parse().ok().filter(|number: &u8| SWAPPINESS.contains(number));
     match text {
         NONE => Ok(None),

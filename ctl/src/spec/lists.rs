@@ -35,7 +35,8 @@ pub fn remove_named(list: &mut Vec<String>, names: &[String]) {
     list.retain(|old| !names.iter().any(|name| name == name_of(old)));
 }
 
-fn name_of(text: &str) -> &str {
+/// Returns the name in `NAME=VALUE`.
+pub(crate) fn name_of(text: &str) -> &str {
     text.split_once('=').map_or(text, |(name, _)| name)
 }
 
@@ -102,8 +103,8 @@ impl Capabilities<'_> {
     }
 }
 
-/// The name in capitals without `CAP_`.
-fn normal_capability(text: &str) -> String {
+/// Returns the name in upper case, without `CAP_`.
+pub(crate) fn normal_capability(text: &str) -> String {
     let upper = text.trim().to_ascii_uppercase();
     upper.strip_prefix("CAP_").map(str::to_owned).unwrap_or(upper)
 }

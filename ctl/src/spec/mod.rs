@@ -1,33 +1,33 @@
 //! Options turned into specs: pure functions that note everything that is wrong.
 
-mod attachments;
-mod autoscale;
+pub(crate) mod attachments;
+pub(crate) mod autoscale;
 mod autoscale_schedules;
 #[cfg(test)]
 mod autoscale_text_tests;
 mod cluster;
-mod confinement;
+pub(crate) mod confinement;
 mod create;
 mod edge;
 mod endpoints;
 mod health;
-mod image_updates;
-mod limits;
-mod lists;
-mod network;
-mod payloads;
-mod placement;
+pub(crate) mod image_updates;
+pub(crate) mod limits;
+pub(crate) mod lists;
+pub(crate) mod network;
+pub(crate) mod payloads;
+pub(crate) mod placement;
 mod priority;
 mod process;
 mod rebalance;
 mod resources;
-mod rollout;
+pub(crate) mod rollout;
 mod routes;
 mod rules;
 mod run;
-mod scaling_steps;
-mod schedule;
-mod task;
+pub(crate) mod scaling_steps;
+pub(crate) mod schedule;
+pub(crate) mod task;
 mod update;
 
 pub use attachments::{NetworkIds, named as networks_named};
@@ -39,7 +39,7 @@ pub use edge::{read_acme_ca, set_data_path_port};
 pub use network::{create_local_network, create_network};
 pub use payloads::{create_payload, edit_labels, new_content};
 pub use resources::update_request;
-pub use run::create_container;
+pub use run::{create_container, with_container_flags};
 pub use task::set_total;
 pub use update::{check, edit};
 

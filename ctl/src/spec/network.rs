@@ -10,6 +10,7 @@ use proto::{
     model::{Name, NetworkSpec, Problems},
     wire::{self, CreateLocalNetworkRequest, IpamPool},
 };
+use std::net::IpAddr;
 
 const SUBNET: &str = "--subnet";
 
@@ -73,22 +74,19 @@ fn named_address(text: &str) -> Result<(String, String), String> {
 fn pools(args: &CreateArgs, problems: &mut Problems) -> Vec<IpamPool> {
     let subnets = each(problems, SUBNET, &args.subnets, network::subnet);
     let all_read = subnets.len() == args.subnets.len();
-    let pool = |subnet: IpNet| (subnet, IpamPool { subnet: subnet.to_string(), ..Default::default() });
-    let mut pools = Pools { pools: subnets.into_iter().map(pool).collect(), all_read };
+    let mut pools = Pools::new(subnets, all_read);
     for gateway in each(problems, "--gateway", &args.gateways, network::address) {
-        let place = pools.place(gateway.into(), |pool| &mut pool.gateway, gateway.to_string());
-        problems.take("--gateway", place);
+        problems.take("--gateway", pools.set_gateway(gateway));
     }
     for range in each(problems, "--ip-range", &args.ip_ranges, network::subnet) {
-        let place = pools.place(range, |pool| &mut pool.range, range.to_string());
-        problems.take("--ip-range", place);
+        problems.take("--ip-range", pools.set_range(range));
     }
-    pools.pools.into_iter().map(|(_, pool)| pool).collect()
+    pools.finish()
 }
 
-/// Says why an address or a range belongs to no subnet.
+/// A gateway or range that fits no subnet.
 #[derive(Debug, thiserror::Error)]
-enum PlaceError {
+pub enum PlaceError {
     #[error("{0} requires a subnet: add --subnet")]
     NoSubnet(String),
     #[error("{text} is outside every subnet: it must be within {subnets}")]
@@ -97,13 +95,35 @@ enum PlaceError {
     Second { text: String, subnet: IpNet, first: String },
 }
 
-struct Pools {
+/// Assigns gateways and ranges to the subnets that contain them.
+pub struct Pools {
     pools: Vec<(IpNet, IpamPool)>,
     /// Whether there is no further subnet that could not be read, and might be the one meant.
     all_read: bool,
 }
 
 impl Pools {
+    /// Creates a pool for each subnet. `all_read` is false if another subnet was invalid.
+    pub fn new(subnets: Vec<IpNet>, all_read: bool) -> Self {
+        let pool = |subnet: IpNet| (subnet, IpamPool { subnet: subnet.to_string(), ..Default::default() });
+        Self { pools: subnets.into_iter().map(pool).collect(), all_read }
+    }
+
+    /// Sets the gateway of the subnet that contains it.
+    pub fn set_gateway(&mut self, gateway: IpAddr) -> Result<(), PlaceError> {
+        self.place(gateway.into(), |pool| &mut pool.gateway, gateway.to_string())
+    }
+
+    /// Sets the range of the subnet that contains it.
+    pub fn set_range(&mut self, range: IpNet) -> Result<(), PlaceError> {
+        self.place(range, |pool| &mut pool.range, range.to_string())
+    }
+
+    /// Returns the pools in the order of their subnets.
+    pub fn finish(self) -> Vec<IpamPool> {
+        self.pools.into_iter().map(|(_, pool)| pool).collect()
+    }
+
     /// Writes `text` into a field of the pool that contains `what`.
     fn place(
         &mut self,

@@ -113,13 +113,14 @@ pub fn edit_uses(
     problems: &mut Problems,
 ) {
     uses.retain(|used| !removed.iter().any(|name| *name == used.name || *name == used.payload));
-    let is_same = |old: &PayloadUse, new: &PayloadUse| {
-        let names = |used: &PayloadUse| [used.name.clone(), used.payload.clone()];
-        names(old).contains(&new.payload) && path(kind, old) == path(kind, new)
-    };
     for used in each(problems, option, added, payload_use::parse) {
-        lists::put(uses, used, is_same);
+        lists::put(uses, used, |old, new| is_same_use(kind, old, new));
     }
+}
+
+/// Returns whether two entries mount the same secret or config at the same path.
+pub fn is_same_use(kind: PayloadKind, old: &PayloadUse, new: &PayloadUse) -> bool {
+    [&old.name, &old.payload].contains(&&new.payload) && path(kind, old) == path(kind, new)
 }
 
 /// The path at which a container finds it.

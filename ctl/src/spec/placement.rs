@@ -15,13 +15,15 @@ pub fn apply(args: &PlacementArgs, spec: &mut wire::ServiceSpec, problems: &mut 
     }
     rules::apply(&args.rules, spec.task.get_or_insert_default(), problems);
     if let Some(platforms) = &args.platform {
-        let texts: Vec<String> = match platforms.trim() {
-            "" => Vec::new(),
-            texts => texts.split(',').map(|text| text.trim().to_owned()).collect(),
-        };
-        let platforms = each(problems, "--platform", &texts, str::parse::<Platform>);
+        let platforms =
+            problems.take_all("--platform", split_platforms(platforms).map(str::parse::<Platform>));
         spec.task.get_or_insert_default().platforms = platforms.iter().map(ToString::to_string).collect();
     }
+}
+
+/// Splits a comma-separated list of platforms.
+pub fn split_platforms(text: &str) -> impl Iterator<Item = &str> {
+    text.split(',').map(str::trim).filter(|_| !text.trim().is_empty())
 }
 
 /// Sets generic resources aside for each task, or another number of them.
@@ -54,10 +56,17 @@ pub fn edit_devices(
 fn generic(text: &str) -> Result<(String, u64), String> {
     let wrong = || format!("invalid generic resource `{text}`: expected KIND=COUNT, such as gpu=1");
     let (kind, count) = text.split_once('=').ok_or_else(wrong)?;
+    generic_count(kind, count).map(|count| (kind.to_owned(), count))
+}
+
+/// Checks the kind of a generic resource, and parses its count.
+pub fn generic_count(kind: &str, count: &str) -> Result<u64, String> {
     check_generic_name(kind).map_err(|error| error.to_string())?;
     match number::large_count(count) {
-        Ok(count @ 1..) => Ok((kind.to_owned(), count)),
-        Ok(0) | Err(_) => Err(wrong()),
+        Ok(count @ 1..) => Ok(count),
+        Ok(0) | Err(_) => {
+            Err(format!("invalid generic resource `{kind}={count}`: expected a count of at least 1"))
+        }
     }
 }
 

@@ -1,6 +1,6 @@
 //! How updates and rollbacks go, from the options that begin with `--update-` and `--rollback-`.
 
-use super::{given, task::bound};
+use super::{autoscale::percent, given, task::bound};
 use crate::{
     args::service::{RollbackArgs, RolloutArgs},
     parse::{choice, duration, number},
@@ -27,27 +27,26 @@ fn default_config() -> RolloutConfig {
     }
 }
 
-/// The values of one family of options, as far as they were given.
+/// The fields of an update or rollback configuration that the user set.
 #[derive(Default, PartialEq)]
-struct Given {
-    parallelism: Option<u32>,
-    delay_ms: Option<u64>,
-    failure_action: Option<rollout_config::FailureAction>,
-    monitor_ms: Option<u64>,
-    max_failure_ratio: Option<f32>,
-    order: Option<rollout_config::Order>,
-    progress_deadline_ms: Option<u64>,
-    canary: Option<u32>,
+pub struct RolloutChanges {
+    pub parallelism: Option<u32>,
+    pub delay_ms: Option<u64>,
+    pub failure_action: Option<rollout_config::FailureAction>,
+    pub monitor_ms: Option<u64>,
+    pub max_failure_ratio: Option<f32>,
+    pub order: Option<rollout_config::Order>,
+    pub progress_deadline_ms: Option<u64>,
+    pub canary: Option<u32>,
     /// `Some(None)` unsets it, as it does the next field.
-    canary_weight: Option<Option<u32>>,
-    max_error_rise: Option<Option<u32>>,
+    pub canary_weight: Option<Option<u32>>,
+    pub max_error_rise: Option<Option<u32>>,
 }
 
 /// Changes how updates go.
 pub fn apply_update(args: &RolloutArgs, config: &mut Option<RolloutConfig>, problems: &mut Problems) {
     let action = choice::update_failure_action;
-    let percent = |text: &str| number::count(text.strip_suffix('%').unwrap_or(text));
-    let given = Given {
+    let given = RolloutChanges {
         parallelism: given(problems, "--update-parallelism", &args.update_parallelism, number::count),
         delay_ms: given(problems, "--update-delay", &args.update_delay, duration::parse_ms),
         failure_action: given(problems, "--update-failure-action", &args.update_failure_action, action),
@@ -82,7 +81,7 @@ pub fn apply_rollback(args: &RollbackArgs, config: &mut Option<RolloutConfig>, p
     let action = choice::rollback_failure_action;
     let ratio = &args.rollback_max_failure_ratio;
     let deadline = &args.rollback_progress_deadline;
-    let given = Given {
+    let given = RolloutChanges {
         parallelism: given(problems, "--rollback-parallelism", &args.rollback_parallelism, number::count),
         delay_ms: given(problems, "--rollback-delay", &args.rollback_delay, duration::parse_ms),
         failure_action: given(problems, "--rollback-failure-action", &args.rollback_failure_action, action),
@@ -90,19 +89,19 @@ pub fn apply_rollback(args: &RollbackArgs, config: &mut Option<RolloutConfig>, p
         max_failure_ratio: given(problems, "--rollback-max-failure-ratio", ratio, number::ratio),
         order: given(problems, "--rollback-order", &args.rollback_order, choice::order),
         progress_deadline_ms: given(problems, "--rollback-progress-deadline", deadline, duration::parse_ms),
-        ..Given::default()
+        ..RolloutChanges::default()
     };
     given.apply(config);
 }
 
-impl Given {
+impl RolloutChanges {
     /// A config is sent whole, since zero has a meaning in each of its fields; if nothing was given,
     /// an absent one stays absent and the managers fill it in.
-    fn apply(self, config: &mut Option<RolloutConfig>) {
-        if self == Given::default() {
+    pub fn apply(self, config: &mut Option<RolloutConfig>) {
+        if self == RolloutChanges::default() {
             return;
         }
-        let Given {
+        let RolloutChanges {
             parallelism,
             delay_ms,
             failure_action,

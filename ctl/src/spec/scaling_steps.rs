@@ -4,7 +4,7 @@ use crate::parse::{duration, number};
 use proto::wire::{ScalingPace, ScalingStep, StepChoice};
 
 /// Reads steps between which there is `or`, of which the largest counts, or `and`, so that all are kept.
-pub(super) fn read(text: &str) -> Result<ScalingPace, String> {
+pub fn read(text: &str) -> Result<ScalingPace, String> {
     if text == "0" {
         return Ok(ScalingPace { counts: StepChoice::None.into(), ..Default::default() });
     }

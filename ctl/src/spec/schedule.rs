@@ -12,6 +12,9 @@ use proto::{
 };
 use std::collections::HashMap;
 
+/// The error for the schedule `none` with other settings.
+pub const NONE_CONFLICT: &str = "none removes the whole schedule: omit the other schedule options";
+
 /// Changes what was given.
 pub fn apply(args: &ScheduleArgs, schedule: &mut Option<wire::Schedule>, problems: &mut Problems) {
     let expression = given(problems, "--schedule", &args.schedule, bound(str::parse::<CronExpression>));
@@ -29,7 +32,7 @@ pub fn apply(args: &ScheduleArgs, schedule: &mut Option<wire::Schedule>, problem
     if expression == Some(None) {
         *schedule = None;
         if is_beside {
-            problems.add("--schedule", "none removes the whole schedule: omit the other schedule options");
+            problems.add("--schedule", NONE_CONFLICT);
         }
     }
     if expression.is_none() && !is_beside || expression == Some(None) {
@@ -55,30 +58,50 @@ pub fn apply(args: &ScheduleArgs, schedule: &mut Option<wire::Schedule>, problem
     schedule.suspended = args.suspend.unwrap_or(schedule.suspended);
 }
 
-/// Refuses options that would change nothing: labels of swarm-cronjob count whenever the spec is read.
+/// Rejects the options that swarm-cronjob labels would override.
 pub fn check_labels(args: &TaskArgs, labels: &HashMap<String, String>, problems: &mut Problems) {
-    let queries = is_enabled(labels.get(QUERY_REGISTRY));
-    let Some(is_enabled) = is_enabled(labels.get(ENABLE)).filter(|_| labels.contains_key(SCHEDULE)) else {
-        return;
-    };
     let TaskArgs { image, schedule: args, .. } = args;
-    for (option, is_in_vain, label) in [
-        ("--schedule", args.schedule.is_some(), SCHEDULE),
-        (
-            "--time-zone",
-            args.time_zone.is_some() && labels.get(SCHEDULE).is_some_and(|it| names_zone(it)),
-            SCHEDULE,
-        ),
-        ("--overlap", args.overlap.is_some(), SKIP_RUNNING),
-        ("--suspend", args.suspend == Some(false) && !is_enabled, ENABLE),
-        ("--follow-image", image.follow_image.is_some() && queries == Some(false), QUERY_REGISTRY),
-        ("--no-follow-image", image.no_follow_image && queries == Some(true), QUERY_REGISTRY),
+    for (option, is_set, setting) in [
+        ("--schedule", args.schedule.is_some(), Setting::Cron),
+        ("--time-zone", args.time_zone.is_some(), Setting::TimeZone),
+        ("--overlap", args.overlap.is_some(), Setting::Overlap),
+        ("--suspend", args.suspend == Some(false), Setting::Resume),
+        ("--follow-image", image.follow_image.is_some(), Setting::FollowImage(true)),
+        ("--no-follow-image", image.no_follow_image, Setting::FollowImage(false)),
     ] {
-        if is_in_vain {
-            let message =
-                format!("is controlled by label {label}: change that label, or remove label {ENABLE}");
-            problems.add(option, message);
+        if is_set {
+            problems.take(option, setting.check(labels));
         }
+    }
+}
+
+/// A setting that swarm-cronjob labels can override.
+#[derive(Clone, Copy)]
+pub enum Setting {
+    Cron,
+    TimeZone,
+    Overlap,
+    Resume,
+    FollowImage(bool),
+}
+
+impl Setting {
+    /// Fails if a service's labels override this setting.
+    pub fn check(self, labels: &HashMap<String, String>) -> Result<(), String> {
+        let (Some(is_active), Some(cron)) = (is_enabled(labels.get(ENABLE)), labels.get(SCHEDULE)) else {
+            return Ok(());
+        };
+        let label = match self {
+            Self::Cron => SCHEDULE,
+            Self::TimeZone if names_zone(cron) => SCHEDULE,
+            Self::Overlap => SKIP_RUNNING,
+            Self::Resume if !is_active => ENABLE,
+            Self::FollowImage(follows) if is_enabled(labels.get(QUERY_REGISTRY)) == Some(!follows) => {
+                QUERY_REGISTRY
+            }
+            Self::TimeZone | Self::Resume | Self::FollowImage(_) => return Ok(()),
+        };
+        Err(format!("is controlled by label {label}: change that label, or remove label {ENABLE}"))
     }
 }
 

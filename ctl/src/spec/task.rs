@@ -6,7 +6,11 @@ use super::{
 };
 use crate::{
     args::service::{ContainerArgs, RestartArgs, TaskArgs},
-    parse::{bytes, choice, cpus, duration, log_driver, log_options, number, words},
+    parse::{
+        bytes,
+        choice::{self, ChoiceError, ModeWord},
+        cpus, duration, log_driver, log_options, number, words,
+    },
 };
 use proto::{
     model::{self, Problems, Signal, resources},
@@ -47,6 +51,18 @@ pub fn apply(args: &TaskArgs, spec: &mut wire::ServiceSpec, problems: &mut Probl
     {
         task.max_replicas_per_node = most;
     }
+}
+
+/// Parses the mode of a new service, which has one replica by default.
+pub fn mode(text: &str) -> Result<Mode, ChoiceError> {
+    Ok(match choice::mode(text)? {
+        ModeWord::Replicated => Mode::Replicated(wire::service_spec::Replicated { replicas: 1 }),
+        ModeWord::Global => Mode::Global(wire::service_spec::Global {}),
+        ModeWord::ReplicatedJob => {
+            Mode::ReplicatedJob(wire::service_spec::ReplicatedJob { total: 1, max_concurrent: 0 })
+        }
+        ModeWord::GlobalJob => Mode::GlobalJob(wire::service_spec::GlobalJob {}),
+    })
 }
 
 fn replicas(args: &TaskArgs, mode: &mut Option<Mode>, problems: &mut Problems) {
@@ -92,8 +108,8 @@ fn job(args: &TaskArgs, job: &mut Option<wire::JobConfig>, problems: &mut Proble
     job.ttl_ms = ttl.unwrap_or(job.ttl_ms);
 }
 
-/// Reads a bound, where `none` takes it away.
-pub(super) fn bound<T, E>(
+/// Extends a parser with `none`, which removes the limit.
+pub(crate) fn bound<T, E>(
     read: impl FnOnce(&str) -> Result<T, E>,
 ) -> impl FnOnce(&str) -> Result<Option<T>, E> {
     move |text| if text == "none" { Ok(None) } else { read(text).map(Some) }
@@ -136,14 +152,14 @@ fn container(args: &TaskArgs, container: &mut wire::ContainerSpec, problems: &mu
     );
 }
 
-/// Reads a share of processors that is zero or large enough to be carried out.
-pub(super) fn nano_cpus(text: &str) -> Result<u64, String> {
+/// Parses a number of CPUs that is zero or large enough to enforce.
+pub(crate) fn nano_cpus(text: &str) -> Result<u64, String> {
     let nanos = cpus::parse_nanos(text).map_err(|error| error.to_string())?;
     resources::check_nano_cpus(nanos).map(Option::unwrap_or_default).map_err(|error| error.to_string())
 }
 
-/// Reads a memory size that is zero or large enough to be carried out.
-pub(super) fn memory_bytes(text: &str) -> Result<u64, String> {
+/// Parses a memory size that is zero or large enough to enforce.
+pub(crate) fn memory_bytes(text: &str) -> Result<u64, String> {
     let size = bytes::parse(text).map_err(|error| error.to_string())?;
     resources::check_memory_bytes(size).map(Option::unwrap_or_default).map_err(|error| error.to_string())
 }
@@ -169,29 +185,45 @@ fn reservations(args: &TaskArgs, reservations: &mut Option<wire::Resources>, pro
     }
 }
 
-/// A policy is sent whole, since zero has a meaning in its fields.
 fn restart(args: &RestartArgs, policy: &mut Option<wire::RestartPolicy>, problems: &mut Problems) {
     let condition =
         given(problems, "--restart-condition", &args.restart_condition, choice::restart_condition);
     let delay_ms = given(problems, "--restart-delay", &args.restart_delay, duration::parse_ms);
     let max_attempts = given(problems, "--restart-max-attempts", &args.restart_max_attempts, number::count);
     let window_ms = given(problems, "--restart-window", &args.restart_window, duration::parse_ms);
-    if condition.is_none() && delay_ms.is_none() && max_attempts.is_none() && window_ms.is_none() {
-        return;
+    RestartChanges { condition, delay_ms, max_attempts, window_ms }.apply(policy);
+}
+
+/// The fields of a restart policy that the user set.
+#[derive(Default, PartialEq)]
+pub struct RestartChanges {
+    pub condition: Option<wire::restart_policy::Condition>,
+    pub delay_ms: Option<u64>,
+    pub max_attempts: Option<u32>,
+    pub window_ms: Option<u64>,
+}
+
+impl RestartChanges {
+    /// Completes a new policy with the defaults, because zero is a valid value of its fields.
+    pub fn apply(self, policy: &mut Option<wire::RestartPolicy>) {
+        if self == Self::default() {
+            return;
+        }
+        let Self { condition, delay_ms, max_attempts, window_ms } = self;
+        let default = model::RestartPolicy::default();
+        let old = policy.take().unwrap_or_else(|| wire::RestartPolicy {
+            condition: wire::restart_policy::Condition::Any.into(),
+            delay_ms: default.delay.as_millis() as u64,
+            max_attempts: default.max_attempts,
+            window_ms: default.window.as_millis() as u64,
+        });
+        *policy = Some(wire::RestartPolicy {
+            condition: condition.map_or(old.condition, Into::into),
+            delay_ms: delay_ms.unwrap_or(old.delay_ms),
+            max_attempts: max_attempts.unwrap_or(old.max_attempts),
+            window_ms: window_ms.unwrap_or(old.window_ms),
+        });
     }
-    let default = model::RestartPolicy::default();
-    let old = policy.take().unwrap_or_else(|| wire::RestartPolicy {
-        condition: wire::restart_policy::Condition::Any.into(),
-        delay_ms: default.delay.as_millis() as u64,
-        max_attempts: default.max_attempts,
-        window_ms: default.window.as_millis() as u64,
-    });
-    *policy = Some(wire::RestartPolicy {
-        condition: condition.map_or(old.condition, Into::into),
-        delay_ms: delay_ms.unwrap_or(old.delay_ms),
-        max_attempts: max_attempts.unwrap_or(old.max_attempts),
-        window_ms: window_ms.unwrap_or(old.window_ms),
-    });
 }
 
 fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut Problems) {
@@ -199,19 +231,36 @@ fn log(args: &ContainerArgs, log: &mut Option<wire::LogConfig>, problems: &mut P
     if driver.is_none() && args.log_opt.is_empty() {
         return;
     }
-    let default = || (&model::log::LogConfig::default()).into();
-    let log = log.get_or_insert_with(default);
+    let log = log_with_driver(log, driver);
+    if !args.log_opt.is_empty() {
+        problems.take("--log-opt", check_takes_options(log));
+    }
+    for option in &args.log_opt {
+        problems.take("--log-opt", log_options::apply(option, log));
+    }
+}
+
+/// Returns the log settings, or inserts the defaults. As in Docker, naming a driver resets the options.
+pub fn log_with_driver(
+    log: &mut Option<wire::LogConfig>,
+    driver: Option<wire::LogDriver>,
+) -> &mut wire::LogConfig {
+    let log = log.get_or_insert_with(|| (&model::log::LogConfig::default()).into());
     if let Some(driver) = driver {
-        // Whoever names one says all that it is told, as with docker.
         log.options.clear();
         log.set_driver(driver);
         log.named = true;
     }
-    if log.driver() == wire::LogDriver::None && !args.log_opt.is_empty() {
-        problems.add("--log-opt", "conflicts with log driver none, which stores no output: omit one of them");
-    }
-    for option in &args.log_opt {
-        problems.take("--log-opt", log_options::apply(option, log));
+    log
+}
+
+/// Checks that the log driver accepts options.
+pub fn check_takes_options(log: &wire::LogConfig) -> Result<(), &'static str> {
+    match log.driver() {
+        wire::LogDriver::None => {
+            Err("conflicts with log driver none, which stores no output: omit one of them")
+        }
+        _ => Ok(()),
     }
 }
 

@@ -37,14 +37,7 @@ pub fn convert_bridges(spec: &mut StackSpec, project: &Project, deployed: &[Netw
 pub fn keep_binds(spec: &mut StackSpec, project: &Project, deployed: &[ServiceSpec]) {
     for service in project.services.values() {
         let name = scoped(&spec.name, &service.key);
-        let mut specs = spec.services.iter_mut().filter_map(|service| service.spec.as_mut());
-        let wanted =
-            specs.find(|wanted| wanted.name == name).and_then(|it| it.task.as_mut()?.container.as_mut());
-        let existing = deployed.iter().find(|existing| existing.name == name).and_then(container);
-        let (Some(wanted), Some(existing)) = (wanted, existing) else { continue };
-        if wanted.image != existing.image {
-            continue;
-        }
+        let Some((wanted, existing)) = with_same_image(spec, deployed, &name) else { continue };
         // The spec has one mount for each mount of the service, in the same order.
         for (mount, _) in wanted.mounts.iter_mut().zip(&service.mounts).filter(|(_, it)| it.is_short_syntax())
         {
@@ -62,6 +55,14 @@ pub fn keep_binds(spec: &mut StackSpec, project: &Project, deployed: &[ServiceSp
     }
 }
 
-fn container(spec: &ServiceSpec) -> Option<&ContainerSpec> {
-    spec.task.as_ref()?.container.as_ref()
+/// Returns the wanted and the deployed container of a service, if they have the same image.
+pub(super) fn with_same_image<'a>(
+    spec: &'a mut StackSpec,
+    deployed: &'a [ServiceSpec],
+    name: &str,
+) -> Option<(&'a mut ContainerSpec, &'a ContainerSpec)> {
+    let mut specs = spec.services.iter_mut().filter_map(|service| service.spec.as_mut());
+    let wanted = specs.find(|it| it.name == name)?.task.as_mut()?.container.as_mut()?;
+    let existing = deployed.iter().find(|it| it.name == name)?.task.as_ref()?.container.as_ref()?;
+    (wanted.image == existing.image).then_some((wanted, existing))
 }

@@ -1,42 +1,69 @@
-//! Devices that a Compose file asks for by what they can do, as those that vendors describe on the nodes.
+//! Converts `devices`, `gpus`, and the devices and generic resources that a service reserves.
 
-use super::options::Options;
-use compose::{At, Report, model::DeviceRequest};
-use proto::model::{ALL_DEVICES, device_kind};
+use super::converter::{Converter, unique};
+use crate::spec::placement::generic_count;
+use compose::{
+    At,
+    model::{DeviceRequest, Service},
+};
+use proto::{
+    model::{
+        ALL_DEVICES, check_generic_name,
+        confinement::DeviceMapping,
+        device_kind,
+        field_path::{DEVICE, GENERIC_RESOURCE, NAMED_DEVICE},
+        is_device_name, parse_device_choices,
+    },
+    wire::TaskSpec,
+};
 
-/// Gives them as options.
-pub fn set(requests: &[DeviceRequest], options: &mut Options, report: &Report) {
-    for request in requests {
-        if let Err(message) = set_one(request, options) {
-            report.error(&request.at.place, &request.at.path, message);
+/// Sets the task's generic resources and CDI devices, and the container's device mappings.
+pub fn set(service: &Service, task: &mut TaskSpec, cx: &mut Converter) {
+    let reservations = &service.deploy.reservations;
+    for (kind, count) in &reservations.generic {
+        if cx.take(GENERIC_RESOURCE, kind, check_generic_name(kind)).is_some() {
+            reserve(kind, count, task, cx);
         }
+    }
+    let requested = reservations.devices.iter().flat_map(|request| resolve(request, task, cx));
+    let (names, paths): (Vec<_>, Vec<_>) =
+        requested.chain(service.confinement.devices.iter().cloned()).partition(|text| is_device_name(text));
+    let names =
+        cx.entries(NAMED_DEVICE, &names, |name| parse_device_choices([name]).map(|_| name.to_owned()));
+    task.devices = cx.list(NAMED_DEVICE, unique(names, PartialEq::eq));
+    let mappings = cx.entries(DEVICE, &paths, str::parse::<DeviceMapping>);
+    if !mappings.is_empty() {
+        let confinement = task.container.get_or_insert_default().confinement.get_or_insert_default();
+        confinement.devices = cx.strings(DEVICE, &unique(mappings, |old, new| old.target == new.target));
     }
 }
 
-fn set_one(request: &DeviceRequest, options: &mut Options) -> Result<(), String> {
+fn reserve(kind: &str, count: &At<String>, task: &mut TaskSpec, cx: &mut Converter) {
+    if let Some(number) = cx.take(GENERIC_RESOURCE, count, generic_count(kind, count)) {
+        cx.record_key(GENERIC_RESOURCE, kind, count);
+        task.generic.insert(kind.to_owned(), number);
+    }
+}
+
+/// Returns the devices that a request names. A request for a number of devices reserves a generic resource instead.
+fn resolve(request: &DeviceRequest, task: &mut TaskSpec, cx: &mut Converter) -> Vec<At<String>> {
     let DeviceRequest { at, driver, count, ids, capabilities } = request;
     let driver = driver.as_ref().map_or("", |driver| driver.value.as_str());
     if driver == "cdi" {
-        options.set_each("--device", ids);
-        return Ok(());
+        return ids.clone();
     }
     let capabilities: Vec<String> = capabilities.iter().map(|capability| capability.value.clone()).collect();
-    let kind = device_kind(driver, &capabilities).map_err(|error| error.to_string())?;
-    let by_name = |name: &str| format!("{kind}={name}");
+    let Some(kind) = cx.take(NAMED_DEVICE, at, device_kind(driver, &capabilities)) else { return Vec::new() };
+    let cdi_name = |name: &str| format!("{kind}={name}");
     match count {
         Some(_) if !ids.is_empty() => {
-            return Err("count conflicts with device_ids: remove one of them".to_owned());
+            cx.reject(NAMED_DEVICE, at, "count conflicts with device_ids: remove one of them")
         }
-        Some(count) if count.value != ALL_DEVICES => {
-            options.set("--generic-resource", by_name(&count.value), count);
-        }
-        None if !ids.is_empty() => {
-            let set = |id: &At<String>| options.set("--device", by_name(&id.value), id);
-            ids.iter().for_each(set);
-        }
-        _ => options.set("--device", by_name(ALL_DEVICES), at),
+        Some(count) if count.value != ALL_DEVICES => reserve(&kind, count, task, cx),
+        None if !ids.is_empty() => return ids.iter().map(|id| id.with(cdi_name(id))).collect(),
+        _ => return vec![at.with(cdi_name(ALL_DEVICES))],
     }
-    Ok(())
+    Vec::new()
 }
 
 #[cfg(test)]

@@ -1,23 +1,35 @@
 //! Stacks: from Compose files to what the managers are asked for.
 
 mod aliases;
+mod autoscale;
 pub mod builds;
+mod confinement;
+mod container;
+mod converter;
 pub mod deployed;
 mod devices;
 pub mod fixed_addresses;
+mod health;
 pub mod image_source;
+mod logging;
+mod mounts;
+mod network_spec;
 mod networks;
-mod options;
+mod origins;
 mod payloads;
+mod placement;
 pub mod ports;
 pub mod rejected;
+mod resources;
+mod rollout;
 mod routes;
-mod rules;
+mod schedule;
 mod service;
 mod spec;
+pub mod split_keys;
 
 pub use payloads::contents;
-pub use spec::{NAMESPACE, scoped, stack_spec};
+pub use spec::{NAMESPACE, locate_rejection, locator, scoped, stack_spec};
 
 #[cfg(test)]
 mod compatibility_tests;
@@ -25,6 +37,10 @@ mod compatibility_tests;
 mod docker_tests;
 #[cfg(test)]
 mod engine_keys_tests;
+#[cfg(test)]
+mod error_tests;
+#[cfg(test)]
+mod golden;
 #[cfg(test)]
 mod routes_tests;
 #[cfg(test)]

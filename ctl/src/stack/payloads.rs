@@ -1,19 +1,23 @@
 //! The secrets and configs of a stack: what they are called, what they hold, and as which files services find them.
 
 use super::{
-    options::Options,
+    converter::{Converter, unique},
+    origins::{StackOrigins, compose_key},
     spec::{NAMESPACE, name_of},
 };
-use crate::parse::csv;
+use crate::{parse::payload_use, spec::payloads::is_same_use};
 use compose::{
     At, Report, Values,
     model::{FileObject, FileReference, Project, Service},
 };
 use proto::{
-    model::{PayloadId, PayloadKind, PayloadSpec},
+    model::{
+        PayloadId, PayloadKind, PayloadSpec,
+        field_path::{CONFIG, Field, LABEL, NAME, SECRET, TEMPLATE_DRIVER},
+    },
     wire::{self, Content},
 };
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeSet, HashMap};
 
 /// Reads the file that a secret or config is made of, or says why that can't be done.
 pub type ReadFile<'a> = &'a dyn Fn(PayloadKind, &str) -> Result<Vec<u8>, String>;
@@ -44,39 +48,48 @@ fn build_only_secrets(project: &Project) -> BTreeSet<&str> {
     keys
 }
 
-/// What is said of the secrets and configs that a stack makes, but for what they hold.
-pub fn payload_specs(project: &Project, stack: &str, report: &Report) -> Vec<wire::PayloadSpec> {
-    own(project).map(|(kind, object)| payload_spec(kind, object, stack, report)).collect()
+/// Returns the specs of the secrets and configs that a stack creates.
+pub fn payload_specs(
+    project: &Project,
+    stack: &str,
+    origins: &mut StackOrigins,
+    report: &Report,
+) -> Vec<wire::PayloadSpec> {
+    let convert = |(kind, object): (PayloadKind, &FileObject)| {
+        let mut cx = Converter::new(&object.key, report);
+        let spec = payload_spec(kind, object, stack, &mut cx);
+        origins.insert(wire::ErrorObject::new(kind, &spec.name), cx.origins);
+        spec
+    };
+    own(project).map(convert).collect()
 }
 
-fn payload_spec(kind: PayloadKind, object: &FileObject, stack: &str, report: &Report) -> wire::PayloadSpec {
-    let mut labels: BTreeMap<String, String> =
-        object.labels.iter().map(|(key, value)| (key.clone(), value.value.clone())).collect();
+fn payload_spec(
+    kind: PayloadKind,
+    object: &FileObject,
+    stack: &str,
+    cx: &mut Converter,
+) -> wire::PayloadSpec {
+    let mut labels = HashMap::new();
+    for (key, value) in &object.labels {
+        cx.record_key(LABEL, key, value);
+        labels.insert(key.clone(), value.value.clone());
+    }
     labels.insert(NAMESPACE.into(), stack.into());
+    cx.record(NAME, object.name.as_ref().unwrap_or(&object.key));
     let spec = wire::PayloadSpec {
         kind: wire::PayloadKind::from(kind).into(),
         name: name_of(stack, &object.key, object.name.as_ref(), false),
-        labels: labels.into_iter().collect(),
-        template_driver: object
-            .template_driver
-            .as_ref()
-            .map_or_else(String::new, |driver| driver.value.clone()),
+        labels,
+        template_driver: cx.text(TEMPLATE_DRIVER, &object.template_driver),
     };
     if kind == PayloadKind::Secret
         && let Some(content) = &object.content
     {
         let message = "inline content is not allowed for a secret: use file: or environment: instead";
-        report.error(&content.place, &content.path, message);
+        cx.report.error(&content.place, &content.path, message);
     }
-    for problem in PayloadSpec::try_from(spec.clone()).err().into_iter().flat_map(|problems| problems.0) {
-        let at = match problem.field.as_str() {
-            "--label" => object.labels.first().map(|(_, value)| value),
-            "--template-driver" => object.template_driver.as_ref(),
-            _ => object.name.as_ref(),
-        };
-        let at = at.unwrap_or(&object.key);
-        report.error(&at.place, &at.path, problem.message);
-    }
+    cx.report_problems(PayloadSpec::try_from(spec.clone()).err());
     spec
 }
 
@@ -123,36 +136,62 @@ fn check(kind: PayloadKind, spec: &wire::PayloadSpec, data: Vec<u8>) -> Result<C
     let Ok(spec) = PayloadSpec::try_from(spec.clone()) else { return Ok(content) };
     let checked = spec.content(Some(content.clone()));
     checked.map(|_| content).map_err(|problems| {
-        let messages: Vec<String> = problems.0.into_iter().map(|problem| problem.message).collect();
-        messages.join("; ").replace("--template-driver", "template_driver")
+        let messages: Vec<String> =
+            problems.0.iter().map(|problem| problem.message_with(compose_key)).collect();
+        messages.join("; ")
     })
 }
 
-/// Gives a service the options for what it finds as files.
-pub fn used(service: &Service, stack: &str, project: &Project, options: &mut Options) {
-    let kinds =
-        [("--secret", &service.secrets, &project.secrets), ("--config", &service.configs, &project.configs)];
-    for (option, references, objects) in kinds {
-        for reference in references {
-            let source = &reference.source;
-            // One that the file does not have is an error already.
-            let name = objects.get(&source.value).map_or_else(
-                || source.value.clone(),
-                |object| name_of(stack, &object.key, object.name.as_ref(), object.external),
-            );
-            options.set(option, use_text(reference, &name), source);
-        }
+/// Sets the secrets and configs that a service mounts.
+pub fn mount(
+    service: &Service,
+    stack: &str,
+    project: &Project,
+    container: &mut wire::ContainerSpec,
+    cx: &mut Converter,
+) {
+    for (kind, field, references, objects, list) in [
+        (PayloadKind::Secret, SECRET, &service.secrets, &project.secrets, &mut container.secrets),
+        (PayloadKind::Config, CONFIG, &service.configs, &project.configs, &mut container.configs),
+    ] {
+        let convert = |reference: &FileReference| {
+            // An undefined source is already an error.
+            let object = objects.get(&reference.source.value)?;
+            let name = name_of(stack, &object.key, object.name.as_ref(), object.external);
+            mounted_file(field, reference, name, cx)
+        };
+        let uses = references.iter().filter_map(convert).collect();
+        *list = cx.list(field, unique(uses, |old, new| is_same_use(kind, old, new)));
     }
 }
 
-/// A file has the name that the secret or config has in the Compose file, not the one in the cluster.
-fn use_text(reference: &FileReference, name: &str) -> String {
-    let target = reference.target.as_ref().unwrap_or(&reference.source);
-    let mut fields = vec![format!("source={name}"), format!("target={}", target.value)];
-    fields.extend(reference.uid.as_ref().map(|uid| format!("uid={}", uid.value)));
-    fields.extend(reference.gid.as_ref().map(|gid| format!("gid={}", gid.value)));
-    fields.extend(reference.mode.as_ref().map(|mode| format!("mode={:o}", mode.value)));
-    fields.iter().map(|field| csv::field(field)).collect::<Vec<_>>().join(",")
+/// The default target is the key in the Compose file, not the name in the cluster.
+fn mounted_file(
+    field: Field,
+    reference: &FileReference,
+    payload: String,
+    cx: &mut Converter,
+) -> Option<At<wire::PayloadUse>> {
+    let FileReference { source, target, uid, gid, mode } = reference;
+    let target = target.as_ref().unwrap_or(source);
+    let [uid, gid] = [("uid", uid), ("gid", gid)]
+        .map(|(key, id)| id.as_ref().map_or(Some(0), |id| cx.take(field, id, payload_use::owner(key, id))));
+    if target.is_empty() {
+        cx.reject(field, target, "the value is empty: set one, or remove the key");
+        return None;
+    }
+    if payload.is_empty() {
+        cx.reject(field, source, "its definition has an empty name: set one, or remove that key");
+        return None;
+    }
+    Some(source.with(wire::PayloadUse {
+        payload,
+        target: target.value.clone(),
+        uid: uid?,
+        gid: gid?,
+        mode: mode.as_deref().copied(),
+        ..Default::default()
+    }))
 }
 
 /// Puts ids in the place of names, which only the managers can look up, so that all else of the files can be checked.

@@ -155,7 +155,9 @@ configs:
     let Shop { errors, .. } = shop(&[("f.yml", file), ("empty", "")]);
     let begins = [
         "f.yml:4:12: services.web.image: image name `Nginx` is not valid",
-        "f.yml:5:24: services.web.secrets[0].source: invalid uid `www`: names cannot be resolved outside",
+        "f.yml:5:34: services.web.secrets[0].uid: invalid uid `www`: names cannot be resolved outside",
+        "f.yml:5:49: services.web.secrets[1].source: target `../x` must be",
+        "f.yml:6:30: services.web.configs[1].source: duplicate target `/site`",
         "f.yml:8:15: secrets.key.file: cannot read gone.pem: ",
         "f.yml:9:24: secrets.token.environment: variable NOPE is not set",
         "f.yml:10:19: secrets.said.content: inline content is not allowed for a secret",

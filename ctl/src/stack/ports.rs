@@ -1,14 +1,17 @@
 //! The published ports of a stack's services. For a range with a single target, such as `8000-8002:80`, one free port is
 //! chosen, as Docker does.
 
-use super::{options::Options, spec::scoped};
-use crate::parse::csv;
+use super::{converter::Converter, spec::scoped};
+use crate::parse::publish;
 use compose::{
-    Report,
+    At,
     model::{Port, Project, Service},
 };
 use docker_core::words;
-use proto::wire::{PublishedPort, ServiceSpec, StackSpec};
+use proto::{
+    model::{HostIp, field_path::PUBLISH},
+    wire::{PublishedPort, ServiceSpec, StackSpec},
+};
 use std::{
     collections::{BTreeMap, BTreeSet},
     ops::RangeInclusive,
@@ -52,46 +55,58 @@ impl<'a> ChosenPorts<'a> {
         Self(chosen)
     }
 
-    /// Adds the `--publish` options of a service. A port has one host address, so entries that differ only in their
-    /// address are merged.
-    pub fn publish(&self, service: &Service, options: &mut Options, report: &Report) {
-        let mut entries: Vec<(String, &Port, Option<&str>)> = Vec::new();
-        let mut positions: BTreeMap<String, usize> = BTreeMap::new();
-        for (index, port) in service.ports.iter().enumerate() {
-            let chosen = self.0.get(&(service.key.as_str(), index)).map(u32::to_string);
-            let mut fields = vec![format!("target={}", port.target.value)];
-            for (key, value, unset) in [
-                ("published", chosen.as_ref().or(port.published.as_deref()), &["", "0"][..]),
-                ("protocol", port.protocol.as_deref(), &[""][..]),
-                ("mode", port.mode.as_deref(), &[""][..]),
-            ] {
-                let value = value.filter(|value| !unset.contains(&value.as_str()));
-                fields.extend(value.map(|value| csv::field(&format!("{key}={value}"))));
+    /// Returns the ports of a service. A port has one host address, so entries that differ only in their address are merged.
+    pub(super) fn publish(&self, service: &Service, cx: &mut Converter) -> Vec<PublishedPort> {
+        let text = |value: &Option<At<String>>| value.as_deref().cloned().unwrap_or_default();
+        let mut entries: Vec<Port> = Vec::new();
+        let mut positions = BTreeMap::new();
+        for (index, mut port) in service.ports.iter().cloned().enumerate() {
+            if let Some(chosen) = self.0.get(&(service.key.as_str(), index)) {
+                port.published = Some(port.at.with(chosen.to_string()));
             }
-            let text = fields.join(",");
-            let address = port.host_ip.as_ref().map(|address| address.as_str()).filter(|it| !it.is_empty());
-            let position = *positions.entry(text.clone()).or_insert_with(|| {
-                entries.push((text, port, address));
-                entries.len() - 1
-            });
-            let first = &mut entries[position].2;
-            match (*first, address) {
+            port.published.take_if(|published| published.value == "0");
+            let key =
+                [port.target.value.clone(), text(&port.published), text(&port.protocol), text(&port.mode)];
+            let position = *positions.entry(key).or_insert(entries.len());
+            let Some(first) = entries.get_mut(position) else {
+                entries.push(port);
+                continue;
+            };
+            match (text(&first.host_ip).as_str(), text(&port.host_ip).as_str()) {
                 (first, address) if first == address => {}
-                (None, _) | (_, None) | (Some("0.0.0.0"), Some("::")) | (Some("::"), Some("0.0.0.0")) => {
-                    *first = None
-                }
-                _ => {
-                    let message =
-                        "ignored: a port can have only one host address; use a subnet, or omit the address";
-                    report.warn(&port.at.place, &port.at.path, message);
-                }
+                ("", _) | (_, "") | ("0.0.0.0", "::") | ("::", "0.0.0.0") => first.host_ip = None,
+                _ => cx.warn(
+                    &port.at,
+                    "ignored: a port can have only one host address; use a subnet, or omit the address",
+                ),
             }
         }
-        for (text, port, address) in entries {
-            let address = address.map(|address| format!(",{}", csv::field(&format!("host-ip={address}"))));
-            options.set("--publish", text + &address.unwrap_or_default(), &port.at);
-        }
+        let ports = entries.into_iter().filter_map(|port| convert(port, cx)).collect();
+        cx.list(PUBLISH, ports)
     }
+}
+
+fn convert(port: Port, cx: &mut Converter) -> Option<At<PublishedPort>> {
+    let Port { at, target, published, protocol, mode, host_ip } = port;
+    // The short syntax has no keys for its parts.
+    let part = |text: At<String>| if text.place == at.place { at.with(text.value) } else { text };
+    let [published, protocol, mode, host_ip] =
+        [published, protocol, mode, host_ip].map(|text| text.filter(|text| !text.is_empty()).map(part));
+    let mut port = publish::defaults();
+    port.target = cx.entry(PUBLISH, &part(target), publish::port)?.value;
+    if let Some(published) = published {
+        port.published = cx.entry(PUBLISH, &published, publish::port)?.value;
+    }
+    if let Some(protocol) = protocol {
+        port.set_protocol(cx.entry(PUBLISH, &protocol, publish::protocol)?.value);
+    }
+    if let Some(mode) = mode {
+        port.set_mode(cx.entry(PUBLISH, &mode, publish::mode)?.value);
+    }
+    if let Some(host_ip) = host_ip {
+        port.host_ip = cx.entry(PUBLISH, &host_ip, str::parse::<HostIp>)?.to_string();
+    }
+    Some(at.with(port))
 }
 
 /// Chooses the ports of a spec again, now that the cluster's services are known.

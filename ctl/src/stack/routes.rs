@@ -1,15 +1,18 @@
-//! `x-routes` as `--route` options.
+//! Converts `x-routes`.
 
-use super::{options::Options, spec::name_of};
+use super::{converter::Converter, spec::name_of};
 use crate::parse::route;
 use compose::{
-    At, Report,
+    At,
     model::{Project, Route, Service},
 };
-use proto::model;
+use proto::{
+    model::{self, field_path::ROUTE},
+    wire,
+};
 
-/// Adds an option for each valid route, and reports each invalid one at its own location.
-pub fn set(service: &Service, stack: &str, project: &Project, options: &mut Options, report: &Report) {
+/// Returns the valid routes in normal form, and reports each invalid one at its own location.
+pub fn convert(service: &Service, stack: &str, project: &Project, cx: &mut Converter) -> wire::Routes {
     let resolve = |(key, value): &(String, At<String>)| {
         // A secret that the project does not define is already an error.
         let value = match project.secrets.get(&value.value).filter(|_| Route::is_secret(key)) {
@@ -18,14 +21,16 @@ pub fn set(service: &Service, stack: &str, project: &Project, options: &mut Opti
         };
         (key.clone(), value)
     };
-    for Route { at, options: given } in &service.routes {
-        let resolved: Vec<(String, String)> = given.iter().map(resolve).collect();
-        let Some(parsed) = report.take(&at.place, &at.path, route::from_options(&resolved)) else { continue };
-        match model::Route::try_from(parsed) {
-            Ok(valid) => options.set("--route", route::print(&proto::wire::Route::from(&valid)), at),
-            Err(problems) => {
-                problems.0.iter().for_each(|problem| report.error(&at.place, &at.path, &problem.message));
+    let mut routes = Vec::new();
+    for Route { at, options } in &service.routes {
+        let resolved: Vec<(String, String)> = options.iter().map(resolve).collect();
+        match cx.take(ROUTE, at, route::from_options(&resolved)).map(model::Route::try_from) {
+            Some(Ok(valid)) => routes.push(at.with(wire::Route::from(&valid))),
+            Some(Err(problems)) => {
+                problems.0.iter().for_each(|problem| cx.reject(ROUTE, at, &problem.message))
             }
+            None => {}
         }
     }
+    wire::Routes { list: cx.list(ROUTE, routes) }
 }

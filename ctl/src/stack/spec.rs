@@ -1,25 +1,52 @@
 //! The spec of a stack, from a project.
 
 use super::{
-    networks::{Networks, network_specs},
-    payloads::payload_specs,
-    ports::ChosenPorts,
-    service,
+    converter::Converter, network_spec::network_specs, networks::Networks, origins::StackOrigins,
+    payloads::payload_specs, ports::ChosenPorts, service,
 };
 use compose::{
-    At, Report,
+    At, Finding, Report,
     model::{Condition, Project, Service},
 };
 use proto::{
-    model::Name,
+    error_detail,
+    model::{Name, Problem},
     wire::{self, stack_dependency},
 };
+use tonic::Status;
 
 /// The label that says which stack something belongs to. It is docker's, so that its tools find their way.
 pub const NAMESPACE: &str = "com.docker.stack.namespace";
 
-/// Makes the spec of a stack. What is wrong is noted, and then the spec is of no use.
+/// Returns the spec of a stack, which is incomplete if the report has errors.
 pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::StackSpec {
+    convert(project, stack, &mut StackOrigins::default(), report)
+}
+
+/// Rewrites the managers' rejection of a stack with positions and Compose keys. A status without details stays as it is.
+pub fn locate_rejection(status: Status, project: &Project, stack: &str, report: &Report) -> Status {
+    let problems = error_detail::problems(&status).0;
+    if problems.iter().all(|problem| problem.object.is_none()) {
+        return status;
+    }
+    let locate = locator(project, stack, report);
+    let line = |problem: &Problem| locate(problem).map_or_else(|| problem.to_string(), |it| it.to_string());
+    Status::new(status.code(), problems.iter().map(line).collect::<Vec<_>>().join("\n"))
+}
+
+/// Returns a function that finds a problem in the Compose files, if they define its object.
+///
+/// `report` is the one that the project was loaded with, which redacts the values of variables.
+pub fn locator(project: &Project, stack: &str, report: &Report) -> impl Fn(&Problem) -> Option<Finding> {
+    let mut origins = StackOrigins::default();
+    convert(project, stack, &mut origins, &Report::default());
+    move |problem| {
+        let message = origins.get(problem.object.as_ref()?)?.explain(problem);
+        Some(report.finding(&message.place, &message.path, &message.value))
+    }
+}
+
+fn convert(project: &Project, stack: &str, origins: &mut StackOrigins, report: &Report) -> wire::StackSpec {
     if let Err(error) = stack.parse::<Name>() {
         let place = project.name.as_ref().map(|name| (name.place.clone(), name.path.clone()));
         let (place, path) =
@@ -29,7 +56,9 @@ pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::Stac
     let networks = Networks::of_project(project, stack, report);
     let ports = ChosenPorts::of(project, stack, &[]);
     let stack_service = |service: &Service| {
-        let spec = service::service_spec(service, stack, project, &networks, &ports, report)?;
+        let mut cx = Converter::new(&service.key, report);
+        let spec = service::service_spec(service, stack, project, &networks, &ports, &mut cx)?;
+        origins.insert(wire::ErrorObject::new("service", &spec.name), cx.origins);
         Some(wire::StackService {
             spec: Some(spec),
             keep_scale: service.deploy.replicas.is_none(),
@@ -44,8 +73,8 @@ pub fn stack_spec(project: &Project, stack: &str, report: &Report) -> wire::Stac
     wire::StackSpec {
         name: stack.to_owned(),
         services: project.services.values().filter_map(stack_service).collect(),
-        networks: network_specs(project, stack, report),
-        payloads: payload_specs(project, stack, report),
+        networks: network_specs(project, stack, origins, report),
+        payloads: payload_specs(project, stack, origins, report),
     }
 }
 

@@ -334,7 +334,7 @@ networks:
             "f.yml:5:24: services.web.stop_grace_period: expected a string, got a number: put it in quotes",
             "f.yml:6:26: services.web.cap_add[1]: `NO SUCH` is not a capability: use a name such as NET_ADMIN or SYS_TIME, or ALL",
             "f.yml:7:18: services.web.working_dir: `srv` must be an absolute path, such as /app",
-            "f.yml:8:24: services.web.ports[1]: invalid port `99999`: expected a number from 1 to 65535",
+            "f.yml:8:48: services.web.ports[1].published: invalid port `99999`: expected a number from 1 to 65535",
             "f.yml:10:13: services.web.deploy.mode: invalid value `globl`: expected one of replicated, global, replicated-job, global-job",
             "f.yml:11:52: services.web.deploy.placement.constraints[1]: constraint `node.role=manager` has no operator: expected KEY==VALUE, such as node.labels.disk==ssd; the operators are ==, !=, in, notin, =~, < and >",
             "f.yml:12:36: services.web.deploy.resources.limits.memory: `64x` is not a size: expected a number with b, k, m, g or t, such as 64m or 1.5g",

@@ -168,12 +168,12 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
     )?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
     ensure!(said.contains("services.api.domainname: ignored"), "{said}");
-    ensure!(said.contains("service shop_db: --network: network gone not found"), "{said}");
+    ensure!(said.contains("clash.yaml:4:36: services.db.networks.gone: network gone not found"), "{said}");
     cluster.shoal(&["network", "create", "gone"])?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
     for part in [
-        "service shop_web: a service with this name already exists outside the stack",
-        "service shop_api: port 80/tcp conflicts with a port of service `shop_web`",
+        "clash.yaml:2:3: services.web: a service with this name already exists outside the stack",
+        "clash.yaml:3:34: services.api.ports[0]: port 80/tcp conflicts with a port of service `shop_web`",
     ] {
         ensure!(said.contains(part), "no {part} in {said}");
     }

@@ -1,66 +1,113 @@
-//! `autoscale`, or `x-autoscale`: what the number of a service's tasks follows. Compose has no key for it.
+//! `autoscale` or `x-autoscale`, an extension of Compose.
 
-use crate::{csv, fields::Fields, place::At};
+use crate::{fields::Fields, place::At};
 
-/// The keys, and what each is called in the line.
-const KEYS: [(&str, &str); 17] = [
-    ("min", "min"),
-    ("max", "max"),
-    ("cpu", "cpu"),
-    ("memory", "memory"),
-    ("connections", "connections"),
-    ("requests", "requests"),
-    ("concurrency", "concurrency"),
-    ("query", "query"),
-    ("url", "url"),
-    ("login", "login"),
-    ("target", "target"),
-    ("tolerance", "tolerance"),
-    ("up_window", "up-window"),
-    ("down_window", "down-window"),
-    ("up_step", "up-step"),
-    ("down_step", "down-step"),
-    ("idle", "idle"),
-];
-
-/// The keys of a schedule after its times, and what each is called in the line.
-const SCHEDULE_KEYS: [(&str, &str); 4] =
-    [("for", "for"), ("min", "min"), ("max", "max"), ("time_zone", "time-zone")];
-
-/// What the number of tasks follows, as options of `service create` have it.
+/// The autoscaling settings of a service.
 #[derive(Debug, Clone, PartialEq)]
 pub struct Autoscale {
-    /// The line that `--autoscale` takes.
-    pub line: Option<At<String>>,
-    /// The lines that `--autoscale-schedule` takes.
-    pub schedules: Vec<At<String>>,
+    /// The section's location.
+    pub at: At<()>,
+    /// Whether any key other than `schedules` is set.
+    pub has_settings: bool,
+    /// The minimum number of replicas.
+    pub min: Option<At<String>>,
+    /// The maximum number of replicas.
+    pub max: Option<At<String>>,
+    /// The target CPU utilization.
+    pub cpu: Option<At<String>>,
+    /// The target memory utilization.
+    pub memory: Option<At<String>>,
+    /// The target rate of new connections.
+    pub connections: Option<At<String>>,
+    /// The target rate of requests.
+    pub requests: Option<At<String>>,
+    /// The target number of concurrent requests.
+    pub concurrency: Option<At<String>>,
+    /// A PromQL query.
+    pub query: Option<At<String>>,
+    /// The query's server.
+    pub url: Option<At<String>>,
+    /// The secret with the server's credentials.
+    pub login: Option<At<String>>,
+    /// The query's target value.
+    pub target: Option<At<String>>,
+    /// The tolerated deviation from a target.
+    pub tolerance: Option<At<String>>,
+    /// The stabilization window for scaling up.
+    pub up_window: Option<At<String>>,
+    /// The stabilization window for scaling down.
+    pub down_window: Option<At<String>>,
+    /// The limit on scaling up.
+    pub up_step: Option<At<String>>,
+    /// The limit on scaling down.
+    pub down_step: Option<At<String>>,
+    /// The idle time before scaling to zero.
+    pub idle: Option<At<String>>,
+    /// The periods with other bounds.
+    pub schedules: Vec<ScheduledBounds>,
+}
+
+/// An entry of `schedules`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ScheduledBounds {
+    /// The entry's location.
+    pub at: At<()>,
+    /// The start times.
+    pub cron: Option<At<String>>,
+    /// The duration, from `for`.
+    pub duration: Option<At<String>>,
+    /// The minimum number of replicas.
+    pub min: Option<At<String>>,
+    /// The maximum number of replicas.
+    pub max: Option<At<String>>,
+    /// The time zone of `cron`.
+    pub time_zone: Option<At<String>>,
 }
 
 impl Autoscale {
     pub(super) fn read(fields: Fields) -> Self {
-        let schedules = fields.list("schedules").into_iter().map(schedule).collect();
-        let line = Some(given(&fields, &KEYS)).filter(|given| !given.is_empty());
-        let line = line.map(|given| at(&fields, given.join(",")));
+        let mut has_settings = false;
+        let mut setting = |key| fields.text_or_number(key).inspect(|_| has_settings = true);
+        let autoscale = Self {
+            at: location(&fields),
+            schedules: fields.list("schedules").into_iter().map(schedule).collect(),
+            min: setting("min"),
+            max: setting("max"),
+            cpu: setting("cpu"),
+            memory: setting("memory"),
+            connections: setting("connections"),
+            requests: setting("requests"),
+            concurrency: setting("concurrency"),
+            query: setting("query"),
+            url: setting("url"),
+            login: setting("login"),
+            target: setting("target"),
+            tolerance: setting("tolerance"),
+            up_window: setting("up_window"),
+            down_window: setting("down_window"),
+            up_step: setting("up_step"),
+            down_step: setting("down_step"),
+            idle: setting("idle"),
+            has_settings,
+        };
         fields.finish();
-        Self { line, schedules }
+        autoscale
     }
 }
 
-fn schedule(fields: Fields) -> At<String> {
-    let times = fields.text("cron").map(|cron| csv::field(&cron.value));
-    let parts: Vec<String> = times.into_iter().chain(given(&fields, &SCHEDULE_KEYS)).collect();
-    let line = at(&fields, parts.join(","));
+fn schedule(fields: Fields) -> ScheduledBounds {
+    let bounds = ScheduledBounds {
+        at: location(&fields),
+        cron: fields.text("cron"),
+        duration: fields.text_or_number("for"),
+        min: fields.text_or_number("min"),
+        max: fields.text_or_number("max"),
+        time_zone: fields.text_or_number("time_zone"),
+    };
     fields.finish();
-    line
+    bounds
 }
 
-fn given(fields: &Fields, keys: &[(&'static str, &str)]) -> Vec<String> {
-    let given = keys.iter().filter_map(|&(key, name)| {
-        Some(csv::field(&format!("{name}={}", fields.text_or_number(key)?.value)))
-    });
-    given.collect()
-}
-
-fn at(fields: &Fields, value: String) -> At<String> {
-    At { value, place: fields.place.clone(), path: fields.path.clone() }
+fn location(fields: &Fields) -> At<()> {
+    At { value: (), place: fields.place.clone(), path: fields.path.clone() }
 }

@@ -76,8 +76,8 @@ pub struct Resources {
     pub memory: Option<At<String>>,
     /// Processes.
     pub pids: Option<At<i128>>,
-    /// Generic resources as `KIND=COUNT`.
-    pub generic: Vec<At<String>>,
+    /// Generic resources as kind and count.
+    pub generic: Vec<(At<String>, At<String>)>,
     /// Devices by what they can do.
     pub devices: Vec<DeviceRequest>,
 }
@@ -178,7 +178,7 @@ fn follow_image(fields: &Fields) -> Option<At<String>> {
 
 fn placement(fields: Fields) -> Placement {
     let preference = |one: Fields| {
-        let spread = one.text("spread").map(|spread| spread.with(format!("spread={}", *spread)));
+        let spread = one.text("spread");
         one.finish();
         spread
     };
@@ -220,15 +220,14 @@ fn reservations_of(fields: Fields) -> Resources {
     reservations
 }
 
-fn generic(fields: &Fields) -> Vec<At<String>> {
+fn generic(fields: &Fields) -> Vec<(At<String>, At<String>)> {
     let one = |entry: Fields| {
         let spec = entry.fields("discrete_resource_spec");
         entry.finish();
         let spec = spec?;
         let (kind, value) = (spec.text("kind"), spec.text_or_number("value"));
         spec.finish();
-        let (kind, value) = (kind?, value?);
-        Some(kind.with(format!("{}={}", kind.value, value.value)))
+        kind.zip(value)
     };
     fields.list("generic_resources").into_iter().filter_map(one).collect()
 }

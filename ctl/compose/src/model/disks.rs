@@ -1,22 +1,33 @@
 //! `blkio_config`: what a service may do with disks.
 
 use crate::{fields::Fields, place::At};
+use proto::model::RateKind;
 
 /// What a service may do with disks.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Disks {
     /// Its share of a busy disk.
     pub weight: Option<At<i128>>,
-    /// How fast it may use single disks: `read-bps` and the like with `DISK:RATE`.
-    pub rates: Vec<(&'static str, At<String>)>,
+    /// The rate limits.
+    pub rates: Vec<DiskRate>,
 }
 
-/// The keys of rates, and what `run` and `service create` call them after `--device-`.
-const RATES: [(&str, &str); 4] = [
-    ("device_read_bps", "read-bps"),
-    ("device_write_bps", "write-bps"),
-    ("device_read_iops", "read-iops"),
-    ("device_write_iops", "write-iops"),
+/// A rate limit for one disk.
+#[derive(Debug, Clone, PartialEq)]
+pub struct DiskRate {
+    /// The limited quantity.
+    pub kind: RateKind,
+    /// The device.
+    pub path: At<String>,
+    /// The limit per second.
+    pub rate: At<String>,
+}
+
+const RATES: [(&str, RateKind); 4] = [
+    ("device_read_bps", RateKind::ReadBytes),
+    ("device_write_bps", RateKind::WriteBytes),
+    ("device_read_iops", RateKind::ReadOperations),
+    ("device_write_iops", RateKind::WriteOperations),
 ];
 
 /// Reads what the service says of disks.
@@ -24,7 +35,7 @@ pub(super) fn read(service: &Fields) -> Disks {
     let Some(fields) = service.fields("blkio_config") else { return Disks::default() };
     let mut rates = Vec::new();
     for (key, kind) in RATES {
-        rates.extend(fields.list(key).into_iter().filter_map(rate).map(|rate| (kind, rate)));
+        rates.extend(fields.list(key).into_iter().filter_map(|entry| rate(kind, entry)));
     }
     let disks = Disks { weight: fields.number("weight"), rates };
     fields.not_honoured(&[("weight_device", "per-device weights are not supported; set weight")]);
@@ -32,7 +43,7 @@ pub(super) fn read(service: &Fields) -> Disks {
     disks
 }
 
-fn rate(fields: Fields) -> Option<At<String>> {
+fn rate(kind: RateKind, fields: Fields) -> Option<DiskRate> {
     let (path, rate) = (fields.text("path"), fields.text_or_number("rate"));
     let (Some(path), Some(rate)) = (path, rate) else {
         fields.report.error(
@@ -43,5 +54,5 @@ fn rate(fields: Fields) -> Option<At<String>> {
         return None;
     };
     fields.finish();
-    Some(path.with(format!("{}:{}", path.value, rate.value)))
+    Some(DiskRate { kind, path, rate })
 }

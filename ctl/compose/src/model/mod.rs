@@ -19,15 +19,15 @@ mod schedule;
 mod service;
 mod volumes_from;
 
-pub use autoscale::Autoscale;
+pub use autoscale::{Autoscale, ScheduledBounds};
 pub use build::{Build, PullPolicy};
 pub use confinement::Confinement;
 pub use deploy::{Deploy, Placement, Resources, RestartPolicy, Rollout, UpdateConfig};
 pub use device_requests::DeviceRequest;
-pub use disks::Disks;
+pub use disks::{DiskRate, Disks};
 pub use healthcheck::Healthcheck;
 pub use links::Link;
-pub use mounts::{Mount, MountKind};
+pub use mounts::{Mount, MountKind, MountOption};
 pub use network::{Attachment, Ipam, Network, Pool};
 pub use project::{FileObject, Project, Volume};
 pub use references::{Condition, Dependency, FileReference, Port};

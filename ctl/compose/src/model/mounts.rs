@@ -21,8 +21,37 @@ pub struct Mount {
     pub tmpfs_size: Option<At<String>>,
     /// The mode of a tmpfs.
     pub tmpfs_mode: Option<At<u32>>,
-    /// What else is said of it, by the names that docker's `--mount` has for it.
-    pub options: Vec<(&'static str, At<String>)>,
+    /// The other options, which all fit its type.
+    pub options: Vec<At<MountOption>>,
+}
+
+/// An option for one type of mount.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum MountOption {
+    /// `bind.create_host_path`.
+    CreateSource,
+    /// `bind.propagation`.
+    Propagation(String),
+    /// `bind.recursive`.
+    Recursive(String),
+    /// `volume.nocopy`.
+    NoCopy,
+    /// `volume.subpath`.
+    Subpath(String),
+    /// An entry of `volume.labels`.
+    Label(String, String),
+    /// An entry of `tmpfs.x-options`.
+    Tmpfs(String),
+}
+
+impl MountOption {
+    fn kind(&self) -> MountKind {
+        match self {
+            Self::CreateSource | Self::Propagation(_) | Self::Recursive(_) => MountKind::Bind,
+            Self::NoCopy | Self::Subpath(_) | Self::Label(..) => MountKind::Volume,
+            Self::Tmpfs(_) => MountKind::Tmpfs,
+        }
+    }
 }
 
 impl Mount {
@@ -70,10 +99,10 @@ pub(super) fn read(service: &Fields) -> Vec<Mount> {
     mounts
 }
 
-/// Converts a tmpfs option to a field of `--mount`. An unsupported option is a warning, and a malformed one an error.
-fn tmpfs_option(fields: &Fields, option: At<String>) -> Option<(&'static str, At<String>)> {
+/// Checks a tmpfs option. An unsupported option is a warning, and a malformed one an error.
+fn tmpfs_option(fields: &Fields, option: At<String>) -> Option<At<MountOption>> {
     match TmpfsMountOptions::parse([option.as_str()]) {
-        Ok(_) => return Some(("tmpfs-opt", option)),
+        Ok(_) => return Some(option.map(MountOption::Tmpfs)),
         Err(error @ TmpfsOptionError::Unsupported(_)) => {
             fields.report.warn(&option.place, &option.path, format!("ignored: {error}"));
         }
@@ -129,30 +158,23 @@ fn mount(fields: Fields) -> Option<Mount> {
     }
     if let Some(bind) = fields.fields("bind") {
         let made = bind.truth("create_host_path").filter(|made| made.value);
-        options.extend(made.map(|made| ("bind-create-src", made.with("true".to_owned()))));
-        options.extend(bind.text("propagation").map(|word| ("bind-propagation", word)));
-        options.extend(bind.text("recursive").map(|word| ("bind-recursive", word)));
+        options.extend(made.map(|made| made.with(MountOption::CreateSource)));
+        options.extend(bind.text("propagation").map(|word| word.map(MountOption::Propagation)));
+        options.extend(bind.text("recursive").map(|word| word.map(MountOption::Recursive)));
         // Containers get no SELinux label, so their files need no relabeling.
         bind.accepted(&["selinux"]);
         bind.finish();
     }
     if let Some(volume) = fields.fields("volume") {
         let empty = volume.truth("nocopy").filter(|empty| empty.value);
-        options.extend(empty.map(|empty| ("volume-nocopy", empty.with("true".to_owned()))));
-        options.extend(volume.text("subpath").map(|path| ("volume-subpath", path)));
+        options.extend(empty.map(|empty| empty.with(MountOption::NoCopy)));
+        options.extend(volume.text("subpath").map(|path| path.map(MountOption::Subpath)));
         let labels = volume.pairs("labels").into_iter();
-        options.extend(
-            labels.map(|(name, value)| ("volume-label", value.with(format!("{name}={}", value.value)))),
-        );
+        options.extend(labels.map(|(name, value)| value.map(|value| MountOption::Label(name, value))));
         volume.finish();
     }
     if let Some(kind) = &kind {
-        let prefix = match kind.value {
-            MountKind::Bind => "bind-",
-            MountKind::Volume => "volume-",
-            MountKind::Tmpfs => "tmpfs-",
-        };
-        for (_, other) in options.extract_if(.., |(name, _)| !name.starts_with(prefix)) {
+        for other in options.extract_if(.., |option| option.kind() != kind.value) {
             fields.report.warn(&other.place, &other.path, "ignored: the option is for another type of mount");
         }
     }

@@ -127,7 +127,12 @@ fn headers(fields: &Fields, key: &'static str) -> Vec<At<String>> {
     if !is_map(fields, key) {
         return one_or_more(fields, key);
     }
-    fields.pairs(key).iter().map(|(name, value)| value.with(format!("{name}:{}", value.value))).collect()
+    let pairs = fields.pairs(key);
+    for (_, value) in pairs.iter().filter(|(name, _)| name.contains(':')) {
+        let message = "a header name ends at `:`, so the rest becomes part of the value: move it there";
+        fields.report.warn(&value.place, &value.path, message);
+    }
+    pairs.iter().map(|(name, value)| value.with(format!("{name}:{}", value.value))).collect()
 }
 
 /// Reads `tls`, which is a mode or a map of secrets.

@@ -1,5 +1,6 @@
 //! Options for resolving and tracking a service's image.
 
+use crate::spec::image_updates::DEFAULT_INTERVAL;
 use clap::Args;
 
 /// Image resolution options.
@@ -23,7 +24,7 @@ pub struct ImageArgs {
     /// Automatic updates use the --update-* settings and roll back if too many tasks fail. An image that was
     /// rolled back is not retried automatically. A job needs a --schedule to follow its image, and uses the
     /// newest image on its next run.
-    #[arg(long, value_name = "RANGE,INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = "5m")]
+    #[arg(long, value_name = "RANGE,INTERVAL", num_args = 0..=1, require_equals = true, default_missing_value = DEFAULT_INTERVAL)]
     pub follow_image: Option<String>,
     /// Disable automatic image updates; the image stays the same until you set it again
     #[arg(long, conflicts_with = "follow_image")]

@@ -24,7 +24,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
-    cluster_support::require_for_stack(&client, request.spec.get_or_insert_default()).await?;
+    read.require_support(&client, request.spec.get_or_insert_default()).await?;
     cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
     if args.with_registry_auth {
         request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
@@ -42,7 +42,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
         plan.apply(&client, spec).await?;
         read.reconcile(&client, spec, &plan.deployed()).await?;
         read.drop_rejected(&client, &mut trial, &plan.deployed()).await;
-        client.control().apply_stack(trial).await.map_err(CliError::cluster)?;
+        client.control().apply_stack(trial).await.map_err(|status| read.rejection(status))?;
         plan.build(session, &overrides(&args)).await?;
     }
     let spec = request.spec.get_or_insert_default();
@@ -52,9 +52,10 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
     if args.dry_run {
-        return diff::show(session, &client, request).await.map(drop);
+        return diff::show(session, &client, &read, request).await.map(drop);
     }
-    let applied = client.control().apply_stack(request).await.map_err(CliError::cluster)?.into_inner();
+    let applied =
+        client.control().apply_stack(request).await.map_err(|status| read.rejection(status))?.into_inner();
     for line in stack_changes::done(&applied.changes) {
         session.printer.line(&line)?;
     }

@@ -4,7 +4,6 @@ use super::{Session, build::Plan, images, left_over, project};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
-    commands::cluster_support,
     error::CliError,
     output::{quote, stack_changes},
 };
@@ -28,7 +27,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let read = project::read(&args.project, args.stack.as_deref())?;
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
-    cluster_support::require_for_stack(&client, request.spec.get_or_insert_default()).await?;
+    read.require_support(&client, request.spec.get_or_insert_default()).await?;
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
@@ -37,13 +36,18 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     pinned.print_warnings(session);
     project::print_warnings(session, &read.reconcile(&client, spec, &pinned.services).await?);
     project::print_warnings(session, &read.drop_rejected(&client, &mut request, &pinned.services).await);
-    show(session, &client, request).await
+    show(session, &client, &read, request).await
 }
 
 /// Prints the diff of a dry run, and returns whether anything would change.
-pub async fn show(session: &Session, client: &Client, request: ApplyStackRequest) -> Result<bool, CliError> {
+pub async fn show(
+    session: &Session,
+    client: &Client,
+    read: &project::Read,
+    request: ApplyStackRequest,
+) -> Result<bool, CliError> {
     let prune = request.prune;
-    let (applied, text) = plan(client, request).await?;
+    let (applied, text) = plan(client, read, request).await?;
     session.printer.data(text)?;
     if !prune {
         left_over::tell(session, client, &applied).await?;
@@ -54,12 +58,13 @@ pub async fn show(session: &Session, client: &Client, request: ApplyStackRequest
 /// Sends a dry run, and returns its response and the formatted diff.
 pub async fn plan(
     client: &Client,
+    read: &project::Read,
     request: ApplyStackRequest,
 ) -> Result<(ApplyStackResponse, String), CliError> {
     let (mut for_stack, mut for_nodes) = (client.control(), client.control());
     let (applied, all) =
         tokio::try_join!(for_stack.apply_stack(request), for_nodes.list_nodes(ListNodesRequest {}))
-            .map_err(CliError::cluster)?;
+            .map_err(|status| read.rejection(status))?;
     let named = |node: &proto::wire::Node| (node.id.clone(), hostname(node).to_owned());
     let hostnames: BTreeMap<String, String> = all.into_inner().nodes.iter().map(named).collect();
     let applied = applied.into_inner();

@@ -7,9 +7,9 @@ use super::{
 use crate::{
     args::stack::ProjectArgs,
     client::Client,
-    commands::payload::content,
+    commands::{cluster_support, payload::content},
     error::{CliError, ComposeErrors},
-    stack::{self, deployed, fixed_addresses, rejected, stack_spec},
+    stack::{self, deployed, fixed_addresses, rejected, split_keys, stack_spec},
 };
 use compose::{Loaded, Report, Source};
 use proto::{
@@ -17,7 +17,7 @@ use proto::{
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
 use std::{collections::BTreeMap, path::Path};
-use tonic::Code;
+use tonic::{Code, Status};
 
 /// A project with the name of its stack.
 pub struct Read {
@@ -93,6 +93,21 @@ fn env_files(args: &ProjectArgs, working_dir: &str) -> Vec<String> {
 }
 
 impl Read {
+    /// Rejects the keys that need a higher feature level than the cluster has.
+    pub async fn require_support(&self, client: &Client, spec: &StackSpec) -> Result<(), CliError> {
+        let problems = cluster_support::unsupported_in_stack(client, spec).await?;
+        if problems.is_empty() {
+            return Ok(());
+        }
+        let locate = stack::locator(&self.loaded.project, &self.stack, &self.report);
+        Err(ComposeErrors(problems.iter().filter_map(locate).collect()).into())
+    }
+
+    /// Returns the error for a failed `ApplyStack` RPC, with positions in the Compose files.
+    pub fn rejection(&self, status: Status) -> CliError {
+        CliError::cluster(stack::locate_rejection(status, &self.loaded.project, &self.stack, &self.report))
+    }
+
     /// Adjusts the spec to the networks and services that are already deployed. Returns the warnings.
     pub async fn reconcile(
         &self,
@@ -102,13 +117,15 @@ impl Read {
     ) -> Result<Report, CliError> {
         let report = Report::default();
         deployed::keep_binds(spec, &self.loaded.project, services);
+        split_keys::keep_in_services(spec, &self.loaded.project, services, &report);
         crate::stack::ports::choose_free(spec, &self.loaded.project, services);
-        if spec.networks.iter().any(|network| network.driver == deployed::BRIDGE) {
+        if spec.networks.iter().any(|it| it.driver == deployed::BRIDGE || split_keys::are_in(&it.labels)) {
             let listed =
                 client.control().list_networks(ListNetworksRequest {}).await.map_err(CliError::cluster)?;
             let networks: Vec<_> =
                 listed.into_inner().networks.into_iter().filter_map(|it| it.spec).collect();
             deployed::convert_bridges(spec, &self.loaded.project, &networks, &report);
+            split_keys::keep_in_networks(spec, &self.loaded.project, &networks, &report);
         }
         if fixed_addresses::are_used(&self.loaded.project) {
             let cluster =
@@ -140,7 +157,7 @@ impl Read {
                     request.spec.get_or_insert_default(),
                     project,
                     services,
-                    status.message(),
+                    &status,
                     &report,
                 ),
                 _ => false,

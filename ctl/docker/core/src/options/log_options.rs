@@ -17,23 +17,31 @@ pub enum LogOptionError {
     Count(number::NumberError),
 }
 
-/// Carries one option over to the settings. What docker calls a cache are the files here.
+/// Applies `NAME=VALUE`.
 pub fn apply(text: &str, log: &mut wire::LogConfig) -> Result<(), LogOptionError> {
-    // The node's own values count for the usual ones, unless it is told that these are meant.
-    let (usual, leaves_to_node) = (LogConfig::default(), !log.named);
     match text.split_once('=') {
-        Some(("max-size" | "cache-max-size", size)) => {
-            log.max_size_bytes = bytes::parse(size).map_err(LogOptionError::Size)?;
+        Some((name, value)) if !name.is_empty() => set(name, value, log),
+        _ => Err(LogOptionError::Form(text.chars().take(40).collect())),
+    }
+}
+
+/// Sets one option. Docker's cache options apply to the log files.
+pub fn set(name: &str, value: &str, log: &mut wire::LogConfig) -> Result<(), LogOptionError> {
+    // The node's settings replace default values, unless those are marked as explicit.
+    let (usual, leaves_to_node) = (LogConfig::default(), !log.named);
+    match name {
+        "max-size" | "cache-max-size" => {
+            log.max_size_bytes = bytes::parse(value).map_err(LogOptionError::Size)?;
             log.size_given = leaves_to_node && log.max_size_bytes == usual.max_size_bytes;
         }
-        Some(("max-file" | "cache-max-file", count)) => {
-            log.max_files = number::count(count).map_err(LogOptionError::Count)?;
+        "max-file" | "cache-max-file" => {
+            log.max_files = number::count(value).map_err(LogOptionError::Count)?;
             log.files_given = leaves_to_node && log.max_files == usual.max_files;
         }
-        Some((name, value)) if !name.is_empty() => {
+        "" => return Err(LogOptionError::Form(String::new())),
+        _ => {
             log.options.insert(name.to_owned(), value.to_owned());
         }
-        _ => return Err(LogOptionError::Form(text.chars().take(40).collect())),
     }
     Ok(())
 }

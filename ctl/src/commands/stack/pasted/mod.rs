@@ -77,7 +77,7 @@ async fn apply(
     mut request: ApplyStackRequest,
 ) -> Result<StackOutcome, CliError> {
     let (prune, spec) = (request.prune, request.spec.get_or_insert_default());
-    cluster_support::require_for_stack(client, spec).await?;
+    read.require_support(client, spec).await?;
     let mut warnings = cluster_support::mtu_warnings(client, &spec.networks).await;
     let pinned =
         images::pin(client, read, spec, ResolveImage::Always, &HashMap::new(), BTreeSet::new()).await?;
@@ -88,9 +88,14 @@ async fn apply(
     }
     warnings.extend_from_slice(&pinned.warnings);
     let (applied, text) = if request.dry_run {
-        diff::plan(client, request).await?
+        diff::plan(client, read, request).await?
     } else {
-        let applied = client.control().apply_stack(request).await.map_err(CliError::cluster)?.into_inner();
+        let applied = client
+            .control()
+            .apply_stack(request)
+            .await
+            .map_err(|status| read.rejection(status))?
+            .into_inner();
         let text = stack_changes::done(&applied.changes).join("\n");
         (applied, text)
     };
