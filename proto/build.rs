@@ -16,6 +16,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
         "dispatcher",
         "distribution",
         "engine",
+        "error",
         "ca",
         "raft",
         "node",
@@ -34,6 +35,7 @@ fn main() -> Result<(), Box<dyn std::error::Error>> {
     let descriptors = protox::compile(schemas, ["schema"])?;
     write_methods(&descriptors)?;
     write_secrets(&descriptors)?;
+    write_fields(&descriptors)?;
     let mut config = tonic_prost_build::Config::new();
     // Chunks of blobs are passed on without a copy.
     config.bytes([".shoal.v1.BlobChunk", ".shoal.v1.TunnelChunk"]);
@@ -97,6 +99,19 @@ fn write_secrets(descriptors: &FileDescriptorSet) -> Result<(), Box<dyn std::err
     list.push_str("    ]\n}\n");
     let out = PathBuf::from(std::env::var("OUT_DIR")?).join("secrets.rs");
     Ok(std::fs::write(out, list)?)
+}
+
+/// Lists each field and oneof as `MESSAGE.FIELD TYPE`, so that a test can resolve field paths.
+fn write_fields(descriptors: &FileDescriptorSet) -> Result<(), Box<dyn std::error::Error>> {
+    let mut list = String::new();
+    let outer = descriptors.file.iter().flat_map(|file| &file.message_type);
+    for message in outer.flat_map(|message| message.nested_type.iter().chain([message])) {
+        let fields = message.field.iter().map(|field| (field.name(), field.type_name()));
+        for (name, kind) in fields.chain(message.oneof_decl.iter().map(|oneof| (oneof.name(), ""))) {
+            writeln!(list, "{}.{name} {}", message.name(), kind.rsplit('.').next().unwrap_or_default())?;
+        }
+    }
+    Ok(std::fs::write(PathBuf::from(std::env::var("OUT_DIR")?).join("fields.txt"), list)?)
 }
 
 /// Lists every RPC, so that tests can walk them all.

@@ -20,7 +20,12 @@ use crate::{
     printer::OutputError,
 };
 use docker_core::names::NameError;
-use proto::{error_chain::full_chain, model::Problems, wire::InfoResponse};
+use proto::{
+    error_chain::full_chain,
+    error_detail::StatusExt,
+    model::Problems,
+    wire::{ErrorReason, InfoResponse},
+};
 use std::{error::Error, fmt, io, path::PathBuf};
 use tonic::{Code, Status};
 
@@ -393,9 +398,9 @@ pub struct JobFailed {
 
 fn all_problems(problems: &Problems) -> String {
     match problems.0.as_slice() {
-        [one] => format!("{}: {}", one.field, one.message),
+        [one] => one.to_string(),
         all => {
-            let lines = all.iter().map(|problem| format!("\n  {}: {}", problem.field, problem.message));
+            let lines = all.iter().map(|problem| format!("\n  {problem}"));
             format!("{} options are invalid:{}", all.len(), lines.collect::<String>())
         }
     }
@@ -405,7 +410,7 @@ fn explained(statuses: &[Status]) -> String {
     statuses.iter().map(explain).collect::<Vec<_>>().join("\n")
 }
 
-/// What a refusal means and what to do about it.
+/// Formats a status, with a hint that depends on its code and reason.
 fn explain(status: &Status) -> String {
     let message = status.message().trim();
     let broken = status.source().is_some_and(|source| source.is::<tonic::transport::Error>());
@@ -415,9 +420,7 @@ fn explain(status: &Status) -> String {
             let lines: String = message.lines().map(|line| format!("\n  {line}")).collect();
             format!("the managers rejected the request:{lines}")
         }
-        // That it is the node's own trouble, or over in a moment, is said already.
-        Code::Unavailable if message.starts_with("this node") => message.to_owned(),
-        Code::Unavailable => {
+        Code::Unavailable if status.reason() == ErrorReason::NoLeader => {
             format!("{message} (the cluster needs quorum: more than half of its managers must be online)")
         }
         Code::Unimplemented => {
@@ -478,6 +481,14 @@ mod tests {
         assert_eq!(report(info("active", Role::Manager)), "not a manager");
         let missing = CliError::cluster(Status::not_found("no such service"));
         assert_eq!(missing.with_info(&info("active", Role::Worker)).report(), "no such service");
+    }
+
+    #[test]
+    fn only_a_missing_leader_is_blamed_on_quorum() {
+        let report = |reason| CliError::cluster(Status::unavailable("down").with_reason(reason)).report();
+        assert!(report(ErrorReason::NoLeader).contains("the cluster needs quorum"));
+        assert_eq!(report(ErrorReason::NodeUnreachable), "down");
+        assert_eq!(CliError::node(Status::unavailable("stopping")).report(), "stopping");
     }
 
     #[test]

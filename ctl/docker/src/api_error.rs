@@ -2,9 +2,9 @@
 //! match.
 
 use crate::ApiResponse;
-use docker_core::{filters::FilterError, query::QueryError, routing::RouteError};
+use docker_core::{field_names, filters::FilterError, query::QueryError, routing::RouteError};
 use http::StatusCode;
-use proto::model::Problems;
+use proto::{error_detail, model::Problems};
 use serde::Serialize;
 use tonic::{Code, Status};
 
@@ -91,13 +91,13 @@ impl From<Status> for ApiError {
             Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
             _ => StatusCode::INTERNAL_SERVER_ERROR,
         };
-        ApiError::new(code, status.message())
+        ApiError::new(code, error_detail::renamed(status, field_names::of_spec).message())
     }
 }
 
 impl From<Problems> for ApiError {
     fn from(problems: Problems) -> Self {
-        ApiError::bad_request(problems.to_string())
+        ApiError::bad_request(problems.renamed(field_names::of_spec).to_string())
     }
 }
 

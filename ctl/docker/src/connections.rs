@@ -3,10 +3,14 @@
 use crate::{ApiError, ApiResponse, Backend, Call, absent, conversation::own, networks::locals};
 use docker_core::{
     container::names::resolve,
+    field_names,
     network::{connection::ConnectionBody, local},
 };
 use http::StatusCode;
-use proto::wire::{DisconnectContainerRequest, DisconnectTaskRequest, GetTaskRequest, Task, TaskState};
+use proto::{
+    error_detail,
+    wire::{DisconnectContainerRequest, DisconnectTaskRequest, GetTaskRequest, Task, TaskState},
+};
 use std::time::Duration;
 use tokio::time::{Instant, sleep};
 use tonic::Code;
@@ -27,7 +31,7 @@ pub async fn connect(backend: &Backend, mut call: Call) -> Result<ApiResponse, A
     let request = body.connect_container(container, call.name.clone())?;
     backend.node().connect_container(request).await.map_err(|status| match status.code() {
         Code::AlreadyExists => ApiError::new(StatusCode::FORBIDDEN, status.message()),
-        _ => ApiError::from(status),
+        _ => ApiError::from(error_detail::renamed(status, field_names::of_endpoint)),
     })?;
     Ok(ApiResponse::empty(StatusCode::OK))
 }

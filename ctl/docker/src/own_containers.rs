@@ -6,15 +6,19 @@ use crate::{
     conversation::{conflict, find_container, measure, not_running, own},
     system::now_ms,
 };
-use docker_core::container::{
-    create::{self, CreateBody},
-    host::HostConfig,
-    parts::KnownContainer,
-    prune, start_failure, update,
+use docker_core::{
+    container::{
+        create::{self, CreateBody},
+        host::HostConfig,
+        parts::KnownContainer,
+        prune, start_failure, update,
+    },
+    field_names,
 };
 use http::StatusCode;
 use proto::{
     convert::check_image_reference,
+    error_detail::{self, renamed},
     image_reference::{DEFAULT_TAG, Parts},
     wire::{
         ContainerRefusal, ContainerState, InfoRequest, InspectImageRequest, PauseContainerRequest,
@@ -28,8 +32,6 @@ use tonic::{Code, Status};
 /// A shell's exit codes for an executable that is missing, and for one that cannot run.
 const MISSING: i32 = 127;
 const NOT_RUN: i32 = 126;
-/// The start of the node's error for a request that refers to a missing container, as `VolumesFrom` can.
-const NO_CONTAINER: &str = "no such container";
 
 #[derive(Serialize)]
 #[serde(rename_all = "PascalCase")]
@@ -62,14 +64,22 @@ pub async fn create(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     let created = match backend.node().create_container(request).await {
         Ok(created) => created.into_inner(),
         // Clients take a 404 for a missing image, and pull it.
-        Err(status) if status.code() == Code::NotFound && status.message().starts_with(NO_CONTAINER) => {
+        Err(status) if is_missing_container(&status) => {
             return Err(ApiError::bad_request(status.message()));
         }
-        Err(status) => return Err(name_error(backend, name, status).await),
+        Err(status) => {
+            return Err(name_error(backend, name, renamed(status, field_names::of_container)).await);
+        }
     };
     warnings.extend(runtime_warning);
     warnings.extend(created.warnings);
     Ok(ApiResponse::json(StatusCode::CREATED, &Created { id: created.id, warnings }))
+}
+
+/// Returns whether a request refers to a container that does not exist, as `VolumesFrom` can.
+fn is_missing_container(status: &Status) -> bool {
+    let mut objects = error_detail::details(status).into_iter().filter_map(|detail| detail.object);
+    status.code() == Code::NotFound && objects.any(|object| object.kind == "container")
 }
 
 /// Replaces Docker's default runtime if the node does not have it, and returns the warning.
@@ -243,8 +253,9 @@ pub async fn update(backend: &Backend, mut call: Call) -> Result<ApiResponse, Ap
     reject_windows(&sent)?;
     let known = find_standalone(backend, &call.name).await?;
     let (request, mut warnings) = update::read(known.id().to_owned(), sent)?;
-    warnings
-        .extend(backend.engine().update_container(request).await.map_err(conflict)?.into_inner().warnings);
+    let updated = backend.engine().update_container(request).await;
+    let updated = updated.map_err(|status| conflict(renamed(status, field_names::of_container_update)))?;
+    warnings.extend(updated.into_inner().warnings);
     Ok(ApiResponse::ok(&Updated { warnings: Some(warnings).filter(|warnings| !warnings.is_empty()) }))
 }
 

@@ -9,17 +9,39 @@ use crate::{
     parse::{bind, entrypoint, number, standalone, tmpfs},
 };
 use proto::{
-    model::Problems,
+    error_detail,
+    model::{
+        Problems,
+        field_path::{self as field, Field},
+    },
     wire::{
         CgroupOptions, ContainerOptions, ContainerSpec, ContainerStdin, CreateContainerRequest, ServiceSpec,
         TaskSpec, container_restart_policy::Condition,
     },
 };
 use std::path::Path;
+use tonic::Status;
 
-/// Options of `service create`, each with its name in `run`.
-const NAMES: [(&str, &str); 3] =
-    [("--container-label", "--label"), ("--group", "--group-add"), ("--host", "--add-host")];
+/// The fields whose flag in `run`, `create` and `update` differs from that in `service create`.
+const NAMES: &[(Field, &str)] = &[
+    (field::CONTAINER_LABEL, "--label"),
+    (field::GROUP, "--group-add"),
+    (field::HOST, "--add-host"),
+    (field::LIMIT_CPU, "--cpus"),
+    (field::LIMIT_MEMORY, "--memory"),
+    (field::LIMIT_PIDS, "--pids-limit"),
+    (field::RESERVE_MEMORY, "--memory-reservation"),
+    (field::STOP_GRACE_PERIOD, "--stop-timeout"),
+];
+
+/// Rewrites the daemon's rejection of a container with the flags of `run`.
+pub fn with_container_flags(status: Status) -> Status {
+    error_detail::renamed(status, |path| {
+        let (_, flag) =
+            NAMES.iter().find(|(known, _)| field::ancestors(path).any(|it| it == known.path()))?;
+        Some((*flag).to_owned())
+    })
+}
 
 /// Builds the request, or returns all invalid options. Without `--name` the name is empty. Relative bind
 /// sources are resolved against `directory`.
@@ -154,7 +176,7 @@ fn service_spec(
         Ok(spec) => Some(spec),
         Err(more) => {
             for problem in more.0 {
-                let renamed = NAMES.iter().find(|(name, _)| *name == problem.field);
+                let renamed = NAMES.iter().find(|(known, _)| known.label() == problem.field);
                 problems.add(renamed.map_or(problem.field.as_str(), |(_, name)| *name), &problem.message);
             }
             None

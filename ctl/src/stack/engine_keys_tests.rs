@@ -6,7 +6,11 @@ use super::{
     tests::{loaded, shop_of},
 };
 use compose::Report;
-use proto::wire::{ServiceSpec, StackSpec, TaskSpec};
+use proto::{
+    model::{Problem, Problems},
+    wire::{ErrorObject, ErrorReason, ServiceSpec, StackSpec, TaskSpec},
+};
+use tonic::{Code, Status};
 
 fn file(services: &str) -> String {
     format!("services: {{{services}}}\nnetworks: {{back: {{}}, front: {{}}}}\nvolumes: {{logs: {{}}}}")
@@ -126,8 +130,22 @@ fn an_address_or_an_alias_that_the_managers_reject_is_removed() {
     let (read, _) = loaded("f.yml", &[("f.yml", &file(services))]);
     let deployed: Vec<ServiceSpec> = spec.services.iter().filter_map(|it| it.spec.clone()).collect();
     let report = Report::default();
+    let reworded = |reason| Problem { reason, value: "sql".into(), ..Problem::new("", "any wording") };
+    for (reason, is_removed) in [
+        (ErrorReason::AddressUnavailable, true),
+        (ErrorReason::AliasConflict, true),
+        (ErrorReason::Rejected, false),
+    ] {
+        let problems = Problems(vec![reworded(reason)]).within(&ErrorObject::new("service", "shop_db"));
+        let status = proto::error_detail::status(Code::FailedPrecondition, problems);
+        assert_eq!(
+            rejected::remove(&mut spec.clone(), &read.project, &[], &status, &Report::default()),
+            is_removed
+        );
+    }
+    // The managers of 0.2 send only a message.
     let mut remove = |deployed: &[ServiceSpec], errors: &str| {
-        rejected::remove(&mut spec, &read.project, deployed, errors, &report)
+        rejected::remove(&mut spec, &read.project, deployed, &Status::failed_precondition(errors), &report)
     };
     let in_use = "network shop_front: other\nservice shop_db: ipv4_address: 10.9.0.5 is in use";
     assert!(!remove(&deployed, in_use), "a deployed address is not given up");

@@ -4,7 +4,11 @@
 
 use super::{fixed_addresses, spec::scoped};
 use compose::{At, Report, model::Project};
-use proto::wire::{NetworkAttachment, ServiceSpec, StackSpec};
+use proto::{
+    error_detail, legacy_errors,
+    wire::{ErrorObject, ErrorReason, NetworkAttachment, ServiceSpec, StackSpec},
+};
+use tonic::Status;
 
 /// Returns whether a project has keys that only the managers can check.
 pub fn needs_dry_run(project: &Project) -> bool {
@@ -12,26 +16,29 @@ pub fn needs_dry_run(project: &Project) -> bool {
     fixed_addresses::are_used(project) || (has_external && implied_aliases(project).next().is_some())
 }
 
-/// Removes what the `errors` of a dry run reject, with a warning. Returns whether the spec changed.
+/// Removes what the `status` of a dry run rejects, with a warning. Returns whether the spec changed.
 ///
 /// A service that is `deployed` with a fixed address keeps its error, so that a mistake does not cost it the address.
 pub fn remove(
     spec: &mut StackSpec,
     project: &Project,
     deployed: &[ServiceSpec],
-    errors: &str,
+    status: &Status,
     report: &Report,
 ) -> bool {
+    let mut problems = error_detail::problems(status);
+    if problems.0.is_empty() {
+        problems = legacy_errors::stack_conflicts(status);
+    }
     let mut is_changed = false;
     for (key, service) in &project.services {
         let name = scoped(&spec.name, key);
-        let prefix = format!("service {name}: ");
-        let Some(error) = errors.lines().find_map(|line| line.strip_prefix(prefix.as_str())) else {
-            continue;
-        };
+        let object = Some(ErrorObject::new("service", &name));
+        let Some(problem) = problems.0.iter().find(|problem| problem.object == object) else { continue };
+        let cause = &problem.message;
         let Some(attachments) = attachments_of(spec, &name) else { continue };
         let before = attachments.clone();
-        if let Some(cause) = error.strip_prefix("ipv4_address: ")
+        if problem.reason == ErrorReason::AddressUnavailable
             && !deployed.iter().any(|it| it.name == name && has_fixed_address(it))
         {
             attachments.iter_mut().for_each(|attachment| attachment.ipv4_address.clear());
@@ -39,9 +46,8 @@ pub fn remove(
                 report.warn(&address.place, &address.path, format!("ignored: {cause}"));
             }
         }
-        let cause = error.strip_prefix("--network: ").unwrap_or_default();
         for alias in implied_aliases(project) {
-            if cause.starts_with(&format!("alias `{}` ", alias.value)) {
+            if problem.reason == ErrorReason::AliasConflict && problem.value == alias.value {
                 attachments.iter_mut().for_each(|it| it.aliases.retain(|other| *other != alias.value));
                 report.warn(&alias.place, &alias.path, format!("ignored: {cause}"));
             }

@@ -14,10 +14,14 @@ use manager_core::{
     requests::container::{self, ContainerLocation},
     state::{ObjectId, State},
 };
-use proto::model::{Confinement, NodeId, TaskId, User, UserRole};
 use proto::wire::{
     ContainerInput, ContainerRequest, StdinEnd, container_input::Kind, container_request::Action,
     containers_server,
+};
+use proto::{
+    error_detail::StatusExt,
+    model::{Confinement, NodeId, TaskId, User, UserRole},
+    wire::{ErrorObject, ErrorReason},
 };
 use std::{
     collections::{HashMap, hash_map::Entry},
@@ -235,7 +239,8 @@ fn silent(state: &State, ContainerLocation { task, node }: ContainerLocation, si
     let text = format!("cannot reach container {task} on node {name}: {silence}");
     match silence {
         Silence::Old => Status::failed_precondition(text),
-        Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text),
+        Silence::Absent | Silence::Lost | Silence::Late => Status::unavailable(text)
+            .with_object(ErrorReason::NodeUnreachable, ErrorObject::new("node", name)),
     }
 }
 

@@ -3,7 +3,11 @@
 use crate::consensus::raft::{AddressBook, Contacts, Dial, Member, Network, Raft, RaftId};
 use manager_core::{liveness::LATE, state::State};
 use openraft::{ServerState, metrics::RaftServerMetrics};
-use proto::model::{Node, NodeId};
+use proto::{
+    error_detail::StatusExt,
+    model::{Node, NodeId},
+    wire::ErrorReason,
+};
 use std::{
     collections::BTreeSet,
     sync::{Arc, Mutex, PoisonError},
@@ -195,6 +199,7 @@ impl Leadership {
         }
         let channel = self.dial.channel(member).map_err(|error| {
             Status::unavailable(format!("cannot connect to the cluster's leader: {error}"))
+                .with_reason(ErrorReason::NoLeader)
         })?;
         *kept = Some((member.clone(), channel.clone()));
         Ok(channel)
@@ -223,6 +228,7 @@ impl Leadership {
             voters.len(),
             voters.join(", ")
         ))
+        .with_reason(ErrorReason::NoLeader)
     }
 }
 

@@ -13,7 +13,7 @@ use crate::{
     caller::{caller_node, caller_of},
     clock::Clock,
     consensus::{leadership::Leadership, store::Store},
-    rpc::forward::Via,
+    rpc::{forward::Via, status::leader_changing},
 };
 use futures::StreamExt;
 use proto::wire::{
@@ -79,7 +79,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let caller = caller_of(&request)?;
         let node = caller_node(&request)?;
         let via = request.extensions().get::<Via>().map(|via| via.0);
-        let term = self.leadership.my_term().ok_or_else(changing)?;
+        let term = self.leadership.my_term().ok_or_else(leader_changing)?;
         let mut inbound = request.into_inner();
         let first = tokio::time::timeout(REGISTER_TIME_MAX, inbound.message())
             .await
@@ -94,7 +94,7 @@ impl dispatcher_server::Dispatcher for DispatcherService {
                 (cluster.spec.heartbeat_period, cluster.generation.number)
             }
             // Opened now, the session would be one of a leadership that knows nothing of it.
-            _ => return Err(changing()),
+            _ => return Err(leader_changing()),
         };
 
         let number = self.numbers.fetch_add(1, Ordering::Relaxed);
@@ -164,8 +164,4 @@ impl dispatcher_server::Dispatcher for DispatcherService {
         let node = caller_node(&request)?;
         attachments::detach(&self.store, node, request.into_inner()).await.map(Response::new)
     }
-}
-
-fn changing() -> Status {
-    Status::unavailable("the cluster's leader is changing; try again")
 }

@@ -11,13 +11,18 @@ use crate::{
     rpc::{
         access::{Body as Kind, Rule},
         body_limit::{Held, Room, read_whole},
+        status::leader_changing,
     },
 };
 use bytes::Bytes;
 use http::{HeaderMap, HeaderValue, Request, Response, header::AUTHORIZATION, request::Parts};
 use http_body_util::Full;
 use manager_core::authz::Proof;
-use proto::model::{NodeId, Role, Timestamp};
+use proto::{
+    error_detail::StatusExt,
+    model::{NodeId, Role, Timestamp},
+    wire::ErrorReason,
+};
 use std::{error::Error, str::FromStr};
 use tonic::{ConnectError, Status, body::Body, metadata::MetadataValue, transport::Channel};
 use tower::{Service, ServiceExt};
@@ -123,7 +128,8 @@ pub async fn pass_on(caller: &Caller, call: &mut Call, mut leader: Channel) -> R
         Ok(response) => of_answer(response),
         Err(error) => {
             let status =
-                Status::unavailable(format!("cannot reach the cluster's leader ({error}); try again"));
+                Status::unavailable(format!("cannot reach the cluster's leader ({error}); try again"))
+                    .with_reason(ErrorReason::NoLeader);
             match call.rule.reads || has_not_connected(&error) {
                 true => Ok(Passed::Repeat(status)),
                 false => Err(status),
@@ -159,7 +165,7 @@ fn has_not_connected(error: &tonic::transport::Error) -> bool {
 
 /// The refusal of one who was taken for the leader.
 pub fn leader_is_changing() -> Status {
-    marked(Status::unavailable("the cluster's leader is changing; try again"), NOT_RUN)
+    marked(leader_changing(), NOT_RUN)
 }
 
 fn marked(mut status: Status, mark: &'static str) -> Status {

@@ -14,9 +14,13 @@ use manager_core::{
     state::Refusal,
 };
 use pki::{authority::AuthorityError, external::ExternalError, signer::SignError};
-use proto::model::Problems;
+use proto::{
+    error_detail::{self, StatusExt},
+    model::Problems,
+    wire::{ErrorObject, ErrorReason},
+};
 use std::sync::Arc;
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 
 /// The status for a change that was not made.
 pub fn of_propose(error: ProposeError) -> Status {
@@ -38,7 +42,7 @@ pub fn of_propose(error: ProposeError) -> Status {
             | Refusal::NoLease { .. },
         ) => Status::aborted(format!("{text}: check the networks and try again")),
         ProposeError::Denied(_) => Status::permission_denied(text),
-        ProposeError::NotLeader => Status::unavailable("the cluster's leader is changing; try again"),
+        ProposeError::NotLeader => leader_changing(),
         ProposeError::Unconfirmed => Status::deadline_exceeded(format!(
             "{text}. Make sure that more than half of the managers are running and can reach each other"
         )),
@@ -47,15 +51,22 @@ pub fn of_propose(error: ProposeError) -> Status {
     }
 }
 
+/// Returns the status for an RPC that reached a former leader.
+pub fn leader_changing() -> Status {
+    Status::unavailable("the cluster's leader is changing; try again")
+        .with_reason(ErrorReason::LeaderChanging)
+}
+
 /// The status for a request with problems: all of them, a line each.
 pub fn of_problems(problems: Problems) -> Status {
-    Status::invalid_argument(problems.to_string())
+    problems.into()
 }
 
 /// The status for a name that leads nowhere, or to several.
 pub fn of_find(error: FindError) -> Status {
-    match error {
-        FindError::NotFound { .. } => Status::not_found(error.to_string()),
+    match &error {
+        FindError::NotFound { kind, name } => Status::not_found(error.to_string())
+            .with_object(ErrorReason::NotFound, ErrorObject::new(kind, name)),
         FindError::Ambiguous { .. } | FindError::OfEachNode(_) => Status::invalid_argument(error.to_string()),
     }
 }
@@ -74,18 +85,19 @@ pub fn of_container(error: ContainerError) -> Status {
 
 /// The status for a service that can't be made or changed as asked.
 pub fn of_service(error: ServiceError) -> Status {
-    match error {
-        ServiceError::NameTaken(_) => Status::already_exists(error.to_string()),
-        ServiceError::OutOfSequence { .. } => Status::aborted(error.to_string()),
+    let code = match error {
+        ServiceError::NameTaken(_) => Code::AlreadyExists,
+        ServiceError::OutOfSequence { .. } => Code::Aborted,
         ServiceError::BeyondLimit(_)
         | ServiceError::EdgeTask
         | ServiceError::NeedsRoute(_)
         | ServiceError::Route(RouteError::SecretNotFound(_))
         | ServiceError::IngressAttached(_)
         | ServiceError::NetworkGone(_)
-        | ServiceError::PayloadGone { .. } => Status::invalid_argument(error.to_string()),
-        _ => Status::failed_precondition(error.to_string()),
-    }
+        | ServiceError::PayloadGone { .. } => Code::InvalidArgument,
+        _ => Code::FailedPrecondition,
+    };
+    error_detail::status(code, error.into())
 }
 
 /// Returns the status for settings of the cluster that cannot be applied.
@@ -106,14 +118,13 @@ pub fn of_certificate(error: CertificateError) -> Status {
 
 /// The status for a network that can't be made or removed as asked.
 pub fn of_network(error: NetworkError) -> Status {
-    match error {
-        NetworkError::NameTaken(_) => Status::already_exists(error.to_string()),
+    let code = match error {
+        NetworkError::NameTaken(_) => Code::AlreadyExists,
         // It will do in a moment.
-        NetworkError::HeldByServices { .. } | NetworkError::HeldByTasks { .. } => {
-            Status::aborted(error.to_string())
-        }
-        _ => Status::failed_precondition(error.to_string()),
-    }
+        NetworkError::HeldByServices { .. } | NetworkError::HeldByTasks { .. } => Code::Aborted,
+        _ => Code::FailedPrecondition,
+    };
+    error_detail::status(code, error.into())
 }
 
 /// The status for a secret or config that can't be made, changed or removed as asked.

@@ -1,11 +1,15 @@
 //! The default address pools of a cluster.
 
 use super::{network::IPV4_PREFIXES, subnet};
-use crate::model::{AddressPools, Problems, address_pools::IPV6_MASK_LENGTH};
+use crate::model::{
+    AddressPools, Problems,
+    address_pools::IPV6_MASK_LENGTH,
+    field_path::{self as field, Field},
+};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 
-const POOL: &str = "--default-addr-pool";
-const MASK_LENGTH: &str = "--default-addr-pool-mask-length";
+const POOL: Field = field::DEFAULT_ADDR_POOL;
+const MASK_LENGTH: Field = field::DEFAULT_ADDR_POOL_MASK_LENGTH;
 /// The shortest prefix of an IPv4 pool; a shorter one would reach into ranges with another meaning.
 const IPV4_PREFIX_MIN: u8 = 4;
 /// The shortest prefix of an IPv6 pool.

@@ -4,14 +4,15 @@ use super::{REPLICAS_MAX, bounds, scaling_pace, schedule::times, time::millis};
 use crate::{
     model::{
         Autoscale, Autoscaling, EndpointMode, MetricLogin, MetricQuery, Problems, ScalingPace,
-        ScheduledBounds, ServiceMode, TaskSpec, autoscale::TOLERANCE_PERCENT,
+        ScheduledBounds, ServiceMode, TaskSpec,
+        autoscale::TOLERANCE_PERCENT,
+        field_path::{self as field, Field},
     },
     wire,
 };
 use std::time::Duration;
 
-/// What people know it by.
-pub(super) const OPTION: &str = "--autoscale";
+pub(super) const OPTION: Field = field::AUTOSCALE;
 /// The most that a target can be, in percent: tasks may use more than what is reserved for them.
 const TARGET_MAX: u32 = 10_000;
 /// The longest login: tokens may have some thousand bytes, and web servers take no more.
@@ -20,8 +21,7 @@ const LOGIN_BYTES_MAX: usize = 8000;
 const IDLE_MIN: Duration = Duration::from_secs(10);
 /// The scaling triggers, for messages.
 const FOLLOWED: &str = "requests, concurrency, cpu, memory, connections, query or a schedule";
-/// What people know schedules by.
-const SCHEDULE_OPTION: &str = "--autoscale-schedule";
+const SCHEDULE_OPTION: Field = field::AUTOSCALE_SCHEDULE;
 /// The most schedules, as the leader looks at all of them every few seconds.
 const SCHEDULES_MAX: usize = 50;
 
@@ -182,12 +182,18 @@ fn schedules(wires: Vec<wire::ScheduledBounds>, max: u32, problems: &mut Problem
             format!("too many schedules ({}): the limit is {SCHEDULES_MAX}", wires.len()),
         );
     }
-    wires.into_iter().filter_map(|wire| schedule(wire, max, problems)).collect()
+    let read = |(index, wire)| schedule(SCHEDULE_OPTION.at(index), wire, max, problems);
+    wires.into_iter().enumerate().filter_map(read).collect()
 }
 
-fn schedule(wire: wire::ScheduledBounds, usual_max: u32, problems: &mut Problems) -> Option<ScheduledBounds> {
+fn schedule(
+    entry: Field,
+    wire: wire::ScheduledBounds,
+    usual_max: u32,
+    problems: &mut Problems,
+) -> Option<ScheduledBounds> {
     let wire::ScheduledBounds { cron, time_zone, duration_ms, min, max } = wire;
-    let mut wrong = |what: String| problems.add(SCHEDULE_OPTION, what);
+    let mut wrong = |what: String| problems.add(entry, what);
     if (min, max) == (0, 0) {
         wrong(format!("`{cron}` has no effect: set min, max or both"));
     }
@@ -201,8 +207,8 @@ fn schedule(wire: wire::ScheduledBounds, usual_max: u32, problems: &mut Problems
     if max > REPLICAS_MAX {
         wrong(format!("`{cron}` has max={max}, which must be at most {REPLICAS_MAX}"));
     }
-    let lasts = bounds::span(SCHEDULE_OPTION, duration_ms, problems);
-    let (expression, zone) = times(&cron, &time_zone, [SCHEDULE_OPTION; 2], problems)?;
+    let lasts = bounds::span(entry, duration_ms, problems);
+    let (expression, zone) = times(&cron, &time_zone, [entry; 2], problems)?;
     Some(ScheduledBounds { expression, zone, lasts, min, max })
 }
 

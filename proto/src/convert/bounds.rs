@@ -1,7 +1,7 @@
 //! Limits on what a person may send, so that no request fills the managers' memory or fails later
 //! on a node with a bare errno.
 
-use crate::model::Problems;
+use crate::model::{Problems, field_path::Field};
 use std::{
     collections::{BTreeMap, HashMap},
     time::Duration,
@@ -25,7 +25,7 @@ const ENTRIES_MAX: usize = 1000;
 pub const SPAN_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 3600);
 
 /// Notes a list whose texts together are too large.
-pub(super) fn total(option: &str, bytes: usize, problems: &mut Problems) {
+pub(super) fn total(option: Field, bytes: usize, problems: &mut Problems) {
     if bytes > TEXTS_BYTES_MAX {
         problems.add(
             option,
@@ -35,36 +35,37 @@ pub(super) fn total(option: &str, bytes: usize, problems: &mut Problems) {
 }
 
 /// Notes a list that is too long.
-pub(super) fn count(option: &str, entries: usize, problems: &mut Problems) {
+pub(super) fn count(option: Field, entries: usize, problems: &mut Problems) {
     if entries > ENTRIES_MAX {
         problems.add(option, format!("specified {entries} times: the limit is {ENTRIES_MAX}"));
     }
 }
 
-/// Notes arguments or variables that no process can be started with.
-pub(super) fn arguments(option: &str, texts: &[String], problems: &mut Problems) {
-    for text in texts {
-        if text.contains('\0') {
-            problems.add(
-                option,
-                format!("`{}` contains a NUL character, which cannot be passed to a process", shown(text)),
-            );
-        }
-        if text.len() > ARGUMENT_BYTES_MAX {
-            problems.add(
-                option,
-                format!(
-                    "`{}...` has {} bytes: must be at most {ARGUMENT_BYTES_MAX}",
-                    shown(text),
-                    text.len()
-                ),
-            );
-        }
+/// Checks each entry of a list with [`argument`].
+pub(super) fn arguments(option: Field, texts: &[String], problems: &mut Problems) {
+    for (index, text) in texts.iter().enumerate() {
+        argument(option.at(index), text, problems);
+    }
+}
+
+/// Rejects an argument or variable that execve(2) would not accept.
+pub(super) fn argument(option: Field, text: &str, problems: &mut Problems) {
+    if text.contains('\0') {
+        problems.add(
+            option,
+            format!("`{}` contains a NUL character, which cannot be passed to a process", shown(text)),
+        );
+    }
+    if text.len() > ARGUMENT_BYTES_MAX {
+        problems.add(
+            option,
+            format!("`{}...` has {} bytes: must be at most {ARGUMENT_BYTES_MAX}", shown(text), text.len()),
+        );
     }
 }
 
 /// Reads a text that is "not given" when empty, noting one that is too long or holds a NUL.
-pub(super) fn text(option: &str, text: String, problems: &mut Problems) -> Option<String> {
+pub(super) fn text(option: Field, text: String, problems: &mut Problems) -> Option<String> {
     if text.len() > TEXT_BYTES_MAX {
         problems.add(
             option,
@@ -78,7 +79,7 @@ pub(super) fn text(option: &str, text: String, problems: &mut Problems) -> Optio
 
 /// Reads a set of labels, noting names that are empty and a set that is too large.
 pub(super) fn labels(
-    option: &str,
+    option: Field,
     labels: HashMap<String, String>,
     problems: &mut Problems,
 ) -> BTreeMap<String, String> {
@@ -90,7 +91,7 @@ pub(super) fn labels(
 }
 
 /// Reads a span in milliseconds, noting one that is too long.
-pub(super) fn span(option: &str, millis: u64, problems: &mut Problems) -> Duration {
+pub(super) fn span(option: Field, millis: u64, problems: &mut Problems) -> Duration {
     let span = Duration::from_millis(millis);
     if span > SPAN_MAX {
         problems.add(
@@ -114,12 +115,12 @@ mod tests {
     fn texts_at_the_limit_pass_and_one_byte_more_does_not() {
         for (bytes, problems_expected) in [(TEXTS_BYTES_MAX, 0), (TEXTS_BYTES_MAX + 1, 1)] {
             let mut problems = Problems::default();
-            total("--env", bytes, &mut problems);
+            total(Field::key("--env"), bytes, &mut problems);
             assert_eq!(problems.0.len(), problems_expected, "{bytes}");
         }
         for (bytes, problems_expected) in [(ARGUMENT_BYTES_MAX, 0), (ARGUMENT_BYTES_MAX + 1, 1)] {
             let mut problems = Problems::default();
-            arguments("ARG", &["x".repeat(bytes)], &mut problems);
+            arguments(Field::key("ARG"), &["x".repeat(bytes)], &mut problems);
             assert_eq!(problems.0.len(), problems_expected, "{bytes}");
         }
     }

@@ -1,7 +1,7 @@
 //! Linux capabilities by name, as people write them.
 
 use super::bounds::shown;
-use crate::model::Problems;
+use crate::model::{Problems, field_path::Field};
 
 /// Names from capabilities(7), without `CAP_`.
 const NAMES: [&str; 41] = [
@@ -49,14 +49,14 @@ const NAMES: [&str; 41] = [
 ];
 
 /// Reads a list of capabilities, each once, in upper case and without `CAP_`; `ALL` stands for all.
-pub(super) fn capabilities(option: &str, texts: Vec<String>, problems: &mut Problems) -> Vec<String> {
+pub(super) fn capabilities(option: Field, texts: Vec<String>, problems: &mut Problems) -> Vec<String> {
     let mut names: Vec<String> = Vec::new();
-    for text in texts {
+    for (index, text) in texts.into_iter().enumerate() {
         let upper = text.to_ascii_uppercase();
         let name = upper.strip_prefix("CAP_").unwrap_or(&upper);
         if name != "ALL" && !NAMES.contains(&name) {
             problems.add(
-                option,
+                option.at(index),
                 format!(
                     "`{}` is not a capability: use a name such as NET_ADMIN or SYS_TIME, or ALL",
                     shown(&text)
@@ -77,14 +77,17 @@ mod tests {
     fn capabilities_are_written_one_way_and_once() {
         let mut problems = Problems::default();
         let given = ["cap_net_admin", "NET_ADMIN", "Sys_Time", "all"].map(String::from).to_vec();
-        assert_eq!(capabilities("--cap-add", given, &mut problems), ["NET_ADMIN", "SYS_TIME", "ALL"]);
+        assert_eq!(
+            capabilities(Field::key("--cap-add"), given, &mut problems),
+            ["NET_ADMIN", "SYS_TIME", "ALL"]
+        );
         assert_eq!(problems, Problems::default());
     }
 
     #[test]
     fn an_unknown_capability_is_named() {
         let mut problems = Problems::default();
-        assert!(capabilities("--cap-drop", vec!["CAP_FLY".into()], &mut problems).is_empty());
+        assert!(capabilities(Field::key("--cap-drop"), vec!["CAP_FLY".into()], &mut problems).is_empty());
         assert!(problems.to_string().starts_with("--cap-drop: `CAP_FLY` is not a capability"), "{problems}");
     }
 }

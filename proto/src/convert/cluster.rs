@@ -4,7 +4,11 @@ use super::{
     address_pools, bounds, data_path, edge_spec, external_ca, placement_rules, rebalance, time::millis,
 };
 use crate::{
-    model::{Cluster, ClusterSpec, Constraint, Problems, permission::parse_permissions},
+    model::{
+        Cluster, ClusterSpec, Constraint, Problems,
+        field_path::{self as field, Field},
+        permission::parse_permissions,
+    },
     wire,
 };
 use std::time::Duration;
@@ -104,10 +108,10 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
         let spec = ClusterSpec {
             task_history_limit: wire.task_history_limit.unwrap_or(defaults.task_history_limit),
             heartbeat_period: wire.heartbeat_period_ms.map_or(defaults.heartbeat_period, |millis| {
-                span("--dispatcher-heartbeat", millis, HEARTBEAT_PERIOD_MIN, &mut problems)
+                span(field::DISPATCHER_HEARTBEAT, millis, HEARTBEAT_PERIOD_MIN, &mut problems)
             }),
             cert_expiry: wire.cert_expiry_ms.map_or(defaults.cert_expiry, |millis| {
-                span("--cert-expiry", millis, CERT_EXPIRY_MIN, &mut problems)
+                span(field::CERT_EXPIRY, millis, CERT_EXPIRY_MIN, &mut problems)
             }),
             snapshot_interval: wire.snapshot_interval.unwrap_or(defaults.snapshot_interval),
             address_pools: address_pools::read(
@@ -115,24 +119,28 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
                 wire.default_addr_pool_mask_length,
                 &mut problems,
             ),
-            allowed: problems.take("--allow", parse_permissions(&wire.allowed)).unwrap_or_default(),
+            allowed: problems.take(field::ALLOW, parse_permissions(&wire.allowed)).unwrap_or_default(),
             audit_bytes: wire.audit_bytes.unwrap_or(defaults.audit_bytes),
             backup_interval: match wire.backup_interval_ms {
                 None => defaults.backup_interval,
                 // None are made then.
                 Some(0) => Duration::ZERO,
-                Some(millis) => span("--backup-interval", millis, BACKUP_INTERVAL_MIN, &mut problems),
+                Some(millis) => span(field::BACKUP_INTERVAL, millis, BACKUP_INTERVAL_MIN, &mut problems),
             },
             backups_kept: wire.backups_kept.unwrap_or(defaults.backups_kept),
             autolock: wire.autolock.unwrap_or(defaults.autolock),
             external_cas: external_ca::read(wire.external_cas.unwrap_or_default().list, &mut problems),
-            strategy: placement_rules::strategy(&wire.strategy.unwrap_or_default(), &mut problems)
-                .unwrap_or_default(),
+            strategy: placement_rules::strategy(
+                field::DEFAULT_STRATEGY,
+                &wire.strategy.unwrap_or_default(),
+                &mut problems,
+            )
+            .unwrap_or_default(),
             replace_managers_after: match wire.replace_managers_after_ms {
                 // None is replaced then.
                 None | Some(0) => Duration::ZERO,
                 Some(millis) => {
-                    span("--replace-managers-after", millis, REPLACE_MANAGERS_AFTER_MIN, &mut problems)
+                    span(field::REPLACE_MANAGERS_AFTER, millis, REPLACE_MANAGERS_AFTER_MIN, &mut problems)
                 }
             },
             rebalance: rebalance::read(wire.rebalance, &mut problems),
@@ -146,14 +154,16 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
         };
         if !(1..=BACKUPS_KEPT_MAX).contains(&spec.backups_kept) {
             let kept = spec.backups_kept;
-            problems
-                .add("--backups-kept", format!("{kept} is not valid: must be from 1 to {BACKUPS_KEPT_MAX}"));
+            problems.add(
+                field::BACKUPS_KEPT,
+                format!("{kept} is not valid: must be from 1 to {BACKUPS_KEPT_MAX}"),
+            );
         }
         if spec.snapshot_interval == 0 {
-            problems.add("--snapshot-interval", "0 is not valid: must be at least 1");
+            problems.add(field::SNAPSHOT_INTERVAL, "0 is not valid: must be at least 1");
         }
         if spec.audit_bytes > AUDIT_BYTES_MAX {
-            problems.add("--audit-size", format!("must be at most {} MiB", AUDIT_BYTES_MAX >> 20));
+            problems.add(field::AUDIT_SIZE, format!("must be at most {} MiB", AUDIT_BYTES_MAX >> 20));
         }
         problems.finish(spec)
     }
@@ -161,13 +171,13 @@ impl TryFrom<wire::ClusterSpec> for ClusterSpec {
 
 fn build_constraints(list: &[String], problems: &mut Problems) -> Vec<Constraint> {
     if list.len() > BUILD_CONSTRAINTS_MAX {
-        problems.add("--build-constraint", format!("at most {BUILD_CONSTRAINTS_MAX} are allowed"));
+        problems.add(field::BUILD_CONSTRAINT, format!("at most {BUILD_CONSTRAINTS_MAX} are allowed"));
         return Vec::new();
     }
-    problems.take_all("--build-constraint", list.iter().map(|text| text.parse::<Constraint>()))
+    problems.take_all(field::BUILD_CONSTRAINT, list.iter().map(|text| text.parse::<Constraint>()))
 }
 
-fn span(option: &str, millis: u64, shortest: Duration, problems: &mut Problems) -> Duration {
+fn span(option: Field, millis: u64, shortest: Duration, problems: &mut Problems) -> Duration {
     let span = bounds::span(option, millis, problems);
     if span < shortest {
         problems.add(option, format!("{span:?} is too short: must be at least {shortest:?}"));

@@ -9,6 +9,7 @@ use crate::{
             CgroupNamespace, DeviceMapping, IpcNamespace, Security, is_host_pid, is_host_users, is_host_uts,
             runtime_name,
         },
+        field_path::{self as field, Field},
     },
     wire,
 };
@@ -49,33 +50,37 @@ pub(super) fn confinement(wire: wire::Confinement, problems: &mut Problems) -> C
         privileged: wire.privileged,
         devices: devices(&wire.devices, problems),
         device_rules: {
-            let (option, rules) = ("--device-cgroup-rule", wire.device_cgroup_rules);
+            let (option, rules) = (field::DEVICE_CGROUP_RULE, wire.device_cgroup_rules);
             bounds::count(option, rules.len(), problems);
             problems.take_all(option, rules.iter().map(|text| text.parse()))
         },
-        host_pid: problems.take("--pid", is_host_pid(&wire.pid)).unwrap_or_default(),
-        ipc: problems.take("--ipc", wire.ipc.parse()).unwrap_or_default(),
-        host_uts: problems.take("--uts", is_host_uts(&wire.uts)).unwrap_or_default(),
-        cgroup_namespace: cgroups.and_then(|read| problems.take("--cgroupns", read)),
-        host_users: problems.take("--userns", is_host_users(&wire.userns)).unwrap_or_default(),
+        host_pid: problems.take(field::PID, is_host_pid(&wire.pid)).unwrap_or_default(),
+        ipc: problems.take(field::IPC, wire.ipc.parse()).unwrap_or_default(),
+        host_uts: problems.take(field::UTS, is_host_uts(&wire.uts)).unwrap_or_default(),
+        cgroup_namespace: cgroups.and_then(|read| problems.take(field::CGROUPNS, read)),
+        host_users: problems.take(field::USERNS, is_host_users(&wire.userns)).unwrap_or_default(),
         shm_bytes: wire.shm_size_bytes,
         security: security(&wire.security_opts, problems),
         cgroup_parent: given(wire.cgroup_parent).and_then(|path| cgroup_parent(&path, problems)),
-        mac_address: address.and_then(|read| problems.take("--mac-address", read)),
-        runtime: problems.take("--runtime", runtime_name(&wire.runtime)).flatten(),
+        mac_address: address.and_then(|read| problems.take(field::MAC_ADDRESS, read)),
+        runtime: problems.take(field::RUNTIME, runtime_name(&wire.runtime)).flatten(),
     };
     match (confinement.shm_bytes, confinement.ipc) {
         (Some(bytes), _) if bytes < SHM_BYTES_MIN => {
-            problems
-                .add("--shm-size", format!("{bytes} bytes is too small: must be at least {SHM_BYTES_MIN}"));
+            problems.add(
+                field::SHM_SIZE,
+                format!("{bytes} bytes is too small: must be at least {SHM_BYTES_MIN}"),
+            );
         }
         (Some(_), IpcNamespace::Host) => problems.add(
-            "--shm-size",
+            field::SHM_SIZE,
             "conflicts with --ipc host, which uses the node's /dev/shm: remove one of them",
         ),
         (Some(_), IpcNamespace::None) => {
-            problems
-                .add("--shm-size", "conflicts with --ipc none, which mounts no /dev/shm: remove one of them");
+            problems.add(
+                field::SHM_SIZE,
+                "conflicts with --ipc none, which mounts no /dev/shm: remove one of them",
+            );
         }
         _ => {}
     }
@@ -86,19 +91,21 @@ pub(super) fn confinement(wire: wire::Confinement, problems: &mut Problems) -> C
 pub(super) fn check_container(container: &ContainerSpec, problems: &mut Problems) {
     let Confinement { host_uts, ipc, runtime, .. } = &container.confinement;
     if let (true, Some(runtime)) = (container.init, runtime) {
-        problems.add("--init", format!("not supported by runtime `{runtime}`: remove --init or --runtime"));
+        problems
+            .add(field::INIT, format!("not supported by runtime `{runtime}`: remove --init or --runtime"));
     }
     if *host_uts && container.hostname.is_some() {
         problems.add(
-            "--hostname",
+            field::HOSTNAME,
             "conflicts with --uts host, which uses the node's hostname: remove one of them",
         );
     }
-    let own = container.sysctls.iter().find(|setting| !setting.is_of_network());
-    if let (IpcNamespace::Host, Some(setting)) = (ipc, own) {
+    let own = container.sysctls.iter().enumerate().find(|(_, setting)| !setting.is_of_network());
+    if let (IpcNamespace::Host, Some((nth, setting))) = (ipc, own) {
         let name = setting.name();
-        problems.add(
-            "--sysctl",
+        problems.add_for_valid(
+            field::SYSCTL,
+            nth,
             format!("`{name}` would change the host with --ipc host: set it on the nodes instead"),
         );
     }
@@ -111,7 +118,7 @@ pub(super) fn check_address(
     rollouts: [&RolloutConfig; 2],
     problems: &mut Problems,
 ) {
-    const OPTION: &str = "--mac-address";
+    const OPTION: Field = field::MAC_ADDRESS;
     if task.container.confinement.mac_address.is_none() {
         return;
     }
@@ -136,30 +143,32 @@ pub(super) fn check_address(
 }
 
 fn devices(texts: &[String], problems: &mut Problems) -> Vec<DeviceMapping> {
-    const OPTION: &str = "--device";
+    const OPTION: Field = field::DEVICE;
     bounds::count(OPTION, texts.len(), problems);
     let devices: Vec<DeviceMapping> = problems.take_all(OPTION, texts.iter().map(|text| text.parse()));
     for (place, device) in devices.iter().enumerate() {
         if devices[..place].iter().any(|earlier| earlier.target == device.target) {
-            problems.add(OPTION, format!("duplicate container path `{}`", shown(&device.target)));
+            problems.add_for_valid(
+                OPTION,
+                place,
+                format!("duplicate container path `{}`", shown(&device.target)),
+            );
         }
     }
     devices
 }
 
 fn security(texts: &[String], problems: &mut Problems) -> Security {
-    const OPTION: &str = "--security-opt";
+    const OPTION: Field = field::SECURITY_OPT;
     bounds::count(OPTION, texts.len(), problems);
     let mut security = Security::default();
-    for text in texts {
-        problems.take(OPTION, security.set(text));
-    }
+    problems.take_all(OPTION, texts.iter().map(|text| security.set(text)));
     security
 }
 
 /// A path from the root of the cgroups, as it is for docker too if it does not begin there.
 fn cgroup_parent(path: &str, problems: &mut Problems) -> Option<String> {
-    const OPTION: &str = "--cgroup-parent";
+    const OPTION: Field = field::CGROUP_PARENT;
     let inside = path.trim_matches('/');
     let is_part = |part: &str| {
         !["", ".", ".."].contains(&part)

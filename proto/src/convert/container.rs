@@ -9,7 +9,10 @@ use super::{
     time::millis,
 };
 use crate::{
-    model::{ContainerSpec, DnsConfig, ExtraHost, PayloadKind, Problems, Template},
+    model::{
+        ContainerSpec, DnsConfig, ExtraHost, PayloadKind, Problems, Template,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 
@@ -57,39 +60,39 @@ impl From<&ContainerSpec> for wire::ContainerSpec {
 
 /// Reads a container's spec, and adds every problem. The caller checks the image, which an edge proxy does not have.
 pub(super) fn container(wire: wire::ContainerSpec, problems: &mut Problems) -> ContainerSpec {
-    bounds::arguments("--entrypoint", &wire.entrypoint, problems);
-    bounds::arguments("ARG", &wire.args, problems);
+    bounds::arguments(field::ENTRYPOINT, &wire.entrypoint, problems);
+    bounds::arguments(field::ARG, &wire.args, problems);
     let argument_bytes = wire.entrypoint.iter().chain(&wire.args).map(String::len).sum();
-    bounds::total("ARG", argument_bytes, problems);
+    bounds::total(field::ARG, argument_bytes, problems);
     check_env(&wire.env, problems);
     let container = ContainerSpec {
         image: wire.image,
         entrypoint: wire.entrypoint,
         args: wire.args,
         env: wire.env,
-        labels: bounds::labels("--container-label", wire.labels, problems),
+        labels: bounds::labels(field::CONTAINER_LABEL, wire.labels, problems),
         workdir: workdir(wire.workdir, problems),
         user: user(wire.user, problems),
         groups: groups(wire.groups, problems),
         hostname: hostname(wire.hostname, problems),
         read_only: wire.read_only,
         mounts: mount::mounts(wire.mounts, problems),
-        cap_add: capabilities("--cap-add", wire.cap_add, problems),
-        cap_drop: capabilities("--cap-drop", wire.cap_drop, problems),
+        cap_add: capabilities(field::CAP_ADD, wire.cap_add, problems),
+        cap_drop: capabilities(field::CAP_DROP, wire.cap_drop, problems),
         stop_signal: Some(wire.stop_signal)
             .filter(|signal| !signal.is_empty())
-            .and_then(|signal| problems.take("--stop-signal", signal.parse())),
+            .and_then(|signal| problems.take(field::STOP_SIGNAL, signal.parse())),
         stop_grace_period: wire
             .stop_grace_period_ms
-            .map(|millis| bounds::span("--stop-grace-period", millis, problems)),
+            .map(|millis| bounds::span(field::STOP_GRACE_PERIOD, millis, problems)),
         hosts: hosts(wire.hosts, problems),
         dns: dns_config(wire.dns.unwrap_or_default(), problems),
         ulimits: kernel::ulimits(&wire.ulimits, problems),
         sysctls: kernel::sysctls(&wire.sysctls, problems),
         oom_score_adj: kernel::oom_score_adj(wire.oom_score_adj, problems),
         health: probe::health(wire.health, problems),
-        startup: probe::own("--startup-probe", wire.startup, problems),
-        readiness: probe::own("--readiness-probe", wire.readiness, problems),
+        startup: probe::own(field::STARTUP_PROBE, wire.startup, problems),
+        readiness: probe::own(field::READINESS_PROBE, wire.readiness, problems),
         secrets: payload::uses(PayloadKind::Secret, wire.secrets, problems),
         configs: payload::uses(PayloadKind::Config, wire.configs, problems),
         confinement: confinement::confinement(wire.confinement.unwrap_or_default(), problems),
@@ -103,22 +106,25 @@ pub(super) fn container(wire: wire::ContainerSpec, problems: &mut Problems) -> C
 }
 
 fn hosts(hosts: Vec<String>, problems: &mut Problems) -> Vec<ExtraHost> {
-    const OPTION: &str = "--host";
+    const OPTION: Field = field::HOST;
     bounds::count(OPTION, hosts.len(), problems);
-    hosts.iter().filter_map(|host| problems.take(OPTION, host.parse())).collect()
+    problems.take_all(OPTION, hosts.iter().map(|host| host.parse()))
 }
 
 fn check_env(env: &[String], problems: &mut Problems) {
     check_variables(env, problems);
-    problems.take_all("--env", env.iter().map(|variable| Template::sample(variable)));
+    problems.take_all(field::ENV, env.iter().map(|variable| Template::sample(variable)));
 }
 
 /// Checks the form and the size of environment variables, but not their templates.
 pub(super) fn check_variables(env: &[String], problems: &mut Problems) {
-    const OPTION: &str = "--env";
-    for variable in env {
+    const OPTION: Field = field::ENV;
+    for (index, variable) in env.iter().enumerate() {
         if variable.split_once('=').is_none_or(|(name, _)| name.is_empty()) {
-            problems.add(OPTION, format!("`{}` is not a variable: expected NAME=VALUE", shown(variable)));
+            problems.add(
+                OPTION.at(index),
+                format!("`{}` is not a variable: expected NAME=VALUE", shown(variable)),
+            );
         }
     }
     bounds::arguments(OPTION, env, problems);
@@ -126,7 +132,7 @@ pub(super) fn check_variables(env: &[String], problems: &mut Problems) {
 }
 
 fn workdir(path: String, problems: &mut Problems) -> Option<String> {
-    const OPTION: &str = "--workdir";
+    const OPTION: Field = field::WORKDIR;
     let path = bounds::text(OPTION, path, problems)?;
     if !path.starts_with('/') {
         problems.add(OPTION, format!("`{}` must be an absolute path, such as /app", shown(&path)));
@@ -135,7 +141,7 @@ fn workdir(path: String, problems: &mut Problems) -> Option<String> {
 }
 
 fn user(user: String, problems: &mut Problems) -> Option<String> {
-    const OPTION: &str = "--user";
+    const OPTION: Field = field::USER;
     let user = bounds::text(OPTION, user, problems)?;
     let (name, group) = user.split_once(':').unwrap_or((&user, "0"));
     if !is_account(name) || !is_account(group) {
@@ -148,10 +154,10 @@ fn user(user: String, problems: &mut Problems) -> Option<String> {
 }
 
 fn groups(groups: Vec<String>, problems: &mut Problems) -> Vec<String> {
-    const OPTION: &str = "--group";
+    const OPTION: Field = field::GROUP;
     bounds::count(OPTION, groups.len(), problems);
-    for group in groups.iter().filter(|group| !is_account(group)) {
-        problems.add(OPTION, format!("`{}` is not a group: expected a name or GID", shown(group)));
+    for (index, group) in groups.iter().enumerate().filter(|(_, group)| !is_account(group)) {
+        problems.add(OPTION.at(index), format!("`{}` is not a group: expected a name or GID", shown(group)));
     }
     groups
 }
@@ -169,7 +175,7 @@ fn hostname(hostname: String, problems: &mut Problems) -> Option<String> {
         return None;
     }
     // Of a template what can be known before there is a task.
-    let sample = problems.take("--hostname", Template::sample(&hostname))?;
+    let sample = problems.take(field::HOSTNAME, Template::sample(&hostname))?;
     let is_label = |label: &str| {
         (1..=HOSTNAME_LABEL_CHARS_MAX).contains(&label.len())
             && !label.starts_with('-')
@@ -178,7 +184,7 @@ fn hostname(hostname: String, problems: &mut Problems) -> Option<String> {
     };
     if sample.len() > HOSTNAME_CHARS_MAX || !sample.split('.').all(is_label) {
         problems.add(
-            "--hostname",
+            field::HOSTNAME,
             format!(
                 "`{}` is not a valid hostname: use letters, digits, `_` and inner `-`, with `.` between labels, at most {HOSTNAME_CHARS_MAX} characters",
                 shown(&hostname)

@@ -13,7 +13,7 @@
 
 use super::image_reference::names_tag;
 use crate::{
-    model::{CronExpression, Problems},
+    model::{CronExpression, Problems, field_path as field},
     wire::{
         Schedule, ServiceSpec,
         schedule::Overlap,
@@ -43,8 +43,10 @@ pub(super) fn honour(mut spec: ServiceSpec, problems: &mut Problems) -> ServiceS
     let Some(is_enabled) = value::<Go>(&spec, ENABLE, problems) else { return spec };
     let Some(cron) = spec.labels.get(SCHEDULE).cloned() else {
         if is_enabled.0 {
-            problems
-                .add("--label", format!("{ENABLE} requires a schedule: add {SCHEDULE}, such as `0 3 * * *`"));
+            problems.add(
+                field::LABEL,
+                format!("{ENABLE} requires a schedule: add {SCHEDULE}, such as `0 3 * * *`"),
+            );
         }
         return spec;
     };
@@ -105,7 +107,7 @@ fn value<T: FromStr>(spec: &ServiceSpec, label: &str, problems: &mut Problems) -
         REPLICAS => format!("{label}: `{text}` is not a count: expected an integer"),
         _ => format!("{label}: `{text}` is neither true nor false"),
     });
-    problems.take("--label", read)
+    problems.take(field::LABEL, read)
 }
 
 /// A truth value as programs in Go read it.

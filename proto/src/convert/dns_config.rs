@@ -5,6 +5,7 @@ use crate::{
     model::{
         DnsConfig, Problems,
         dns_config::{NAME_SERVER, NO_SEARCH},
+        field_path::{self as field, Field},
     },
     wire,
 };
@@ -25,9 +26,9 @@ impl From<&DnsConfig> for wire::DnsConfig {
 
 /// Validates DNS settings, adding every error to `problems`.
 pub fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsConfig {
-    const SERVER: &str = "--dns";
-    const SEARCH: &str = "--dns-search";
-    const OPTION: &str = "--dns-option";
+    const SERVER: Field = field::DNS;
+    const SEARCH: Field = field::DNS_SEARCH;
+    const OPTION: Field = field::DNS_OPTION;
     for (option, texts) in [(SERVER, &wire.servers), (SEARCH, &wire.searches), (OPTION, &wire.options)] {
         bounds::count(option, texts.len(), problems);
     }
@@ -38,14 +39,16 @@ pub fn dns_config(wire: wire::DnsConfig, problems: &mut Problems) -> DnsConfig {
         Ok(address) => Ok(address),
         Err(_) => Err(format!("`{}` is not an IP address, such as 192.0.2.53", shown(text))),
     };
-    for search in wire.searches.iter().filter(|search| !is_domain(search)) {
-        problems.add(SEARCH, format!("`{}` is not a domain name, such as example.org", shown(search)));
+    for (index, search) in wire.searches.iter().enumerate().filter(|(_, search)| !is_domain(search)) {
+        problems
+            .add(SEARCH.at(index), format!("`{}` is not a domain name, such as example.org", shown(search)));
     }
     if wire.searches.len() > 1 && wire.searches.iter().any(|search| search == NO_SEARCH) {
         problems.add(SEARCH, format!("`{NO_SEARCH}` disables search domains: remove the other domains"));
     }
-    for option in wire.options.iter().filter(|option| !is_word(option)) {
-        problems.add(OPTION, format!("`{}` is not a resolver option, such as ndots:2", shown(option)));
+    for (index, option) in wire.options.iter().enumerate().filter(|(_, option)| !is_word(option)) {
+        problems
+            .add(OPTION.at(index), format!("`{}` is not a resolver option, such as ndots:2", shown(option)));
     }
     let servers = problems.take_all(SERVER, wire.servers.iter().map(server));
     DnsConfig { servers, searches: wire.searches, options: wire.options }

@@ -5,6 +5,7 @@ use crate::{
     model::{
         AcmeSpec, BuiltinServer, BuiltinSite, Constraint, EdgeOptions, EdgeSpec, ExternalAccount,
         HostPattern, PayloadName, Problems, RouteTls,
+        field_path::{self as field, Field},
     },
     wire,
 };
@@ -64,28 +65,29 @@ impl TryFrom<wire::EdgeSpec> for EdgeSpec {
 /// Reads the settings, and adds every problem.
 pub(super) fn read(wire: wire::EdgeSpec, problems: &mut Problems) -> EdgeSpec {
     for (option, count, limit) in [
-        ("--edge-constraint", wire.constraints.len(), CONSTRAINTS_MAX),
-        ("--shared-host", wire.shared_hosts.len(), SHARED_HOSTS_MAX),
+        (field::EDGE_CONSTRAINT, wire.constraints.len(), CONSTRAINTS_MAX),
+        (field::SHARED_HOST, wire.shared_hosts.len(), SHARED_HOSTS_MAX),
     ] {
         if count > limit {
             problems.add(option, format!("specified {count} times: the limit is {limit}"));
         }
     }
     if wire.proxy_protocol && wire.trusted_proxies.is_empty() {
-        problems.add("--proxy-protocol", "applies only to trusted proxies: add one, or turn the option off");
+        problems
+            .add(field::PROXY_PROTOCOL, "applies only to trusted proxies: add one, or turn the option off");
     }
     let constraints = wire.constraints.iter().take(CONSTRAINTS_MAX).map(|text| text.parse::<Constraint>());
     let shared_hosts =
         wire.shared_hosts.iter().take(SHARED_HOSTS_MAX).map(|text| text.parse::<HostPattern>());
     let spec = EdgeSpec {
-        constraints: problems.take_all("--edge-constraint", constraints),
+        constraints: problems.take_all(field::EDGE_CONSTRAINT, constraints),
         acme: acme(wire.acme.unwrap_or_default(), problems),
         traefik_labels: wire.traefik_labels,
         options: EdgeOptions {
-            trusted_proxies: route::subnets("--trusted-proxy", &wire.trusted_proxies, problems),
+            trusted_proxies: route::subnets(field::TRUSTED_PROXY, &wire.trusted_proxies, problems),
             proxy_protocol: wire.proxy_protocol,
         },
-        shared_hosts: problems.take_all("--shared-host", shared_hosts).into_iter().collect(),
+        shared_hosts: problems.take_all(field::SHARED_HOST, shared_hosts).into_iter().collect(),
         registry: builtin_site(BuiltinServer::Registry, &wire.registry_host, wire.registry_tls, problems),
         dashboard: builtin_site(BuiltinServer::Dashboard, &wire.dashboard_host, wire.dashboard_tls, problems),
     };
@@ -97,7 +99,7 @@ fn check_reserved_hosts(spec: &EdgeSpec, problems: &mut Problems) {
     for (server, site) in spec.builtin_sites() {
         if spec.shared_hosts.contains(&site.host) {
             problems.add(
-                "--shared-host",
+                field::SHARED_HOST,
                 format!("{} is reserved for the {server}: use another host", site.host),
             );
         }
@@ -142,11 +144,11 @@ fn builtin_site(
 
 fn acme(wire: wire::AcmeSpec, problems: &mut Problems) -> AcmeSpec {
     AcmeSpec {
-        directory: optional("--acme-directory", wire.directory, check_directory, problems),
-        email: optional("--acme-email", wire.email, check_email, problems),
-        ca_pem: optional("--acme-ca", wire.ca_pem, check_ca, problems),
+        directory: optional(field::ACME_DIRECTORY, wire.directory, check_directory, problems),
+        email: optional(field::ACME_EMAIL, wire.email, check_email, problems),
+        ca_pem: optional(field::ACME_CA, wire.ca_pem, check_ca, problems),
         accepted_directory: optional(
-            "--acme-accept-terms",
+            field::ACME_ACCEPT_TERMS,
             wire.accepted_directory,
             check_directory,
             problems,
@@ -157,7 +159,7 @@ fn acme(wire: wire::AcmeSpec, problems: &mut Problems) -> AcmeSpec {
 
 /// Checks a string that is unset if empty.
 fn optional(
-    option: &str,
+    option: Field,
     text: String,
     check: fn(&str) -> Result<(), String>,
     problems: &mut Problems,
@@ -201,12 +203,12 @@ fn check_ca(pem: &str) -> Result<(), String> {
 }
 
 fn external_account(id: String, secret: String, problems: &mut Problems) -> Option<ExternalAccount> {
-    const ID: &str = "--acme-eab-id";
-    const SECRET: &str = "--acme-eab-secret";
+    const ID: Field = field::ACME_EAB_ID;
+    const SECRET: Field = field::ACME_EAB_SECRET;
     match (id.is_empty(), secret.is_empty()) {
         (true, true) => {}
-        (true, false) => problems.add(ID, format!("required with {SECRET}")),
-        (false, true) => problems.add(SECRET, format!("required with {ID}")),
+        (true, false) => problems.add(ID, format!("required with {}", SECRET.label())),
+        (false, true) => problems.add(SECRET, format!("required with {}", ID.label())),
         (false, false) => {
             if id.len() > ID_BYTES_MAX || !id.bytes().all(|byte| byte.is_ascii_graphic()) {
                 problems.add(ID, format!("use at most {ID_BYTES_MAX} ASCII characters without spaces"));

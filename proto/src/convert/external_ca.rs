@@ -1,12 +1,16 @@
 //! Certificate authorities outside of the cluster.
 
 use crate::{
-    model::{ExternalCa, Problems, external_ca::EXTERNAL_CAS_MAX},
+    model::{
+        ExternalCa, Problems,
+        external_ca::EXTERNAL_CAS_MAX,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 
 /// The option by which they are given.
-const OPTION: &str = "--external-ca";
+const OPTION: Field = field::EXTERNAL_CA;
 /// The longest address.
 const URL_BYTES_MAX: usize = 2000;
 

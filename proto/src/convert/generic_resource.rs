@@ -5,7 +5,7 @@ use super::{
     error::{WireError, well_formed},
 };
 use crate::{
-    model::{GenericResource, GenericResources, Problems, check_generic_name},
+    model::{GenericResource, GenericResources, Problems, check_generic_name, field_path as field},
     wire::{
         self,
         generic_resource::{Amount, Names},
@@ -57,11 +57,11 @@ impl TryFrom<wire::GenericResources> for GenericResources {
 
 /// Reads what a service asks for; zero asks for nothing.
 pub(super) fn wanted(all: HashMap<String, u64>, problems: &mut Problems) -> BTreeMap<String, u64> {
-    bounds::count("--generic-resource", all.len(), problems);
+    bounds::count(field::GENERIC_RESOURCE, all.len(), problems);
     let kinds: BTreeMap<String, u64> = all.into_iter().filter(|(_, wanted)| *wanted > 0).collect();
     for kind in kinds.keys() {
         if let Err(error) = check_generic_name(kind) {
-            problems.add("--generic-resource", error.to_string());
+            problems.add(field::GENERIC_RESOURCE, error.to_string());
         }
     }
     kinds

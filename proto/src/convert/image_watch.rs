@@ -2,7 +2,10 @@
 
 use super::{bounds, image_reference::names_tag, time::millis};
 use crate::{
-    model::{FOLLOW_INTERVAL, ImageUpdates, ImageWatch, Problems, TagRange},
+    model::{
+        FOLLOW_INTERVAL, ImageUpdates, ImageWatch, Problems, TagRange,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 use std::time::Duration;
@@ -36,7 +39,7 @@ pub(super) fn image_updates(
     runs_at_changes: bool,
     problems: &mut Problems,
 ) -> Option<ImageUpdates> {
-    const OPTION: &str = "--follow-image";
+    const OPTION: Field = field::FOLLOW_IMAGE;
     let wire = wire?;
     let tags = Some(wire.tags).filter(|tags| !tags.is_empty());
     let tags = tags.and_then(|tags| problems.take(OPTION, tags.parse::<TagRange>()));

@@ -2,7 +2,11 @@
 
 use super::bounds::{self, shown};
 use crate::{
-    model::{DeviceRate, IoLimits, Problems, RateKind, io_limits::IO_WEIGHTS},
+    model::{
+        DeviceRate, IoLimits, Problems, RateKind,
+        field_path::{self as field, Field},
+        io_limits::IO_WEIGHTS,
+    },
     wire::{self, io_limits::device_rate::Kind},
 };
 
@@ -32,12 +36,16 @@ impl From<RateKind> for Kind {
 
 /// Reads them, noting every problem.
 pub(super) fn io_limits(wire: wire::IoLimits, problems: &mut Problems) -> IoLimits {
-    bounds::count("--device-read-bps", wire.rates.len(), problems);
+    bounds::count(field::IO_RATE, wire.rates.len(), problems);
     let mut rates: Vec<DeviceRate> = Vec::new();
-    for wire in wire.rates {
-        let Some(rate) = device_rate(wire, problems) else { continue };
+    for (index, wire) in wire.rates.into_iter().enumerate() {
+        let entry = field::IO_RATE.at(index);
+        let Some(rate) = device_rate(entry, wire, problems) else { continue };
         if rates.iter().any(|known| (known.kind, &known.device) == (rate.kind, &rate.device)) {
-            problems.add(rate.kind.option(), format!("`{}` is specified twice", shown(&rate.device)));
+            problems.add(
+                entry.labeled(rate.kind.option()),
+                format!("`{}` is specified twice", shown(&rate.device)),
+            );
         }
         rates.push(rate);
     }
@@ -53,12 +61,17 @@ pub(super) fn weight(weight: u32, problems: &mut Problems) -> Option<u16> {
     let known = u16::try_from(weight).ok().filter(|weight| IO_WEIGHTS.contains(weight));
     if known.is_none() {
         let (least, most) = (IO_WEIGHTS.start(), IO_WEIGHTS.end());
-        problems.add("--blkio-weight", format!("{weight} is out of range: must be from {least} to {most}"));
+        problems
+            .add(field::BLKIO_WEIGHT, format!("{weight} is out of range: must be from {least} to {most}"));
     }
     known
 }
 
-fn device_rate(wire: wire::io_limits::DeviceRate, problems: &mut Problems) -> Option<DeviceRate> {
+fn device_rate(
+    entry: Field,
+    wire: wire::io_limits::DeviceRate,
+    problems: &mut Problems,
+) -> Option<DeviceRate> {
     let kind = match wire.kind() {
         Kind::ReadBytes => RateKind::ReadBytes,
         Kind::WriteBytes => RateKind::WriteBytes,
@@ -66,18 +79,19 @@ fn device_rate(wire: wire::io_limits::DeviceRate, problems: &mut Problems) -> Op
         Kind::WriteOperations => RateKind::WriteOperations,
         Kind::Unspecified => {
             let why = format!("unknown I/O limit type {}: remove the limit", wire.kind);
-            problems.add(RateKind::ReadBytes.option(), why);
+            problems.add(entry, why);
             return None;
         }
     };
-    let device = bounds::text(kind.option(), wire.device, problems).unwrap_or_default();
+    let entry = entry.labeled(kind.option());
+    let device = bounds::text(entry, wire.device, problems).unwrap_or_default();
     // Others would tell which files a node has.
     if !device.starts_with("/dev/") || device.split('/').any(|part| part == "..") {
         let why = format!("`{}` is not a block device path, such as /dev/sda", shown(&device));
-        problems.add(kind.option(), why);
+        problems.add(entry, why);
     }
     if wire.per_second == 0 {
-        problems.add(kind.option(), format!("the rate for `{}` must be greater than 0", shown(&device)));
+        problems.add(entry, format!("the rate for `{}` must be greater than 0", shown(&device)));
     }
     Some(DeviceRate { kind, device, per_second: wire.per_second })
 }

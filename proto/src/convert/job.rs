@@ -2,7 +2,7 @@
 
 use super::{bounds, time::millis};
 use crate::{
-    model::{JobConfig, JobRun, Problems},
+    model::{JobConfig, JobRun, Problems, field_path as field},
     wire,
 };
 
@@ -19,11 +19,11 @@ impl From<&JobConfig> for wire::JobConfig {
 /// Reads what bounds a job.
 pub(super) fn config(wire: Option<wire::JobConfig>, problems: &mut Problems) -> JobConfig {
     let wire::JobConfig { deadline_ms, backoff_limit, ttl_ms } = wire.unwrap_or_default();
-    let deadline = deadline_ms.map(|millis| bounds::span("--job-deadline", millis, problems));
+    let deadline = deadline_ms.map(|millis| bounds::span(field::JOB_DEADLINE, millis, problems));
     if deadline.is_some_and(|deadline| deadline.is_zero()) {
-        problems.add("--job-deadline", "must be greater than 0s, or `none` for no deadline");
+        problems.add(field::JOB_DEADLINE, "must be greater than 0s, or `none` for no deadline");
     }
-    let ttl = ttl_ms.map(|millis| bounds::span("--job-ttl", millis, problems));
+    let ttl = ttl_ms.map(|millis| bounds::span(field::JOB_TTL, millis, problems));
     JobConfig { deadline, backoff_limit, ttl }
 }
 

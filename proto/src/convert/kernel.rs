@@ -1,22 +1,26 @@
 //! What the kernel is told of a container: limits on its processes, settings of its own, its place when memory runs out.
 
 use super::bounds::{self, shown};
-use crate::model::{Problems, Sysctl, Ulimit, container::OOM_SCORES};
+use crate::model::{
+    Problems, Sysctl, Ulimit,
+    container::OOM_SCORES,
+    field_path::{self as field, Field},
+};
 use std::{fmt::Display, str::FromStr};
 
 /// Reads the limits on each process.
 pub(super) fn ulimits(texts: &[String], problems: &mut Problems) -> Vec<Ulimit> {
-    named("--ulimit", texts, Ulimit::name, problems)
+    named(field::ULIMIT, texts, Ulimit::name, problems)
 }
 
 /// Reads kernel settings.
 pub(super) fn sysctls(texts: &[String], problems: &mut Problems) -> Vec<Sysctl> {
-    named("--sysctl", texts, Sysctl::name, problems)
+    named(field::SYSCTL, texts, Sysctl::name, problems)
 }
 
 /// Reads values that have a name each, noting names that are given twice.
 fn named<T: FromStr<Err: Display>>(
-    option: &str,
+    option: Field,
     texts: &[String],
     name: impl Fn(&T) -> &str,
     problems: &mut Problems,
@@ -25,7 +29,7 @@ fn named<T: FromStr<Err: Display>>(
     let read: Vec<T> = problems.take_all(option, texts.iter().map(|text| text.parse()));
     for (place, value) in read.iter().enumerate() {
         if read[..place].iter().any(|earlier| name(earlier) == name(value)) {
-            problems.add(option, format!("`{}` is specified twice", shown(name(value))));
+            problems.add_for_valid(option, place, format!("`{}` is specified twice", shown(name(value))));
         }
     }
     read
@@ -35,7 +39,8 @@ fn named<T: FromStr<Err: Display>>(
 pub(super) fn oom_score_adj(score: i32, problems: &mut Problems) -> i32 {
     if !OOM_SCORES.contains(&score) {
         let (first, last) = (OOM_SCORES.start(), OOM_SCORES.end());
-        problems.add("--oom-score-adj", format!("{score} is out of range: must be from {first} to {last}"));
+        problems
+            .add(field::OOM_SCORE_ADJ, format!("{score} is out of range: must be from {first} to {last}"));
     }
     score
 }

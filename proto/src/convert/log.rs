@@ -3,7 +3,7 @@
 use super::bounds;
 use crate::{
     model::{
-        Problems,
+        Problems, field_path as field,
         log::{LogConfig, LogDriver, LogSettings},
     },
     wire,
@@ -72,19 +72,19 @@ pub(super) fn log(wire: Option<wire::LogConfig>, problems: &mut Problems) -> Log
     let Some(wire) = wire else { return LogConfig::default() };
     if wire.max_size_bytes < LOG_SIZE_BYTES_MIN {
         problems.add(
-            "--log-opt",
+            field::LOG_OPT,
             format!("max-size {} bytes is too small: must be at least 1k", wire.max_size_bytes),
         );
     }
     if !(1..=LOG_FILES_MAX).contains(&wire.max_files) {
         problems.add(
-            "--log-opt",
+            field::LOG_OPT,
             format!("max-file {} is not valid: must be 1 to {LOG_FILES_MAX}", wire.max_files),
         );
     }
-    bounds::count("--log-opt", wire.options.len(), problems);
+    bounds::count(field::LOG_OPT, wire.options.len(), problems);
     let bytes = wire.options.iter().map(|(name, value)| name.len() + value.len()).sum();
-    bounds::total("--log-opt", bytes, problems);
+    bounds::total(field::LOG_OPT, bytes, problems);
     let options = wire.options.into_iter().collect();
     let driver = match wire::LogDriver::try_from(wire.driver) {
         Ok(driver) => {
@@ -97,7 +97,8 @@ pub(super) fn log(wire: Option<wire::LogConfig>, problems: &mut Problems) -> Log
         }
         Err(_) => {
             let names = LogDriver::ALL.map(LogDriver::name).join(", ");
-            problems.add("--log-driver", format!("unknown log driver {}: use one of {names}", wire.driver));
+            problems
+                .add(field::LOG_DRIVER, format!("unknown log driver {}: use one of {names}", wire.driver));
             LogDriver::default()
         }
     };

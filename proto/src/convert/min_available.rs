@@ -1,7 +1,7 @@
 //! Disruption budgets.
 
 use crate::{
-    model::{MinAvailable, Problems},
+    model::{MinAvailable, Problems, field_path as field},
     wire::{self, min_available::Amount},
 };
 
@@ -26,7 +26,8 @@ pub(super) fn min_available(
         Amount::Percent(percent) => match u8::try_from(percent) {
             Ok(percent @ 0..=100) => MinAvailable::Percent(percent),
             Ok(_) | Err(_) => {
-                problems.add("--min-available", format!("{percent}% is out of range: must be at most 100%"));
+                problems
+                    .add(field::MIN_AVAILABLE, format!("{percent}% is out of range: must be at most 100%"));
                 return None;
             }
         },

@@ -5,12 +5,16 @@ use super::{
     mount_options,
 };
 use crate::{
-    model::{Mount, MountKind, Problems, TmpfsMountOptions, mount::MountError},
+    model::{
+        Mount, MountKind, Problems, TmpfsMountOptions,
+        field_path::{self as field, Field},
+        mount::MountError,
+    },
     wire,
 };
 use std::collections::BTreeSet;
 
-const OPTION: &str = "--mount";
+const OPTION: Field = field::MOUNT;
 
 impl From<&Mount> for wire::Mount {
     fn from(mount: &Mount) -> Self {
@@ -92,16 +96,13 @@ fn refuse_foreign(mount: &wire::Mount, kind: wire::mount::Kind) -> Result<(), Mo
 /// Reads a container's mounts, noting those that are malformed and targets given twice.
 pub(super) fn mounts(mounts: Vec<wire::Mount>, problems: &mut Problems) -> Vec<Mount> {
     bounds::count(OPTION, mounts.len(), problems);
-    for mount in &mounts {
-        mount
-            .volume
-            .iter()
-            .for_each(|options| drop(bounds::labels(OPTION, options.labels.clone(), problems)));
-    }
-    for path in mounts.iter().flat_map(texts) {
-        if path.len() > bounds::TEXT_BYTES_MAX {
+    for (index, mount) in mounts.iter().enumerate() {
+        if let Some(options) = &mount.volume {
+            bounds::labels(OPTION.at(index), options.labels.clone(), problems);
+        }
+        for path in texts(mount).filter(|path| path.len() > bounds::TEXT_BYTES_MAX) {
             problems.add(
-                OPTION,
+                OPTION.at(index),
                 format!(
                     "`{}...` has {} bytes: must be at most {}",
                     shown(path),
@@ -113,9 +114,13 @@ pub(super) fn mounts(mounts: Vec<wire::Mount>, problems: &mut Problems) -> Vec<M
     }
     let mounts: Vec<Mount> = problems.take_all(OPTION, mounts.into_iter().map(Mount::try_from));
     let mut targets = BTreeSet::new();
-    for mount in &mounts {
+    for (nth, mount) in mounts.iter().enumerate() {
         if !targets.insert(parts(&mount.target)) {
-            problems.add(OPTION, format!("duplicate mount target `{}`: mount it once", shown(&mount.target)));
+            problems.add_for_valid(
+                OPTION,
+                nth,
+                format!("duplicate mount target `{}`: mount it once", shown(&mount.target)),
+            );
         }
     }
     mounts

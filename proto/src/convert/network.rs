@@ -5,16 +5,17 @@ use crate::{
     model::{
         IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, MTUS, Name, Network, NetworkKind, NetworkSpec, NodeId, NodeLease,
         Problems,
+        field_path::{self as field, Field},
     },
     wire,
 };
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use std::{fmt::Display, ops::RangeInclusive, str::FromStr};
 
-const SUBNET: &str = "--subnet";
-const GATEWAY: &str = "--gateway";
-const ENCRYPTED: &str = "--opt encrypted";
-const RANGE: &str = "--ip-range";
+const SUBNET: Field = field::SUBNET;
+const GATEWAY: Field = field::GATEWAY;
+const ENCRYPTED: Field = field::OPT_ENCRYPTED;
+const RANGE: Field = field::IP_RANGE;
 /// The prefix lengths that a network can have: from 4 usable addresses to 4 million, and for IPv6 so
 /// that every number has an address.
 pub(super) const IPV4_PREFIXES: RangeInclusive<u8> = 10..=29;
@@ -96,11 +97,14 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
 
     fn try_from(mut wire: wire::NetworkSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
-        let name = problems.take("NETWORK", Name::try_from(wire.name));
+        let name = problems.take(field::NAME.labeled("NETWORK"), Name::try_from(wire.name));
         if name.as_ref().is_some_and(|name| ["host", "none", "default", "bridge"].contains(&name.as_str())) {
-            problems.add("NETWORK", "this name is reserved for a predefined network: choose another name");
+            problems.add(
+                field::NAME.labeled("NETWORK"),
+                "this name is reserved for a predefined network: choose another name",
+            );
         }
-        let labels = bounds::labels("--label", wire.labels, &mut problems);
+        let labels = bounds::labels(field::LABEL, wire.labels, &mut problems);
         let (mut ipv4_pool, mut ipv6_pool) = (None, None);
         for pool in wire.pools {
             match problems.take(SUBNET, subnet(&pool.subnet)) {
@@ -120,15 +124,16 @@ impl TryFrom<wire::NetworkSpec> for NetworkSpec {
             }
         }
         if ipv6_pool.is_some() && !wire.ipv6 {
-            problems.add("--ipv6", "required for an IPv6 subnet: add --ipv6, or remove the subnet");
+            problems.add(field::IPV6, "required for an IPv6 subnet: add --ipv6, or remove the subnet");
         }
         if wire.ingress && wire.attachable {
-            problems.add("--attachable", "the ingress network cannot be attachable: remove the option");
+            problems.add(field::ATTACHABLE, "the ingress network cannot be attachable: remove the option");
         }
         if wire.ingress && wire.internal {
-            problems.add("--internal", "the ingress network cannot be internal: remove the option");
+            problems.add(field::INTERNAL, "the ingress network cannot be internal: remove the option");
         }
-        let mtu = wire.mtu.and_then(|mtu| problems.take("--opt mtu", read_mtu(mtu, wire.ipv6, wire.ingress)));
+        let mtu =
+            wire.mtu.and_then(|mtu| problems.take(field::OPT_MTU, read_mtu(mtu, wire.ipv6, wire.ingress)));
         let option = problems.take(ENCRYPTED, read_encrypted(wire.options.remove("encrypted").as_deref()));
         let encrypted = wire.encrypted || option == Some(true);
         let kind = network_kind::from_wire(&wire.driver, wire.options, &mut problems);
@@ -240,7 +245,7 @@ fn ipv6(subnet: Ipv6Net, pool: &wire::IpamPool, problems: &mut Problems) -> Opti
 }
 
 /// The value of a text, or another if the text is empty.
-fn given<T: FromStr>(option: &str, text: &str, otherwise: T, problems: &mut Problems) -> Option<T>
+fn given<T: FromStr>(option: Field, text: &str, otherwise: T, problems: &mut Problems) -> Option<T>
 where
     T::Err: Display,
 {

@@ -1,9 +1,12 @@
 //! Kinds of networks on the wire: a driver's name and its options, as docker has them.
 
-use crate::model::{Macvlan, NetworkKind, Problems};
+use crate::model::{
+    Macvlan, NetworkKind, Problems,
+    field_path::{self as field, Field},
+};
 use std::collections::{BTreeMap, HashMap};
 
-const DRIVER: &str = "--driver";
+const DRIVER: Field = field::DRIVER;
 const PARENT: &str = "parent";
 const MODE: &str = "macvlan_mode";
 
@@ -56,7 +59,7 @@ pub(super) fn from_wire(
             "" | "overlay" => "mtu and encrypted",
             _ => "mtu",
         };
-        problems.add("--opt", format!("unknown option `{shown}` for this driver: use {known}"));
+        problems.add(field::OPT, format!("unknown option `{shown}` for this driver: use {known}"));
     }
     kind
 }
@@ -72,35 +75,39 @@ pub(super) struct Wanted {
 /// Notes what a network can't be that is not an overlay; `has_subnets` tells whether those are given that it needs.
 pub(super) fn check(kind: &NetworkKind, wanted: Wanted, has_subnets: [bool; 2], problems: &mut Problems) {
     if wanted.ingress && *kind != NetworkKind::Overlay {
-        problems.add("--ingress", format!("a {} network does not span nodes: use an overlay", kind.driver()));
+        problems
+            .add(field::INGRESS, format!("a {} network does not span nodes: use an overlay", kind.driver()));
     }
     if !matches!(kind, NetworkKind::Macvlan(_)) {
         return;
     }
     if wanted.attachable {
         let why = "a running container cannot be connected to a macvlan network: attach a service instead, which replaces its tasks";
-        problems.add("--attachable", why);
+        problems.add(field::ATTACHABLE, why);
     }
     if wanted.internal {
         let why = "a macvlan network cannot be isolated from other hosts on its link: use an overlay";
-        problems.add("--internal", why);
+        problems.add(field::INTERNAL, why);
     }
     if has_subnets != [true, true] {
         let why = "required for a macvlan network: specify the subnet of the parent link, and its IPv6 subnet with --ipv6";
-        problems.add("--subnet", why);
+        problems.add(field::SUBNET, why);
     }
 }
 
 fn macvlan(options: &mut BTreeMap<String, String>, problems: &mut Problems) -> Option<Macvlan> {
     let mode = match options.remove(MODE) {
-        Some(mode) => problems.take("--opt macvlan_mode", mode.parse()),
+        Some(mode) => problems.take(field::OPT.labeled("--opt macvlan_mode"), mode.parse()),
         None => Some(Default::default()),
     };
     let Some(parent) = options.remove(PARENT) else {
-        problems.add("--opt parent", "a macvlan network requires a parent interface, such as parent=eth1");
+        problems.add(
+            field::OPT.labeled("--opt parent"),
+            "a macvlan network requires a parent interface, such as parent=eth1",
+        );
         return None;
     };
-    let parent = problems.take("--opt parent", parent.parse());
+    let parent = problems.take(field::OPT.labeled("--opt parent"), parent.parse());
     Some(Macvlan { parent: parent?, mode: mode? })
 }
 

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     model::{
         Availability, ManagerStatus, Node, NodeDescription, NodeSpec, NodeState, NodeStatus, NodeTunnel,
-        Problems, Replacement, Role, Timestamp,
+        Problems, Replacement, Role, Timestamp, field_path as field,
     },
     wire,
 };
@@ -172,22 +172,22 @@ impl TryFrom<wire::NodeSpec> for NodeSpec {
     /// demote a manager or undo a drain.
     fn try_from(wire: wire::NodeSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
-        let labels = bounds::labels("--label-add", wire.labels, &mut problems);
+        let labels = bounds::labels(field::LABEL.labeled("--label-add"), wire.labels, &mut problems);
         let taints = placement_rules::taints(wire.taints, &mut problems);
         let role = role("role", wire.role).ok();
         if role.is_none() {
-            problems.add("--role", "is required: use worker or manager");
+            problems.add(field::ROLE, "is required: use worker or manager");
         }
         let availability = availability("availability", wire.availability).ok();
         if availability.is_none() {
-            problems.add("--availability", "is required: use active, pause or drain");
+            problems.add(field::AVAILABILITY, "is required: use active, pause or drain");
         }
         match (role, availability) {
             (Some(role), Some(availability)) => {
                 let drain_deadline = wire.drain_deadline_ms.map(Duration::from_millis);
                 if drain_deadline.is_some() && availability != Availability::Drain {
                     problems.add(
-                        "--drain-deadline",
+                        field::DRAIN_DEADLINE,
                         "applies only to draining nodes: use --availability drain, or remove the option",
                     );
                 }

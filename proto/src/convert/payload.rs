@@ -9,6 +9,7 @@ use crate::{
     model::{
         ContainerSpec, Content, Payload, PayloadDelivery, PayloadId, PayloadKind, PayloadName, PayloadSpec,
         PayloadUse, Problems, Roll, Template,
+        field_path::{self as field, Field},
         payload::{ContentTemplate, PAYLOAD_MODE},
     },
     wire,
@@ -86,15 +87,15 @@ impl TryFrom<wire::PayloadSpec> for PayloadSpec {
     fn try_from(wire: wire::PayloadSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
         let kind = problems.take("kind", payload_kind(wire.kind));
-        let name = problems.take("NAME", PayloadName::try_from(wire.name));
-        let labels = bounds::labels("--label", wire.labels, &mut problems);
+        let name = problems.take(field::NAME.labeled("NAME"), PayloadName::try_from(wire.name));
+        let labels = bounds::labels(field::LABEL, wire.labels, &mut problems);
         let templated = match wire.template_driver.as_str() {
             "" => false,
             GOLANG => true,
             other => {
                 let message =
                     format!("unknown template driver `{}`: use {GOLANG}, or remove the option", shown(other));
-                problems.add("--template-driver", message);
+                problems.add(field::TEMPLATE_DRIVER, message);
                 false
             }
         };
@@ -135,10 +136,10 @@ impl From<&PayloadUse> for wire::PayloadUse {
 }
 
 /// The option by which services use a kind.
-fn option(kind: PayloadKind) -> &'static str {
+fn option(kind: PayloadKind) -> Field {
     match kind {
-        PayloadKind::Secret => "--secret",
-        PayloadKind::Config => "--config",
+        PayloadKind::Secret => field::SECRET,
+        PayloadKind::Config => field::CONFIG,
     }
 }
 
@@ -151,7 +152,8 @@ pub(super) fn uses(
     let option = option(kind);
     bounds::count(option, wires.len(), problems);
     let mut uses = Vec::new();
-    for wire in wires {
+    for (index, wire) in wires.into_iter().enumerate() {
+        let option = option.at(index);
         let payload = problems.take(option, wire.payload.parse());
         let name = problems.take(option, PayloadName::try_from(wire.name));
         let (Some(payload), Some(name)) = (payload, name) else { continue };
@@ -168,11 +170,14 @@ pub(super) fn uses(
 pub(super) fn check_targets(container: &ContainerSpec, problems: &mut Problems) {
     let mounts = container.mounts.iter().filter_map(|mount| Template::sample(&mount.target).ok());
     let mut taken: BTreeSet<Vec<String>> = mounts.map(|target| owned(&target)).collect();
-    for (kind, used) in container.payloads() {
+    let secrets = container.secrets.iter().enumerate().map(|entry| (PayloadKind::Secret, entry));
+    let configs = container.configs.iter().enumerate().map(|entry| (PayloadKind::Config, entry));
+    for (kind, (nth, used)) in secrets.chain(configs) {
         let path = used.path(kind);
         if !taken.insert(owned(&path)) {
-            problems.add(
+            problems.add_for_valid(
                 option(kind),
+                nth,
                 format!("duplicate target `{}` for `{}`: use a different target", shown(&path), used.name),
             );
         }

@@ -8,7 +8,9 @@ use super::{
 use crate::{
     model::{
         Affinity, DeviceChoices, Node, PlacementRules, PlacementStrategy, Problems, ServiceMode, Taint,
-        TaintAge, Timestamp, device_choice_texts, parse_device_choices,
+        TaintAge, Timestamp, device_choice_texts,
+        field_path::{self as field, Field},
+        parse_device_choices,
     },
     wire,
 };
@@ -39,36 +41,36 @@ fn texts<T: ToString>(all: &[T]) -> Vec<String> {
 /// Reads the rules of a spec, noting every problem.
 pub(super) fn rules(wire: &wire::TaskSpec, problems: &mut Problems) -> PlacementRules {
     PlacementRules {
-        affinities: read("--affinity", &wire.affinities, problems),
-        anti_affinities: read("--anti-affinity", &wire.anti_affinities, problems),
-        max_replicas_per: read("--max-replicas-per", &wire.max_replicas_per, problems),
-        tolerations: read("--toleration", &wire.tolerations, problems),
-        strategy: strategy(&wire.strategy, problems),
+        affinities: read(field::AFFINITY, &wire.affinities, problems),
+        anti_affinities: read(field::ANTI_AFFINITY, &wire.anti_affinities, problems),
+        max_replicas_per: read(field::MAX_REPLICAS_PER, &wire.max_replicas_per, problems),
+        tolerations: read(field::TOLERATION, &wire.tolerations, problems),
+        strategy: strategy(field::STRATEGY, &wire.strategy, problems),
         devices: devices(wire, problems),
     }
 }
 
 fn devices(wire: &wire::TaskSpec, problems: &mut Problems) -> DeviceChoices {
-    bounds::count("--device", wire.devices.len(), problems);
+    bounds::count(field::NAMED_DEVICE, wire.devices.len(), problems);
     let read = parse_device_choices(wire.devices.iter().map(String::as_str));
-    let choices = problems.take("--device", read).unwrap_or_default();
+    let choices = problems.take(field::NAMED_DEVICE, read).unwrap_or_default();
     for kind in choices.keys().filter(|kind| wire.generic.contains_key(*kind)) {
         problems.add(
-            "--device",
+            field::NAMED_DEVICE,
             format!("`{kind}` is requested both by name and as a generic resource count: remove one of them"),
         );
     }
     choices
 }
 
-fn read<T: FromStr<Err: Display>>(option: &str, texts: &[String], problems: &mut Problems) -> Vec<T> {
+fn read<T: FromStr<Err: Display>>(option: Field, texts: &[String], problems: &mut Problems) -> Vec<T> {
     bounds::count(option, texts.len(), problems);
     problems.take_all(option, texts.iter().map(|text| text.parse()))
 }
 
 /// Reads a strategy; an empty one is none.
-pub(super) fn strategy(text: &str, problems: &mut Problems) -> Option<PlacementStrategy> {
-    if text.is_empty() { None } else { problems.take("--strategy", text.parse()) }
+pub(super) fn strategy(option: Field, text: &str, problems: &mut Problems) -> Option<PlacementStrategy> {
+    if text.is_empty() { None } else { problems.take(option, text.parse()) }
 }
 
 /// Notes rules that say nothing where every node that fits has a task.
@@ -78,10 +80,10 @@ pub(super) fn check_mode(mode: ServiceMode, rules: &PlacementRules, problems: &m
     }
     let is_given = |affinities: &[Affinity]| !affinities.is_empty();
     for (option, is_given) in [
-        ("--affinity", is_given(&rules.affinities)),
-        ("--anti-affinity", is_given(&rules.anti_affinities)),
-        ("--max-replicas-per", !rules.max_replicas_per.is_empty()),
-        ("--strategy", rules.strategy.is_some()),
+        (field::AFFINITY, is_given(&rules.affinities)),
+        (field::ANTI_AFFINITY, is_given(&rules.anti_affinities)),
+        (field::MAX_REPLICAS_PER, !rules.max_replicas_per.is_empty()),
+        (field::STRATEGY, rules.strategy.is_some()),
     ] {
         if is_given {
             problems.add(
@@ -100,11 +102,12 @@ pub(super) fn taints_to_wire(taints: &BTreeSet<Taint>) -> Option<wire::Taints> {
 /// Reads the taints that a person gives a node.
 pub(super) fn taints(wire: Option<wire::Taints>, problems: &mut Problems) -> BTreeSet<Taint> {
     let list = wire.unwrap_or_default().list;
-    let taints: Vec<Taint> = read("--taint-add", &list, problems);
+    let taints: Vec<Taint> = read(field::TAINT_ADD, &list, problems);
     let mut known = BTreeSet::new();
     for taint in taints.iter().filter(|taint| !known.insert((&taint.key, taint.effect))) {
         let (key, effect) = (&taint.key, taint.effect);
-        problems.add("--taint-add", format!("taint {key}:{effect} is specified twice: remove one of them"));
+        problems
+            .add(field::TAINT_ADD, format!("taint {key}:{effect} is specified twice: remove one of them"));
     }
     taints.into_iter().collect()
 }

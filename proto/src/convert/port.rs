@@ -1,12 +1,15 @@
 //! Ports a service publishes.
 
 use crate::{
-    model::{HostIp, PortMode, PortProtocol, PortTraffic, Problems, PublishedPort},
+    model::{
+        HostIp, PortMode, PortProtocol, PortTraffic, Problems, PublishedPort,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 use std::{collections::BTreeSet, num::NonZeroU16};
 
-const OPTION: &str = "--publish";
+const OPTION: Field = field::PUBLISH;
 
 impl From<&PublishedPort> for wire::PublishedPort {
     fn from(port: &PublishedPort) -> Self {
@@ -37,17 +40,18 @@ impl From<&PublishedPort> for wire::PublishedPort {
 
 /// Reads the ports of a service, noting those that are malformed or published twice.
 pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) -> Vec<PublishedPort> {
-    let ports: Vec<PublishedPort> = ports.into_iter().filter_map(|wire| port(&wire, problems)).collect();
+    let read = |(index, wire)| port(OPTION.at(index), wire, problems);
+    let ports: Vec<PublishedPort> = ports.iter().enumerate().filter_map(read).collect();
     let (mut published, mut chosen) = (BTreeSet::new(), BTreeSet::new());
-    for PublishedPort { protocol, published: number, target, .. } in &ports {
+    for (nth, PublishedPort { protocol, published: number, target, .. }) in ports.iter().enumerate() {
         match number {
             Some(number) if !published.insert((protocol, number)) => {
-                problems.add(OPTION, format!("port {number}/{protocol} is published twice"));
+                problems.add_for_valid(OPTION, nth, format!("port {number}/{protocol} is published twice"));
             }
             None if !chosen.insert((protocol, target)) => {
                 let problem =
                     "is published twice without a published port: remove one, or specify the published ports";
-                problems.add(OPTION, format!("target port {target}/{protocol} {problem}"));
+                problems.add_for_valid(OPTION, nth, format!("target port {target}/{protocol} {problem}"));
             }
             Some(_) | None => {}
         }
@@ -55,19 +59,23 @@ pub(super) fn ports(ports: Vec<wire::PublishedPort>, problems: &mut Problems) ->
     ports
 }
 
-pub(super) fn port(wire: &wire::PublishedPort, problems: &mut Problems) -> Option<PublishedPort> {
-    let mode = mode(wire.mode, problems);
-    let protocol = protocol(wire.protocol, problems);
-    let target = number("target", wire.target, problems);
+pub(super) fn port(
+    entry: Field,
+    wire: &wire::PublishedPort,
+    problems: &mut Problems,
+) -> Option<PublishedPort> {
+    let mode = mode(entry, wire.mode, problems);
+    let protocol = protocol(entry, wire.protocol, problems);
+    let target = number(entry, "target", wire.target, problems);
     let published = match wire.published {
         0 => Some(None),
-        published => number("published", published, problems).map(Some),
+        published => number(entry, "published", published, problems).map(Some),
     };
     let host_ip = match wire.host_ip.as_str() {
         "" => Some(None),
-        text => problems.take(OPTION, text.parse::<HostIp>()).map(Some),
+        text => problems.take(entry, text.parse::<HostIp>()).map(Some),
     };
-    let traffic = traffic(wire.traffic, problems);
+    let traffic = traffic(entry, wire.traffic, problems);
     let port = PublishedPort {
         protocol: protocol?,
         published: published?,
@@ -76,66 +84,66 @@ pub(super) fn port(wire: &wire::PublishedPort, problems: &mut Problems) -> Optio
         host_ip: host_ip?,
         traffic: traffic?,
     };
-    check_host_mode(&port, problems);
+    check_host_mode(entry, &port, problems);
     Some(port)
 }
 
-fn check_host_mode(port: &PublishedPort, problems: &mut Problems) {
+fn check_host_mode(entry: Field, port: &PublishedPort, problems: &mut Problems) {
     if port.mode == PortMode::Ingress {
         return;
     }
     if port.published.is_none() {
         let advice = format!("a published port is required: use published=PORT,target={}", port.target);
-        problems.add(OPTION, format!("{advice},mode=host; only ingress ports are assigned automatically"));
+        problems.add(entry, format!("{advice},mode=host; only ingress ports are assigned automatically"));
     }
     if port.traffic == PortTraffic::LocalFirst {
         problems
-            .add(OPTION, "traffic=local-first conflicts with mode=host, which only reaches local tasks: remove traffic=local-first");
+            .add(entry, "traffic=local-first conflicts with mode=host, which only reaches local tasks: remove traffic=local-first");
     }
 }
 
-fn mode(mode: i32, problems: &mut Problems) -> Option<PortMode> {
+fn mode(entry: Field, mode: i32, problems: &mut Problems) -> Option<PortMode> {
     use wire::published_port::Mode;
     match Mode::try_from(mode) {
         Ok(Mode::Host) => Some(PortMode::Host),
         // Docker's default.
         Ok(Mode::Ingress | Mode::Unspecified) => Some(PortMode::Ingress),
         Err(_) => {
-            problems.add(OPTION, format!("unknown publish mode {mode}: use ingress or host"));
+            problems.add(entry, format!("unknown publish mode {mode}: use ingress or host"));
             None
         }
     }
 }
 
-fn protocol(number: i32, problems: &mut Problems) -> Option<PortProtocol> {
+fn protocol(entry: Field, number: i32, problems: &mut Problems) -> Option<PortProtocol> {
     use wire::published_port::Protocol;
     match Protocol::try_from(number) {
         Ok(Protocol::Tcp | Protocol::Unspecified) => Some(PortProtocol::Tcp),
         Ok(Protocol::Udp) => Some(PortProtocol::Udp),
         Ok(Protocol::Sctp) => Some(PortProtocol::Sctp),
         Err(_) => {
-            problems.add(OPTION, format!("unknown protocol {number}: use tcp, udp or sctp"));
+            problems.add(entry, format!("unknown protocol {number}: use tcp, udp or sctp"));
             None
         }
     }
 }
 
-fn traffic(number: i32, problems: &mut Problems) -> Option<PortTraffic> {
+fn traffic(entry: Field, number: i32, problems: &mut Problems) -> Option<PortTraffic> {
     use wire::published_port::Traffic;
     match Traffic::try_from(number) {
         Ok(Traffic::Cluster | Traffic::Unspecified) => Some(PortTraffic::Cluster),
         Ok(Traffic::LocalFirst) => Some(PortTraffic::LocalFirst),
         Err(_) => {
-            problems.add(OPTION, format!("unknown traffic policy {number}: use cluster or local-first"));
+            problems.add(entry, format!("unknown traffic policy {number}: use cluster or local-first"));
             None
         }
     }
 }
 
-fn number(which: &str, number: u32, problems: &mut Problems) -> Option<NonZeroU16> {
+fn number(entry: Field, which: &str, number: u32, problems: &mut Problems) -> Option<NonZeroU16> {
     let port = u16::try_from(number).ok().and_then(NonZeroU16::new);
     if port.is_none() {
-        problems.add(OPTION, format!("{which} port {number} is not valid: must be 1 to 65535"));
+        problems.add(entry, format!("{which} port {number} is not valid: must be 1 to 65535"));
     }
     port
 }

@@ -2,7 +2,7 @@
 
 use super::{bounds::TEXT_BYTES_MAX, error::WireError, error::well_formed};
 use crate::{
-    model::{Preemption, Preemptor, Priority, Problems, priority::PRIORITIES},
+    model::{Preemption, Preemptor, Priority, Problems, field_path as field, priority::PRIORITIES},
     wire,
 };
 
@@ -17,7 +17,7 @@ pub(super) fn priority(wire: Option<wire::Priority>, problems: &mut Problems) ->
     let Some(wire::Priority { value, never_preempts }) = wire else { return Priority::default() };
     if !PRIORITIES.contains(&value) {
         let (min, max) = (PRIORITIES.start(), PRIORITIES.end());
-        problems.add("--priority", format!("{value} is out of range: use a number from {min} to {max}"));
+        problems.add(field::PRIORITY, format!("{value} is out of range: use a number from {min} to {max}"));
     }
     let preemption = if never_preempts { Preemption::Never } else { Preemption::Lower };
     Priority { value, preemption }

@@ -5,7 +5,10 @@ use super::{
     time::millis,
 };
 use crate::{
-    model::{Probe, ProbeKind, Problems},
+    model::{
+        Probe, ProbeKind, Problems,
+        field_path::{self as field, Field},
+    },
     wire::{
         self,
         probe::{Exec, Grpc, Http, Kind, Tcp},
@@ -48,11 +51,11 @@ pub(super) fn to_wire(probe: &Probe) -> Option<wire::Probe> {
 
 /// Reads the health check, which the image may have as well.
 pub(super) fn health(wire: Option<wire::Probe>, problems: &mut Problems) -> Probe {
-    wire.map_or_else(Probe::default, |wire| probe("--health-cmd", wire, problems))
+    wire.map_or_else(Probe::default, |wire| probe(field::HEALTH_CMD, wire, problems))
 }
 
 /// Reads another probe, which has to say what is done.
-pub(super) fn own(option: &str, wire: Option<wire::Probe>, problems: &mut Problems) -> Option<Probe> {
+pub(super) fn own(option: Field, wire: Option<wire::Probe>, problems: &mut Problems) -> Option<Probe> {
     let probe = probe(option, wire?, problems);
     if matches!(probe.kind, ProbeKind::Image | ProbeKind::Disabled) {
         problems.add(option, "a check is required, such as http=8080/ready".to_owned());
@@ -60,25 +63,25 @@ pub(super) fn own(option: &str, wire: Option<wire::Probe>, problems: &mut Proble
     Some(probe)
 }
 
-fn probe(option: &str, wire: wire::Probe, problems: &mut Problems) -> Probe {
-    let mut span = |what: &str, ms: Option<u64>, least: u64| {
-        let ms = ms?;
+fn probe(option: Field, wire: wire::Probe, problems: &mut Problems) -> Probe {
+    let mut span = |name, what: &str, ms: Option<u64>, least: u64| {
+        let (option, ms) = (option.child(name), ms?);
         if ms < least {
             problems.add(option, format!("{what} must be at least {least}ms"));
         }
         Some(bounds::span(option, ms, problems))
     };
     Probe {
-        interval: span("interval", wire.interval_ms, INTERVAL_MS_MIN),
-        timeout: span("timeout", wire.timeout_ms, 1),
-        start_period: span("start period", wire.start_period_ms, 0),
-        start_interval: span("start interval", wire.start_interval_ms, INTERVAL_MS_MIN),
+        interval: span("interval_ms", "interval", wire.interval_ms, INTERVAL_MS_MIN),
+        timeout: span("timeout_ms", "timeout", wire.timeout_ms, 1),
+        start_period: span("start_period_ms", "start period", wire.start_period_ms, 0),
+        start_interval: span("start_interval_ms", "start interval", wire.start_interval_ms, INTERVAL_MS_MIN),
         retries: Some(wire.retries).filter(|retries| *retries > 0),
         kind: kind(option, wire.kind, problems),
     }
 }
 
-fn kind(option: &str, wire: Option<Kind>, problems: &mut Problems) -> ProbeKind {
+fn kind(option: Field, wire: Option<Kind>, problems: &mut Problems) -> ProbeKind {
     let mut port = |number: u32| {
         let port = u16::try_from(number).ok().and_then(NonZeroU16::new);
         port.unwrap_or_else(|| {
@@ -104,14 +107,14 @@ fn kind(option: &str, wire: Option<Kind>, problems: &mut Problems) -> ProbeKind 
             ProbeKind::Grpc { port, service }
         }
         Some(Kind::Shell(command)) => {
-            bounds::arguments(option, std::slice::from_ref(&command), problems);
+            bounds::argument(option, &command, problems);
             if command.trim().is_empty() {
                 problems.add(option, "the command is empty".to_owned());
             }
             ProbeKind::Shell(command)
         }
         Some(Kind::Exec(Exec { args })) => {
-            bounds::arguments(option, &args, problems);
+            args.iter().for_each(|arg| bounds::argument(option, arg, problems));
             if args.first().is_none_or(String::is_empty) {
                 problems.add(option, "an executable is required".to_owned());
             }
@@ -133,9 +136,9 @@ mod tests {
             ..Default::default()
         };
         let mut problems = Problems::default();
-        own("--readiness-probe", Some(wire), &mut problems);
+        own(Field::key("--readiness-probe"), Some(wire), &mut problems);
         assert_eq!(problems.0.len(), 4, "{problems:?}");
-        own("--startup-probe", Some(wire::Probe::default()), &mut problems);
+        own(Field::key("--startup-probe"), Some(wire::Probe::default()), &mut problems);
         assert_eq!(problems.0.len(), 5);
     }
 }

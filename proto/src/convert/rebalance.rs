@@ -6,7 +6,10 @@ use super::{
     time::millis,
 };
 use crate::{
-    model::{Moved, Problems, Rebalance, RebalanceMode, Timestamp},
+    model::{
+        Moved, Problems, Rebalance, RebalanceMode, Timestamp,
+        field_path::{self as field, Field},
+    },
     wire::{self, rebalance::Mode},
 };
 use std::time::Duration;
@@ -34,26 +37,26 @@ pub(super) fn read(wire: Option<wire::Rebalance>, problems: &mut Problems) -> Re
         Ok(Mode::Unspecified | Mode::Off) => RebalanceMode::Off,
         Ok(Mode::Gradual) => RebalanceMode::Gradual,
         Err(_) => {
-            problems.add("--rebalance", format!("unknown mode {}: use off or gradual", wire.mode));
+            problems.add(field::REBALANCE, format!("unknown mode {}: use off or gradual", wire.mode));
             RebalanceMode::Off
         }
     };
     if wire.moves == Some(0) {
         problems.add(
-            "--rebalance-moves",
+            field::REBALANCE_MOVES,
             "0 is not valid: must be at least 1; use --rebalance off to disable rebalancing",
         );
     }
-    let mut span = |option: &str, given: Option<u64>, default: Duration| {
+    let mut span = |option: Field, given: Option<u64>, default: Duration| {
         given.map_or(default, |millis| bounds::span(option, millis, problems))
     };
     Rebalance {
         mode,
         moves: wire.moves.unwrap_or(defaults.moves),
-        min_uptime: span("--rebalance-min-uptime", wire.min_uptime_ms, defaults.min_uptime),
-        cooldown: span("--rebalance-cooldown", wire.cooldown_ms, defaults.cooldown),
+        min_uptime: span(field::REBALANCE_MIN_UPTIME, wire.min_uptime_ms, defaults.min_uptime),
+        cooldown: span(field::REBALANCE_COOLDOWN, wire.cooldown_ms, defaults.cooldown),
         service_cooldown: span(
-            "--rebalance-service-cooldown",
+            field::REBALANCE_SERVICE_COOLDOWN,
             wire.service_cooldown_ms,
             defaults.service_cooldown,
         ),

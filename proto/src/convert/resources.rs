@@ -3,6 +3,7 @@
 use crate::{
     model::{
         Limits, Problems, Reservations, SwapLimit,
+        field_path::{self as field, Field},
         resources::{SWAPPINESS, check_memory_bytes, check_nano_cpus},
     },
     wire,
@@ -44,11 +45,11 @@ impl From<&Reservations> for wire::Resources {
 /// Reads what a task may use at most.
 pub(super) fn limits(wire: &wire::Resources, problems: &mut Problems) -> Limits {
     if wire.pids > PIDS_MAX {
-        problems.add("--limit-pids", format!("{} is too many: must be at most {PIDS_MAX}", wire.pids));
+        problems.add(field::LIMIT_PIDS, format!("{} is too many: must be at most {PIDS_MAX}", wire.pids));
     }
     Limits {
-        nano_cpus: nano_cpus("--limit-cpu", wire.nano_cpus, problems),
-        memory_bytes: memory_bytes("--limit-memory", wire.memory_bytes, problems),
+        nano_cpus: nano_cpus(field::LIMIT_CPU, wire.nano_cpus, problems),
+        memory_bytes: memory_bytes(field::LIMIT_MEMORY, wire.memory_bytes, problems),
         pids: Some(wire.pids).filter(|&pids| pids > 0),
         swap: swap(wire, problems),
         swappiness: wire
@@ -57,7 +58,7 @@ pub(super) fn limits(wire: &wire::Resources, problems: &mut Problems) -> Limits 
     }
 }
 
-const SWAPPINESS_OPTION: &str = "--memory-swappiness";
+const SWAPPINESS_OPTION: Field = field::MEMORY_SWAPPINESS;
 
 fn readiness(swappiness: u32) -> Result<u8, String> {
     let known = u8::try_from(swappiness).ok().filter(|swappiness| SWAPPINESS.contains(swappiness));
@@ -66,7 +67,7 @@ fn readiness(swappiness: u32) -> Result<u8, String> {
 
 /// What docker calls the limit of swap is that of memory and swap together.
 fn swap(wire: &wire::Resources, problems: &mut Problems) -> SwapLimit {
-    const OPTION: &str = "--memory-swap";
+    const OPTION: Field = field::MEMORY_SWAP;
     let total = match wire.memory_swap_bytes {
         0 => return SwapLimit::None,
         -1 => return SwapLimit::Unlimited,
@@ -95,15 +96,15 @@ fn swap(wire: &wire::Resources, problems: &mut Problems) -> SwapLimit {
 /// Reads what is set aside for a task.
 pub(super) fn reservations(wire: &wire::Resources, problems: &mut Problems) -> Reservations {
     if wire.pids > 0 {
-        problems.add("--reserve-pids", "PIDs cannot be reserved: limit them with --limit-pids");
+        problems.add(field::RESERVE_PIDS, "PIDs cannot be reserved: limit them with --limit-pids");
     }
     Reservations {
-        nano_cpus: nano_cpus("--reserve-cpu", wire.nano_cpus, problems).unwrap_or(0),
-        memory_bytes: memory_bytes("--reserve-memory", wire.memory_bytes, problems).unwrap_or(0),
+        nano_cpus: nano_cpus(field::RESERVE_CPU, wire.nano_cpus, problems).unwrap_or(0),
+        memory_bytes: memory_bytes(field::RESERVE_MEMORY, wire.memory_bytes, problems).unwrap_or(0),
     }
 }
 
-fn nano_cpus(option: &str, nano_cpus: u64, problems: &mut Problems) -> Option<u64> {
+fn nano_cpus(option: Field, nano_cpus: u64, problems: &mut Problems) -> Option<u64> {
     if nano_cpus > NANO_CPUS_MAX {
         problems
             .add(option, format!("invalid cpu value {}: must be at most 1000000", nano_cpus / 1_000_000_000));
@@ -111,7 +112,7 @@ fn nano_cpus(option: &str, nano_cpus: u64, problems: &mut Problems) -> Option<u6
     problems.take(option, check_nano_cpus(nano_cpus)).flatten()
 }
 
-fn memory_bytes(option: &str, bytes: u64, problems: &mut Problems) -> Option<u64> {
+fn memory_bytes(option: Field, bytes: u64, problems: &mut Problems) -> Option<u64> {
     if bytes > MEMORY_BYTES_MAX {
         problems.add(option, format!("invalid memory value {bytes} bytes: must be at most 1 EiB"));
     }

@@ -2,7 +2,7 @@
 
 use super::{bounds, time::millis};
 use crate::{
-    model::{Problems, RestartCondition, RestartPolicy},
+    model::{Problems, RestartCondition, RestartPolicy, field_path as field},
     wire,
 };
 
@@ -34,7 +34,7 @@ pub(super) fn restart(wire: Option<wire::RestartPolicy>, problems: &mut Problems
         Ok(Condition::Unspecified) => RestartPolicy::default().condition,
         Err(_) => {
             problems.add(
-                "--restart-condition",
+                field::RESTART_CONDITION,
                 format!("unknown condition {}: use none, on-failure or any", wire.condition),
             );
             RestartPolicy::default().condition
@@ -42,9 +42,9 @@ pub(super) fn restart(wire: Option<wire::RestartPolicy>, problems: &mut Problems
     };
     RestartPolicy {
         condition,
-        delay: bounds::span("--restart-delay", wire.delay_ms, problems),
+        delay: bounds::span(field::RESTART_DELAY, wire.delay_ms, problems),
         max_attempts: wire.max_attempts,
-        window: bounds::span("--restart-window", wire.window_ms, problems),
+        window: bounds::span(field::RESTART_WINDOW, wire.window_ms, problems),
     }
 }
 

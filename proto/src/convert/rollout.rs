@@ -4,7 +4,9 @@ use super::{bounds, time::millis};
 use crate::{
     model::{
         FailureAction, Problems, RevisionMark, Rollout, RolloutConfig, RolloutOrder, RolloutState,
-        ServiceSpec, rollout::PROGRESS_DEADLINE,
+        ServiceSpec,
+        field_path::{self as field, Field},
+        rollout::PROGRESS_DEADLINE,
     },
     wire,
 };
@@ -85,10 +87,10 @@ pub(super) enum Direction {
 }
 
 impl Direction {
-    fn option(self, rest: &str) -> String {
+    fn select(self, update: Field, rollback: Field) -> Field {
         match self {
-            Direction::Update => format!("--update-{rest}"),
-            Direction::Rollback => format!("--rollback-{rest}"),
+            Direction::Update => update,
+            Direction::Rollback => rollback,
         }
     }
 }
@@ -103,43 +105,57 @@ pub(super) fn config(
     // NaN is in no range.
     if !(0.0..=1.0).contains(&wire.max_failure_ratio) {
         problems.add(
-            direction.option("max-failure-ratio"),
+            direction.select(field::UPDATE_MAX_FAILURE_RATIO, field::ROLLBACK_MAX_FAILURE_RATIO),
             format!("{} is not a ratio: must be 0 to 1, such as 0.25", wire.max_failure_ratio),
         );
     }
     if direction == Direction::Rollback && wire.canary > 0 {
-        problems.add(direction.option("canary"), "a rollback has no canaries: remove the option".to_owned());
+        problems.add(field::ROLLBACK_CANARY, "a rollback has no canaries: remove the option".to_owned());
     }
     if direction == Direction::Update && wire.canary_weight.is_some() && wire.canary == 0 {
         problems.add(
-            direction.option("canary-weight"),
+            field::UPDATE_CANARY_WEIGHT,
             "there are no canaries: set --update-canary, or remove the option",
         );
     }
+    let weight = direction.select(field::UPDATE_CANARY_WEIGHT, field::ROLLBACK_CANARY_WEIGHT);
+    let error_rise = direction.select(field::UPDATE_MAX_ERROR_RISE, field::ROLLBACK_MAX_ERROR_RISE);
     let deadline = wire.progress_deadline_ms.unwrap_or_else(|| millis(PROGRESS_DEADLINE));
     RolloutConfig {
-        progress_deadline: bounds::span(&direction.option("progress-deadline"), deadline, problems),
+        progress_deadline: bounds::span(
+            direction.select(field::UPDATE_PROGRESS_DEADLINE, field::ROLLBACK_PROGRESS_DEADLINE),
+            deadline,
+            problems,
+        ),
         canary: wire.canary,
-        canary_weight: percent(direction, "canary-weight", wire.canary_weight, problems),
-        max_error_rise: percent(direction, "max-error-rise", wire.max_error_rise, problems),
+        canary_weight: percent(direction, weight, wire.canary_weight, problems),
+        max_error_rise: percent(direction, error_rise, wire.max_error_rise, problems),
         parallelism: wire.parallelism,
-        delay: bounds::span(&direction.option("delay"), wire.delay_ms, problems),
+        delay: bounds::span(
+            direction.select(field::UPDATE_DELAY, field::ROLLBACK_DELAY),
+            wire.delay_ms,
+            problems,
+        ),
         failure_action: failure_action(direction, wire.failure_action, problems),
-        monitor: bounds::span(&direction.option("monitor"), wire.monitor_ms, problems),
+        monitor: bounds::span(
+            direction.select(field::UPDATE_MONITOR, field::ROLLBACK_MONITOR),
+            wire.monitor_ms,
+            problems,
+        ),
         max_failure_ratio: wire.max_failure_ratio,
         order: order(direction, wire.order, problems),
     }
 }
 
 /// Reads a percentage that only updates have.
-fn percent(direction: Direction, name: &str, value: Option<u32>, problems: &mut Problems) -> Option<u8> {
+fn percent(direction: Direction, option: Field, value: Option<u32>, problems: &mut Problems) -> Option<u8> {
     let value = value?;
     let percent = match (direction, u8::try_from(value)) {
         (Direction::Rollback, _) => Err("applies only to updates: remove the option".to_owned()),
         (Direction::Update, Ok(percent @ 0..=100)) => Ok(percent),
         (Direction::Update, _) => Err(format!("{value} is not a percentage: use 0 to 100")),
     };
-    problems.take(&direction.option(name), percent)
+    problems.take(option, percent)
 }
 
 fn failure_action(direction: Direction, number: i32, problems: &mut Problems) -> FailureAction {
@@ -156,7 +172,10 @@ fn failure_action(direction: Direction, number: i32, problems: &mut Problems) ->
         (Ok(WireAction::Rollback), Direction::Rollback) => "a rollback cannot be rolled back".to_owned(),
         (Err(_), _) => format!("unknown action {number}"),
     };
-    problems.add(direction.option("failure-action"), format!("{refused}: use {choices}"));
+    problems.add(
+        direction.select(field::UPDATE_FAILURE_ACTION, field::ROLLBACK_FAILURE_ACTION),
+        format!("{refused}: use {choices}"),
+    );
     RolloutConfig::default().failure_action
 }
 
@@ -168,7 +187,7 @@ fn order(direction: Direction, number: i32, problems: &mut Problems) -> RolloutO
         Ok(Order::Unspecified) => RolloutConfig::default().order,
         Err(_) => {
             problems.add(
-                direction.option("order"),
+                direction.select(field::UPDATE_ORDER, field::ROLLBACK_ORDER),
                 format!("unknown order {number}: use stop-first or start-first"),
             );
             RolloutConfig::default().order

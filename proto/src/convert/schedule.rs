@@ -5,6 +5,7 @@ use crate::{
     model::{
         Cron, CronExpression, CronOutcome, CronRun, JobConfig, Overlap, Problems, Schedule, ServiceMode,
         ZoneName,
+        field_path::{self as field, Field},
         schedule::{CATCH_UP, HISTORY},
     },
     wire::{self, cron_run::Outcome},
@@ -46,11 +47,13 @@ pub(super) fn schedule(
 ) -> Option<Schedule> {
     let wire = wire?;
     if !mode.is_job() {
-        problems.add("--schedule", "applies only to jobs: use mode replicated-job or global-job");
+        problems.add(field::SCHEDULE, "applies only to jobs: use mode replicated-job or global-job");
     }
     if job.ttl.is_some() {
-        problems
-            .add("--job-ttl", "would remove the job and its schedule after the first run: remove the option");
+        problems.add(
+            field::JOB_TTL,
+            "would remove the job and its schedule after the first run: remove the option",
+        );
     }
     let overlap = match wire.overlap() {
         wire::schedule::Overlap::Unspecified | wire::schedule::Overlap::Skip => Overlap::Skip,
@@ -58,18 +61,19 @@ pub(super) fn schedule(
         wire::schedule::Overlap::Queue => Overlap::Queue,
     };
     let start_deadline =
-        wire.start_deadline_ms.map(|millis| bounds::span("--start-deadline", millis, problems));
+        wire.start_deadline_ms.map(|millis| bounds::span(field::START_DEADLINE, millis, problems));
     if start_deadline.is_some_and(|deadline| deadline.is_zero()) {
-        problems.add("--start-deadline", "must be greater than 0s, or `none` for no deadline");
+        problems.add(field::START_DEADLINE, "must be greater than 0s, or `none` for no deadline");
     }
     let (catch_up, history) = (wire.catch_up.unwrap_or(CATCH_UP), wire.history.unwrap_or(HISTORY));
     if catch_up > RUNS_MAX {
-        problems.add("--catch-up", format!("{catch_up} is too many: must be at most {RUNS_MAX}"));
+        problems.add(field::CATCH_UP, format!("{catch_up} is too many: must be at most {RUNS_MAX}"));
     }
     if !(1..=RUNS_MAX).contains(&history) {
-        problems.add("--run-history", format!("{history} is out of range: must be 1 to {RUNS_MAX}"));
+        problems.add(field::RUN_HISTORY, format!("{history} is out of range: must be 1 to {RUNS_MAX}"));
     }
-    let (expression, zone) = times(&wire.cron, &wire.time_zone, ["--schedule", "--time-zone"], problems)?;
+    let (expression, zone) =
+        times(&wire.cron, &wire.time_zone, [field::SCHEDULE, field::TIME_ZONE], problems)?;
     let suspended = wire.suspended;
     Some(Schedule { expression, zone, overlap, start_deadline, catch_up, history, suspended })
 }
@@ -78,7 +82,7 @@ pub(super) fn schedule(
 pub(super) fn times(
     cron: &str,
     time_zone: &str,
-    [of_cron, of_zone]: [&str; 2],
+    [of_cron, of_zone]: [Field; 2],
     problems: &mut Problems,
 ) -> Option<(CronExpression, ZoneName)> {
     let beside = match time_zone {

@@ -9,7 +9,7 @@ use super::{
 use crate::{
     model::{
         EndpointMode, JobConfig, Name, NetworkAddress, PortMode, Problems, RolloutConfig, Service,
-        ServiceMode, ServiceSpec, TaskNetwork,
+        ServiceMode, ServiceSpec, TaskNetwork, field_path as field,
     },
     wire,
 };
@@ -95,8 +95,8 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
     fn try_from(wire: wire::ServiceSpec) -> Result<Self, Problems> {
         let mut problems = Problems::default();
         let wire = cron_labels::honour(wire, &mut problems);
-        let name = problems.take("--name", Name::try_from(wire.name));
-        let labels = bounds::labels("--label", wire.labels, &mut problems);
+        let name = problems.take(field::NAME, Name::try_from(wire.name));
+        let labels = bounds::labels(field::LABEL, wire.labels, &mut problems);
         let mode = mode(wire.mode, &mut problems);
         let priority = priority::priority(wire.priority, &mut problems);
         let task = task_spec::task_spec(wire.task.unwrap_or_default(), &mut problems);
@@ -108,29 +108,34 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         let schedule = schedule::schedule(wire.schedule, mode, &job, &mut problems);
         if !mode.is_job() && job != JobConfig::default() {
             problems.add(
-                "--mode",
+                field::MODE,
                 "a deadline, backoff limit or TTL applies only to jobs: use replicated-job or global-job",
             );
         }
         if mode.is_job() && (&update, &rollback) != (&RolloutConfig::default(), &RolloutConfig::default()) {
+            let config = if update == RolloutConfig::default() { field::ROLLBACK } else { field::UPDATE };
             problems.add(
-                "--update-parallelism",
+                config.labeled("--update-parallelism"),
                 "updating a job reruns it: remove the update and rollback options",
             );
         }
         if matches!(mode, ServiceMode::Global | ServiceMode::GlobalJob)
             && task.max_replicas_per_node.is_some()
         {
-            problems
-                .add("--replicas-max-per-node", "a global service has one task per node: remove the option");
+            problems.add(
+                field::REPLICAS_MAX_PER_NODE,
+                "a global service has one task per node: remove the option",
+            );
         }
         placement_rules::check_mode(mode, &task.rules, &mut problems);
         if !ports.is_empty() && task.network != TaskNetwork::Node {
-            problems.add("--publish", "conflicts with --network host or none: remove one of them");
+            problems.add(field::PUBLISH, "conflicts with --network host or none: remove one of them");
         }
         if !task.attachments.is_empty() && task.network != TaskNetwork::Node {
-            problems
-                .add("--network", "host and none cannot be combined with other networks: remove one of them");
+            problems.add(
+                field::NETWORK_MODE,
+                "host and none cannot be combined with other networks: remove one of them",
+            );
         }
         let autoscale = autoscale::autoscale(wire.autoscale, (mode, &task), &mut problems);
         let most =
@@ -138,7 +143,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         confinement::check_address(most, &task, [&update, &rollback], &mut problems);
         let min_available = min_available::min_available(wire.min_available, &mut problems);
         if mode.is_job() && min_available.is_some() {
-            problems.add("--min-available", "does not apply to jobs: remove the option");
+            problems.add(field::MIN_AVAILABLE, "does not apply to jobs: remove the option");
         }
         let image = &task.container.image;
         let image_updates =
@@ -147,7 +152,7 @@ impl TryFrom<wire::ServiceSpec> for ServiceSpec {
         autoscale::check_idle(autoscale.as_ref(), endpoint_mode, &mut problems);
         if endpoint_mode == EndpointMode::Dnsrr && ports.iter().any(|port| port.mode == PortMode::Ingress) {
             problems.add(
-                "--endpoint-mode",
+                field::ENDPOINT_MODE,
                 "dnsrr does not support ingress ports: publish them with mode=host, or use vip",
             );
         }
@@ -190,7 +195,7 @@ fn endpoint_mode(number: i32, problems: &mut Problems) -> EndpointMode {
         Ok(wire::EndpointMode::Unspecified | wire::EndpointMode::Vip) => EndpointMode::Vip,
         Ok(wire::EndpointMode::Dnsrr) => EndpointMode::Dnsrr,
         Err(_) => {
-            problems.add("--endpoint-mode", format!("unknown mode {number}: use vip or dnsrr"));
+            problems.add(field::ENDPOINT_MODE, format!("unknown mode {number}: use vip or dnsrr"));
             EndpointMode::default()
         }
     }
@@ -214,7 +219,7 @@ fn mode(wire: Option<wire::service_spec::Mode>, problems: &mut Problems) -> Serv
 
 fn replicas(replicas: u32, problems: &mut Problems) -> u32 {
     if replicas > REPLICAS_MAX {
-        problems.add("--replicas", format!("{replicas} is too many: must be at most {REPLICAS_MAX}"));
+        problems.add(field::REPLICAS, format!("{replicas} is too many: must be at most {REPLICAS_MAX}"));
     }
     replicas
 }

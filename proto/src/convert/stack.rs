@@ -7,7 +7,7 @@ use crate::{
         StackSpec,
         stack::{STACK_LABEL, stack_of},
     },
-    wire::{self, stack_dependency::Condition},
+    wire::{self, ErrorObject, stack_dependency::Condition},
 };
 use std::collections::BTreeSet;
 
@@ -85,8 +85,8 @@ impl TryFrom<wire::StackSpec> for StackSpec {
         let services: Vec<_> =
             wire.services.into_iter().filter_map(|service| stack_service(service, &mut problems)).collect();
         let network = |network: wire::NetworkSpec| {
-            let field = format!("network {}", network.name);
-            named(&field, NetworkSpec::try_from(network), &mut problems)
+            let subject = ErrorObject::new("network", &network.name);
+            problems.take_within(&subject, NetworkSpec::try_from(network))
         };
         let networks: Vec<_> = wire.networks.into_iter().filter_map(network).collect();
         let payloads = stack_payloads::specs(wire.payloads, &mut problems);
@@ -99,15 +99,15 @@ impl TryFrom<wire::StackSpec> for StackSpec {
 
 fn stack_service(wire: wire::StackService, problems: &mut Problems) -> Option<StackService> {
     let spec = wire.spec.unwrap_or_default();
-    let field = format!("service {}", spec.name);
-    let spec = named(&field, ServiceSpec::try_from(spec), problems);
+    let subject = ErrorObject::new("service", &spec.name);
+    let spec = problems.take_within(&subject, ServiceSpec::try_from(spec));
     let dependency = |wire: wire::StackDependency| {
         let condition = match wire.condition() {
             Condition::Unspecified | Condition::Started => StackCondition::Started,
             Condition::Healthy => StackCondition::Healthy,
             Condition::Completed => StackCondition::Completed,
         };
-        let service = problems.take(&field, Name::try_from(wire.service))?;
+        let service = problems.take(&subject, Name::try_from(wire.service))?;
         Some(StackDependency { service, condition })
     };
     let depends_on = wire.depends_on.into_iter().filter_map(dependency).collect();
@@ -115,31 +115,21 @@ fn stack_service(wire: wire::StackService, problems: &mut Problems) -> Option<St
     Some(StackService { spec: spec?, keep_scale, depends_on, keep_suspended })
 }
 
-/// Puts the name of the object before each of its problems.
-pub(super) fn named<T>(field: &str, checked: Result<T, Problems>, problems: &mut Problems) -> Option<T> {
-    let found = checked.map_err(|found| {
-        for problem in found.0 {
-            problems.add(format!("{field}: {}", problem.field), problem.message);
-        }
-    });
-    found.ok()
-}
-
 fn check(spec: &StackSpec, problems: &mut Problems) {
     let mut names = BTreeSet::new();
     for service in &spec.services {
         let name = &service.spec.name;
-        let field = format!("service {name}");
+        let subject = ErrorObject::new("service", name);
         if !names.insert(name) {
-            problems.add(&field, "duplicate service name: rename one of them");
+            problems.add(&subject, "duplicate service name: rename one of them");
         }
         if stack_of(&service.spec.labels) != Some(spec.name.as_str()) {
-            problems.add(&field, format!("label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(&subject, format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
         for dependency in &service.depends_on {
             if !spec.services.iter().any(|other| other.spec.name == dependency.service) {
                 problems.add(
-                    &field,
+                    &subject,
                     format!("depends on `{}`, which is not a service of the stack", dependency.service),
                 );
             }
@@ -147,16 +137,16 @@ fn check(spec: &StackSpec, problems: &mut Problems) {
     }
     for name in waits_for_itself(spec) {
         let message = "depends on itself, directly or indirectly, and would never start";
-        problems.add(format!("service {name}"), message);
+        problems.add(&ErrorObject::new("service", name), message);
     }
     let mut names = BTreeSet::new();
     for network in &spec.networks {
-        let field = format!("network {}", network.name);
+        let subject = ErrorObject::new("network", &network.name);
         if !names.insert(&network.name) {
-            problems.add(&field, "duplicate network name: rename one of them");
+            problems.add(&subject, "duplicate network name: rename one of them");
         }
         if stack_of(&network.labels) != Some(spec.name.as_str()) {
-            problems.add(&field, format!("label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(&subject, format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
     }
     stack_payloads::check(spec, problems);

@@ -1,12 +1,11 @@
 //! The secrets and configs that a stack makes. What they hold comes beside the spec, which is shown and kept.
 
-use super::stack::named;
 use crate::{
     model::{
         Content, PayloadSpec, Problems, StackSpec,
         stack::{STACK_LABEL, stack_of},
     },
-    wire,
+    wire::{self, ErrorObject},
 };
 use prost::Message;
 use std::collections::BTreeSet;
@@ -14,17 +13,16 @@ use std::collections::BTreeSet;
 /// What managers accept in one message, and so the most that a stack has together with all contents.
 pub const REQUEST_BYTES_MAX: usize = 4 << 20;
 
-/// What problems of a secret or config are noted under.
-fn field(spec: &PayloadSpec) -> String {
-    format!("{} {}", spec.kind, spec.name)
+fn subject(spec: &PayloadSpec) -> ErrorObject {
+    ErrorObject::new(spec.kind, &spec.name)
 }
 
 /// Reads what people say of a stack's secrets and configs.
 pub(super) fn specs(wires: Vec<wire::PayloadSpec>, problems: &mut Problems) -> Vec<PayloadSpec> {
     let spec = |wire: wire::PayloadSpec| {
         let kind = if wire.kind() == wire::PayloadKind::Config { "config" } else { "secret" };
-        let field = format!("{kind} {}", wire.name);
-        named(&field, PayloadSpec::try_from(wire), problems)
+        let subject = ErrorObject::new(kind, &wire.name);
+        problems.take_within(&subject, PayloadSpec::try_from(wire))
     };
     wires.into_iter().filter_map(spec).collect()
 }
@@ -35,10 +33,10 @@ pub(super) fn check(spec: &StackSpec, problems: &mut Problems) {
     for payload in &spec.payloads {
         if !names.insert((payload.kind, &payload.name)) {
             let message = format!("duplicate {} name: rename one of them", payload.kind);
-            problems.add(field(payload), message);
+            problems.add(&subject(payload), message);
         }
         if stack_of(&payload.labels) != Some(spec.name.as_str()) {
-            problems.add(field(payload), format!("label {STACK_LABEL} must be `{}`", spec.name));
+            problems.add(&subject(payload), format!("label {STACK_LABEL} must be `{}`", spec.name));
         }
     }
 }
@@ -52,7 +50,7 @@ pub fn stack_contents(spec: &StackSpec, wires: Vec<wire::Content>) -> Result<Vec
         return Err(problems);
     }
     let read = |(payload, wire): (&PayloadSpec, wire::Content)| {
-        named(&field(payload), payload.content(Some(wire)), &mut problems)
+        problems.take_within(&subject(payload), payload.content(Some(wire)))
     };
     let contents = spec.payloads.iter().zip(wires).filter_map(read).collect();
     problems.finish(contents)

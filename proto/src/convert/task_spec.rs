@@ -5,7 +5,9 @@ use super::{
     placement_rules, resources, restart,
 };
 use crate::{
-    model::{Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec, network::NETWORKS_MAX},
+    model::{
+        Alias, NetworkAttachment, Problems, TaskNetwork, TaskSpec, field_path as field, network::NETWORKS_MAX,
+    },
     wire,
 };
 use std::net::Ipv4Addr;
@@ -45,39 +47,41 @@ impl From<TaskNetwork> for wire::TaskNetwork {
 
 /// Reads what each task is, noting every problem.
 pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSpec {
-    bounds::count("--constraint", wire.constraints.len(), problems);
-    bounds::count("--platform", wire.platforms.len(), problems);
-    bounds::count("--placement-pref", wire.preferences.len(), problems);
+    bounds::count(field::CONSTRAINT, wire.constraints.len(), problems);
+    bounds::count(field::PLATFORM, wire.platforms.len(), problems);
+    bounds::count(field::PLACEMENT_PREF, wire.preferences.len(), problems);
     let rules = placement_rules::rules(&wire, problems);
     let container = wire.container.unwrap_or_default();
     if !wire.edge {
-        problems.take("IMAGE", check_image_reference(&container.image));
+        problems.take(field::IMAGE, check_image_reference(&container.image));
     } else if !container.image.is_empty() {
-        problems.add("IMAGE", "an edge proxy runs the node's own binary: remove the image");
+        problems.add(field::IMAGE, "an edge proxy runs the node's own binary: remove the image");
     }
     let task = TaskSpec {
         container: container::container(container, problems),
         limits: resources::limits(&wire.limits.unwrap_or_default(), problems),
         reservations: resources::reservations(&wire.reservations.unwrap_or_default(), problems),
         restart: restart::restart(wire.restart, problems),
-        constraints: problems.take_all("--constraint", wire.constraints.iter().map(|text| text.parse())),
-        preferences: problems.take_all("--placement-pref", wire.preferences.iter().map(|text| text.parse())),
+        constraints: problems.take_all(field::CONSTRAINT, wire.constraints.iter().map(|text| text.parse())),
+        preferences: problems
+            .take_all(field::PLACEMENT_PREF, wire.preferences.iter().map(|text| text.parse())),
         max_replicas_per_node: Some(wire.max_replicas_per_node).filter(|&most| most > 0),
         network: network(wire.network, problems),
         log: log::log(wire.log, problems),
         force_update: wire.force_update,
         attachments: attachments(wire.attachments, problems),
         generic: generic_resource::wanted(wire.generic, problems),
-        platforms: problems.take_all("--platform", wire.platforms.iter().map(|text| text.parse())),
+        platforms: problems.take_all(field::PLATFORM, wire.platforms.iter().map(|text| text.parse())),
         io: io_limits::io_limits(wire.io.unwrap_or_default(), problems),
         rules,
         edge: wire.edge,
     };
-    let of_network = task.container.sysctls.iter().find(|setting| setting.is_of_network());
-    if let (TaskNetwork::Host, Some(setting)) = (task.network, of_network) {
+    let of_network = task.container.sysctls.iter().enumerate().find(|(_, setting)| setting.is_of_network());
+    if let (TaskNetwork::Host, Some((nth, setting))) = (task.network, of_network) {
         let name = setting.name();
-        problems.add(
-            "--sysctl",
+        problems.add_for_valid(
+            field::SYSCTL,
+            nth,
             format!("`{name}` would change the host with --network host: set it on the nodes instead"),
         );
     }
@@ -91,7 +95,7 @@ fn network(number: i32, problems: &mut Problems) -> TaskNetwork {
         Ok(wire::TaskNetwork::None) => TaskNetwork::None,
         Err(_) => {
             problems.add(
-                "--network",
+                field::NETWORK_MODE,
                 format!("unknown network mode {number}: use host or none, or remove the option"),
             );
             TaskNetwork::default()
@@ -112,15 +116,18 @@ impl From<&NetworkAttachment> for wire::NetworkAttachment {
 /// Reads the networks of a service, which the managers have found by name before.
 fn attachments(wires: Vec<wire::NetworkAttachment>, problems: &mut Problems) -> Vec<NetworkAttachment> {
     if wires.len() > NETWORKS_MAX {
-        problems.add("--network", format!("specified {} times: the limit is {NETWORKS_MAX}", wires.len()));
+        problems.add(field::NETWORK, format!("specified {} times: the limit is {NETWORKS_MAX}", wires.len()));
     }
     let mut attachments: Vec<NetworkAttachment> = Vec::new();
-    for wire in wires {
-        let aliases = problems.take_all("--network", wire.aliases.into_iter().map(Alias::try_from));
-        let ipv4_address = problems.take("--network", fixed_address(&wire.ipv4_address)).flatten();
-        let Some(network) = problems.take("--network", wire.network.parse()) else { continue };
+    for (index, wire) in wires.into_iter().enumerate() {
+        let entry = field::NETWORK.at(index);
+        let aliases =
+            problems.take_all(entry.child("aliases"), wire.aliases.into_iter().map(Alias::try_from));
+        let ipv4_address =
+            problems.take(entry.child("ipv4_address"), fixed_address(&wire.ipv4_address)).flatten();
+        let Some(network) = problems.take(entry, wire.network.parse()) else { continue };
         if attachments.iter().any(|known| known.network == network) {
-            problems.add("--network", format!("network {network} is specified twice"));
+            problems.add(entry, format!("network {network} is specified twice"));
         }
         attachments.push(NetworkAttachment { network, aliases: aliases.into_iter().collect(), ipv4_address });
     }

@@ -22,6 +22,7 @@ pub mod dns_config;
 pub mod edge;
 pub mod external_ca;
 pub mod extra_host;
+pub mod field_path;
 pub mod generation;
 pub mod generic_resource;
 pub mod host_ip;
@@ -149,7 +150,8 @@ pub use registry_login::{RegistryLogin, SharedLogin};
 pub use resources::{Limits, Reservations, SwapLimit};
 pub use revision::{REVISIONS_MAX, Revision, RevisionMark};
 pub use rollout::{
-    FailureAction, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutState, SlotProgress,
+    FailureAction, Rollout, RolloutConfig, RolloutCounts, RolloutOrder, RolloutReason, RolloutState,
+    SlotProgress,
 };
 pub use root_rotation::RootRotation;
 pub use route::{BasicAuth, Route, RouteAction, RouteLimits, RouteProtocol, RouteTls};
@@ -167,7 +169,7 @@ pub use tag_range::{TagRange, TagRangeError};
 pub use taint::{Taint, TaintAge, TaintEffect, Toleration};
 pub use task::{
     DesiredState, ExitStatus, GivenUp, HealthStatus, RestartHistory, Slot, SlotKey, Task, TaskExtras,
-    TaskStatus,
+    TaskReason, TaskStatus,
 };
 pub use task_state::TaskState;
 pub use template::{Template, TemplateField};

@@ -46,6 +46,15 @@ fn dockers_client_leads_a_service_through_its_life() -> Result<()> {
         ensure!(listed == "web 2/2 *:8080->80/tcp\n", "{listed}");
         let refused = ask(&["service", "create", "-d", "--name", "web", "test:1"]).unwrap_err().to_string();
         ensure!(refused.contains("name conflicts with an existing object"), "{refused}");
+        let refused =
+            ask(&["service", "create", "-d", "--reserve-memory=64m", "--limit-memory=32m", "test:1"])
+                .unwrap_err()
+                .to_string();
+        for field in
+            ["Resources.Reservations.MemoryBytes: ", "raise TaskTemplate.Resources.Limits.MemoryBytes"]
+        {
+            ensure!(refused.contains(field), "{refused}");
+        }
 
         // What docker has no word for stays.
         cluster.shoal(&["service", "update", "-q", "--min-available", "1", "web"])?;

@@ -4,7 +4,7 @@
 //! manager could be reached, or the managers took the node for lost and gave its addresses to others.
 
 use crate::{own_task::is_active, tables::Tables};
-use proto::model::{NetworkId, NetworkInfo, NodeId, Problems, Task, TaskId};
+use proto::model::{NetworkId, NetworkInfo, NodeId, Problems, Task, TaskId, field_path as field};
 use std::{
     collections::BTreeSet,
     net::{Ipv4Addr, Ipv6Addr},
@@ -74,7 +74,7 @@ pub fn fixed_index(
     if let Some(address) = ipv4 {
         if !subnet.contains(&address) {
             return Err(Problems::one(
-                "--ip",
+                field::IP,
                 format!("{address} is not in the subnet {subnet} of network `{name}`"),
             ));
         }
@@ -90,7 +90,7 @@ pub fn fixed_index(
             "cannot assign {address} in cluster network `{name}`: the IPv6 address must be at the same offset in \
              the IPv6 subnet as the IPv4 address in {subnet}"
         );
-        return Err(Problems::one("--ip6", reason));
+        return Err(Problems::one(field::IP6, reason));
     }
     Ok(of_ipv6)
 }

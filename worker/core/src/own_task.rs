@@ -3,7 +3,7 @@
 use proto::model::{
     Alias, DesiredState, GenericResources, NetworkAddress, NodeId, PortProtocol, Problems, PublishedPort,
     ServiceId, ServiceSpec, SlotKey, Task, TaskConnection, TaskExtras, TaskId, TaskState, TaskStatus,
-    Timestamp, standalone::parse_exposed_port,
+    Timestamp, field_path as field, standalone::parse_exposed_port,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -29,10 +29,10 @@ pub fn check(spec: &ServiceSpec) -> Result<(), Problems> {
     let mut problems = Problems::default();
     let container = &spec.task.container;
     let theirs = [
-        ("--secret", !container.secrets.is_empty(), "secrets"),
-        ("--config", !container.configs.is_empty(), "configs"),
-        ("--generic-resource", !spec.task.generic.is_empty(), "generic resources"),
-        ("--route", !spec.routes.is_empty(), "routes"),
+        (field::SECRET, !container.secrets.is_empty(), "secrets"),
+        (field::CONFIG, !container.configs.is_empty(), "configs"),
+        (field::GENERIC_RESOURCE, !spec.task.generic.is_empty(), "generic resources"),
+        (field::ROUTE, !spec.routes.is_empty(), "routes"),
     ];
     for (option, _, what) in theirs.into_iter().filter(|(_, is_asked, _)| *is_asked) {
         let why = format!(

@@ -2,8 +2,11 @@
 
 use super::uplink::AskError;
 use crate::ledger::LedgerError;
-use proto::model::{Problems, id::IdError};
-use tonic::Code;
+use proto::{
+    error_chain::full_chain,
+    model::{Problems, id::IdError},
+};
+use tonic::{Code, Status};
 use worker_core::network::local::{LocalNetworkError, is_predefined};
 
 /// Why a network, or a container's membership in one, cannot be created, changed or removed.
@@ -157,6 +160,17 @@ fn local_code(error: &LocalNetworkError) -> Code {
         | LocalNetworkError::NoFreeSubnet
         | LocalNetworkError::InUse { .. }
         | LocalNetworkError::Exhausted(_) => Code::FailedPrecondition,
+    }
+}
+
+impl From<PlaceError> for Status {
+    fn from(error: PlaceError) -> Self {
+        match error {
+            PlaceError::Invalid(problems) | PlaceError::Local(LocalNetworkError::Invalid(problems)) => {
+                problems.into()
+            }
+            error => Status::new(error.code(), full_chain(&error)),
+        }
     }
 }
 

@@ -2,7 +2,6 @@
 
 use crate::node::Node;
 use proto::{
-    error_chain::full_chain,
     model::{Name, NetworkId, Timestamp},
     wire::{
         CreateLocalNetworkRequest, ListLocalNetworksRequest, ListLocalNetworksResponse, LocalNetwork,
@@ -34,7 +33,7 @@ pub async fn create(node: &Node, request: CreateLocalNetworkRequest) -> Result<L
         cluster.extend(state.cluster().into_iter().flat_map(|it| it.spec.address_pools.ipv4.clone()));
     }
     let cluster = cluster.into_iter().map(Into::into).collect();
-    agent.own().create_network(request, (id, now()), cluster).await.map_err(status)
+    agent.own().create_network(request, (id, now()), cluster).await.map_err(Status::from)
 }
 
 /// Lists the predefined and the local networks.
@@ -43,7 +42,7 @@ pub async fn list(
     _request: ListLocalNetworksRequest,
 ) -> Result<ListLocalNetworksResponse, Status> {
     let networks = match node.existing_engine().await? {
-        Some(agent) => agent.own().list_networks().await.map_err(status)?,
+        Some(agent) => agent.own().list_networks().await?,
         None => StandaloneContainers::predefined_networks(),
     };
     Ok(ListLocalNetworksResponse { networks })
@@ -55,14 +54,10 @@ pub async fn remove(
     request: RemoveLocalNetworkRequest,
 ) -> Result<RemoveLocalNetworkResponse, Status> {
     let Some(agent) = node.existing_engine().await? else {
-        return Err(status(PlaceError::not_removable(request.network)));
+        return Err(PlaceError::not_removable(request.network).into());
     };
-    agent.own().remove_network(&request.network).await.map_err(status)?;
+    agent.own().remove_network(&request.network).await?;
     Ok(RemoveLocalNetworkResponse {})
-}
-
-fn status(error: PlaceError) -> Status {
-    Status::new(error.code(), full_chain(&error))
 }
 
 fn now() -> Timestamp {

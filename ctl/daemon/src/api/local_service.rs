@@ -405,7 +405,7 @@ pub(crate) async fn to_its_end<T: Send + 'static>(
 fn of_node(error: NodeError) -> Status {
     let text = full_chain(&error);
     match error {
-        NodeError::Problems(_) => Status::invalid_argument(text),
+        NodeError::Problems(problems) => problems.into(),
         NodeError::Vault(VaultError::WrongKey { .. }) => Status::permission_denied(text),
         NodeError::Active
         | NodeError::Unresumed(_)

@@ -12,16 +12,17 @@ use proto::{
         standalone::{ContainerRequest, container_request},
     },
     error_chain::full_chain,
+    error_detail::StatusExt,
     model::{Alias, Name, Problems, Signal, Task, TaskId, Timestamp},
     wire::{
         self, ClusterEvents, ConnectContainerRequest, ConnectContainerResponse, ContainerStdin,
         CreateContainerRequest, CreateContainerResponse, DisconnectContainerRequest,
-        DisconnectContainerResponse, EndpointOptions, KillContainerRequest, KillContainerResponse,
-        NetworkAttachment, PauseContainerRequest, PauseContainerResponse, RemoveContainerRequest,
-        RemoveContainerResponse, RenameContainerRequest, RenameContainerResponse, RestartContainerRequest,
-        RestartContainerResponse, StartContainerRequest, StopContainerRequest, StopContainerResponse,
-        UnpauseContainerRequest, UnpauseContainerResponse, UpdateContainerRequest, UpdateContainerResponse,
-        WaitContainerRequest, WaitContainerResponse, WatchEventsRequest,
+        DisconnectContainerResponse, EndpointOptions, ErrorObject, ErrorReason, KillContainerRequest,
+        KillContainerResponse, NetworkAttachment, PauseContainerRequest, PauseContainerResponse,
+        RemoveContainerRequest, RemoveContainerResponse, RenameContainerRequest, RenameContainerResponse,
+        RestartContainerRequest, RestartContainerResponse, StartContainerRequest, StopContainerRequest,
+        StopContainerResponse, UnpauseContainerRequest, UnpauseContainerResponse, UpdateContainerRequest,
+        UpdateContainerResponse, WaitContainerRequest, WaitContainerResponse, WatchEventsRequest,
     },
 };
 use std::{collections::BTreeMap, fmt::Display, future::Future, mem::take, pin::Pin, time::Duration};
@@ -59,8 +60,8 @@ pub async fn create(node: &Node, request: CreateContainerRequest) -> Result<Crea
     if is_unnamed {
         spec.name = generated_name(0)?;
     }
-    let joins = joins(&mut spec, endpoints.into_iter().collect()).map_err(invalid)?;
-    let request = container_request(spec, options.unwrap_or_default(), remove_when_ended).map_err(invalid)?;
+    let joins = joins(&mut spec, endpoints.into_iter().collect())?;
+    let request = container_request(spec, options.unwrap_or_default(), remove_when_ended)?;
     let own = node.engine().await?.own().clone();
     check_policy(node, &request)?;
     let mut new = NewContainer { request, joins, remove_when_ended, stdin };
@@ -145,7 +146,7 @@ pub async fn connect(
         "--alias",
         &mut problems,
     );
-    let join = problems.finish(join).map_err(invalid)?;
+    let join = problems.finish(join)?;
     let connect = move |own: StandaloneContainers, task: Task| async move { own.connect(&task, join).await };
     apply(node, &request.container, Scope::Standalone, connect).await?;
     Ok(ConnectContainerResponse {})
@@ -301,5 +302,13 @@ fn invalid(error: impl Display) -> Status {
 }
 
 fn status(error: StandaloneError) -> Status {
-    Status::new(error.code(), full_chain(&error))
+    let status = Status::new(error.code(), full_chain(&error));
+    match error {
+        StandaloneError::Options(problems) => problems.into(),
+        StandaloneError::Place(error) => error.into(),
+        StandaloneError::Find(FindError::Missing(name)) => {
+            status.with_object(ErrorReason::NotFound, ErrorObject::new("container", name))
+        }
+        _ => status,
+    }
 }

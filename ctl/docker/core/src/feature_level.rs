@@ -1,7 +1,7 @@
 //! Finds the options of a request that need feature level 12. Clients check them, because an older leader ignores unknown fields.
 
 use proto::{
-    model::{Problems, cluster::check_ingress_level, data_path::DATA_PATH_PORT},
+    model::{Problem, Problems, cluster::check_ingress_level, data_path::DATA_PATH_PORT, field_path::Field},
     wire::{ClusterSpec, NetworkSpec, ServiceSpec},
 };
 
@@ -55,7 +55,10 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        problems.take(option, check_ingress_level(feature_level));
+        if let Err(error) = check_ingress_level(feature_level) {
+            let path = Field::of_flag(option).map(Field::path).unwrap_or_default();
+            problems.0.push(Problem { path, ..Problem::new(option, error) });
+        }
     }
     problems.finish(())
 }

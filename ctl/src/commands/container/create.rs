@@ -173,7 +173,8 @@ async fn send(
         }
         match client.node().create_container(request.clone()).await {
             Err(status) if status.code() == Code::AlreadyExists && tries > 0 => {}
-            response => return Ok(response.map_err(CliError::node)?.into_inner()),
+            Err(status) => return Err(CliError::node(spec::with_container_flags(status))),
+            Ok(response) => return Ok(response.into_inner()),
         }
     }
 }

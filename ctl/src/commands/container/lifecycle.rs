@@ -93,7 +93,7 @@ pub async fn update(session: &Session, args: UpdateArgs) -> Result<(), CliError>
     let changes = spec::update_request(&args)?;
     let rpc = |client: Client, container: String| {
         let request = UpdateContainerRequest { container, ..changes.clone() };
-        async move { client.engine().update_container(request).await }
+        async move { client.engine().update_container(request).await.map_err(spec::with_container_flags) }
     };
     SEQUENTIAL
         .run(session, &args.containers, rpc, |name, updated| {

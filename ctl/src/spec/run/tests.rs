@@ -135,3 +135,11 @@ fn network_options_that_conflict_are_rejected() {
         assert_eq!(invalid_options(&format!("{line} nginx")), [option], "{line}");
     }
 }
+
+#[test]
+fn the_daemons_errors_name_the_flags_of_run() {
+    let spec = request("--name web --pids-limit 99999999 --group-add a:b nginx").unwrap().spec.unwrap();
+    let status = with_container_flags(proto::model::ServiceSpec::try_from(spec).unwrap_err().into());
+    let flags: Vec<_> = status.message().lines().filter_map(|line| line.split(':').next()).collect();
+    assert_eq!(flags, ["--group-add", "--pids-limit"]);
+}

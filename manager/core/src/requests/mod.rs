@@ -23,6 +23,7 @@ pub mod payload;
 pub mod person;
 mod policy;
 mod ports;
+mod problems;
 pub mod registry_login;
 mod reservations;
 mod route;

@@ -2,7 +2,7 @@
 
 use super::service::ServiceError;
 use crate::state::State;
-use proto::model::{Permission, Service, ServiceSpec, permission::words};
+use proto::model::{Permission, Service, ServiceSpec, field_path::Field, permission::words};
 use std::collections::BTreeSet;
 
 /// Refuses a spec that asks for what the cluster does not let it have. What a service has already is not asked for
@@ -26,6 +26,13 @@ pub struct NotAllowed {
     options: String,
     /// What would allow it.
     command: String,
+}
+
+impl NotAllowed {
+    /// Returns the field of the first option.
+    pub(super) fn field(&self) -> Option<Field> {
+        Field::of_flag(&self.options)
+    }
 }
 
 /// Refuses options that need a permission which the cluster does not give.

@@ -1,7 +1,10 @@
 //! That tasks may use all that is set aside for them.
 
 use crate::amounts::{bytes, cpus};
-use proto::model::{ServiceSpec, TaskSpec};
+use proto::model::{
+    ServiceSpec, TaskSpec,
+    field_path::{Field, RESERVE_CPU, RESERVE_MEMORY},
+};
 
 /// Says that more is set aside for tasks than they may use.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -13,6 +16,13 @@ pub struct BeyondLimit {
     resource: &'static str,
     reserved: String,
     limit: String,
+}
+
+impl BeyondLimit {
+    /// Returns the reservation's field.
+    pub(super) fn field(&self) -> Field {
+        if self.resource == "cpu" { RESERVE_CPU } else { RESERVE_MEMORY }
+    }
 }
 
 /// How much of a resource is set aside for a task, and how much it may use.

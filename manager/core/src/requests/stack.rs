@@ -10,10 +10,13 @@ use crate::{
     routes, stacks,
     state::{Change, Expect, ObjectId, State, Transaction},
 };
-use proto::model::{
-    Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
-    Problems, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackId, StackService, StackSpec,
-    Timestamp, stack::stack_of,
+use proto::{
+    model::{
+        Content, Id, IdSource, Name, Network, NetworkId, NetworkSpec, PayloadId, PayloadKind, PayloadName,
+        Problems, RolloutState, Service, ServiceId, ServiceSpec, Stack, StackId, StackService, StackSpec,
+        Timestamp, field_path::REPLICAS, problem::Subject, stack::stack_of,
+    },
+    wire::ErrorObject,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -265,14 +268,14 @@ pub fn remove(state: &State, stack: &Stack, now: Timestamp) -> Result<Removed, P
 /// Notes who is in a network that is to go, and does not go with it.
 fn check_leaving(state: &State, stack: &str, id: NetworkId, problems: &mut Problems) {
     let Some(network) = state.network(id) else { return };
-    note_others(stack, state.services_in(id), format!("network {}", network.spec.name), problems);
+    note_others(stack, state.services_in(id), ErrorObject::new("network", &network.spec.name), problems);
 }
 
 /// Notes which users of something that is to go are not of the stack.
 pub(super) fn note_others<'a>(
     stack: &str,
     users: impl Iterator<Item = &'a Arc<Service>>,
-    field: String,
+    subject: ErrorObject,
     problems: &mut Problems,
 ) {
     // One that is being removed is in nobody's way for long.
@@ -285,7 +288,7 @@ pub(super) fn note_others<'a>(
             "it is in use by {}, outside of the stack: update or remove them first",
             others.join(", ")
         );
-        problems.add(field, message);
+        problems.add(&subject, message);
     }
 }
 
@@ -302,8 +305,12 @@ pub(super) struct Work {
 
 impl Work {
     /// Adds a part, or the reason why it is rejected.
-    pub(super) fn take<E: std::fmt::Display>(&mut self, part: Result<Transaction, E>, field: &str) -> bool {
-        let Some(mut part) = self.problems.take(field, part) else { return false };
+    pub(super) fn take<E: std::fmt::Display>(
+        &mut self,
+        part: Result<Transaction, E>,
+        subject: impl Subject + Copy,
+    ) -> bool {
+        let Some(mut part) = self.problems.take(subject, part) else { return false };
         // The state checks routes against all services that are not expected. A later part may still change the stack's own, so
         // those are left to `check_claims`.
         let own_expects = part.expect.len();
@@ -316,7 +323,7 @@ impl Work {
         }
         let applied = self.scratch.apply(&part);
         part.expect.truncate(own_expects);
-        if self.problems.take(field, applied).is_none() {
+        if self.problems.take(subject, applied).is_none() {
             return false;
         }
         self.transaction.expect.extend(part.expect);
@@ -324,19 +331,24 @@ impl Work {
         true
     }
 
+    /// Like [`Self::take`], for errors that identify their field.
+    fn take_located(&mut self, part: Result<Transaction, impl Into<Problems>>, object: &ErrorObject) -> bool {
+        self.problems.take_within(object, part).is_some_and(|part| self.take(Ok::<_, Problems>(part), object))
+    }
+
     fn network(&mut self, stack: &Name, spec: &NetworkSpec, ids: &NewIds) {
-        let field = format!("network {}", spec.name);
+        let subject = ErrorObject::new("network", &spec.name);
         let Some(present) = self.scratch.network_named(&spec.name).cloned() else {
             let Some(&id) = ids.networks.get(&spec.name) else { return };
             let made = network::create(&self.scratch, id, spec.clone(), self.now);
-            if self.take(made, &field) {
+            if self.take_located(made, &subject) {
                 self.note(&spec.name, Action::Create, StackObject::Network);
             }
             return;
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
             self.problems.add(
-                field,
+                &subject,
                 "a network with this name already exists outside the stack: set external: true to use it, or \
              rename the stack's network",
             );
@@ -346,11 +358,11 @@ impl Work {
             let expect = vec![Expect { object: ObjectId::Network(present.id), version: present.version }];
             let changed = Network { spec: spec.clone(), ..Network::clone(&present) };
             let changes = vec![Change::PutNetwork(Box::new(changed))];
-            if self.take(Ok::<_, Problems>(Transaction { expect, changes }), &field) {
+            if self.take(Ok::<_, Problems>(Transaction { expect, changes }), &subject) {
                 self.note(&spec.name, Action::Update, StackObject::Network);
             }
         } else {
-            self.problems.add(field, format!(
+            self.problems.add(&subject, format!(
                 "a network cannot be updated, and this one differs in {}: rename it, or remove the stack first",
                 differing(&present.spec, spec).join(", ")
             ));
@@ -366,19 +378,19 @@ impl Work {
         ids: &NewIds,
     ) -> Option<ServiceId> {
         let spec = &asked.spec;
-        let field = format!("service {}", spec.name);
+        let subject = ErrorObject::new("service", &spec.name);
         let Some(present) = self.scratch.service_named(&spec.name).cloned() else {
             let id = *ids.services.get(&spec.name)?;
             let made = service::create_with(&self.scratch, id, spec.clone(), Claims::Deferred, self.now);
             let after = routes::with_label_routes(&self.scratch, spec.clone());
             let object = StackObject::Service { before: None, after: Some(Arc::new(after)) };
-            return self.take(made, &field).then(|| {
+            return self.take_located(made, &subject).then(|| {
                 self.note(&spec.name, Action::Create, object);
                 id
             });
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, "a service with this name already exists outside the stack: rename one of them, or remove the \
+            self.problems.add(&subject, "a service with this name already exists outside the stack: rename one of them, or remove the \
              existing one");
             return None;
         }
@@ -409,10 +421,10 @@ impl Work {
                 "deploy.replicas cannot be changed while deploy.autoscale keeps the service between {min} \
                  and {max} tasks: remove `replicas`"
             );
-            self.problems.add(field, message);
+            self.problems.0.extend(Problems::one(REPLICAS.labeled(""), message).within(&subject).0);
             return None;
         }
-        if self.take(updated, &field) {
+        if self.take_located(updated, &subject) {
             self.note(&name, Action::Update, object);
         }
         None
@@ -425,7 +437,10 @@ impl Work {
             let known = before.service(service.id).map(|known| &**known);
             if known.is_none_or(|known| known.spec_version != service.spec_version) {
                 let checked = routes::check_request(&self.scratch, known, service);
-                self.problems.take(&format!("service {}", one.spec.name), checked);
+                self.problems.take_within(
+                    &ErrorObject::new("service", &one.spec.name),
+                    checked.map_err(ServiceError::Route),
+                );
             }
         }
     }
@@ -439,7 +454,10 @@ impl Work {
             .collect();
         for service in &unnamed {
             let name = &service.spec.name;
-            if self.take(Ok::<_, Problems>(service::remove(service, self.now)), &format!("service {name}")) {
+            if self.take(
+                Ok::<_, Problems>(service::remove(service, self.now)),
+                &ErrorObject::new("service", name),
+            ) {
                 let object = StackObject::Service { before: Some(service.spec.clone()), after: None };
                 self.note(name, Action::Remove, object);
             }

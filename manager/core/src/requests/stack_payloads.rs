@@ -8,9 +8,12 @@ use crate::{
     payloads, routes, stacks,
     state::{State, Transaction},
 };
-use proto::model::{
-    Content, Name, Payload, PayloadId, PayloadSpec, Problems, Roll, Service, ServiceSpec, Stack, StackSpec,
-    Timestamp, stack::stack_of,
+use proto::{
+    model::{
+        Content, Name, Payload, PayloadId, PayloadSpec, Problems, Roll, Service, ServiceSpec, Stack,
+        StackSpec, Timestamp, stack::stack_of,
+    },
+    wire::ErrorObject,
 };
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -39,24 +42,24 @@ impl Work {
         ids: &NewIds,
     ) -> Option<(PayloadId, u64)> {
         let (kind, name) = (spec.kind, &spec.name);
-        let field = format!("{kind} {name}");
+        let subject = ErrorObject::new(kind, name);
         let Some(present) = self.scratch.payload_named(kind, name).cloned() else {
             let id = *ids.payloads.get(&(kind, name.clone()))?;
             let made = payload::create(&self.scratch, id, spec.clone(), content, self.now);
-            if self.take(made, &field) {
+            if self.take(made, &subject) {
                 let object = StackObject::Payload { kind, content_differs: false, labels_differ: false };
                 self.note(name, Action::Create, object);
             }
             return None;
         };
         if stack_of(&present.spec.labels) != Some(stack.as_str()) {
-            self.problems.add(field, format!("a {kind} with this name already exists outside the stack: set external: true to use it, or \
+            self.problems.add(&subject, format!("a {kind} with this name already exists outside the stack: set external: true to use it, or \
              rename the stack's {kind}"));
             return None;
         }
         if present.spec.templated != spec.templated {
             self.problems.add(
-                field,
+                &subject,
                 format!("the template_driver of a {kind} cannot be changed: give it another name"),
             );
             return None;
@@ -73,8 +76,8 @@ impl Work {
             spec: labels_differ.then(|| spec.clone()),
             version: 0,
         };
-        let (part, edition) = self.problems.take(&field, payload::renew(&present, edit, self.now))?;
-        if self.take(Ok::<_, Problems>(part), &field) {
+        let (part, edition) = self.problems.take(&subject, payload::renew(&present, edit, self.now))?;
+        if self.take(Ok::<_, Problems>(part), &subject) {
             self.note(name, Action::Update, object);
         }
         Some((present.id, edition?))
@@ -110,7 +113,7 @@ impl Work {
         for service in others {
             let name = &service.spec.name;
             let part = follow(&service, renewed, self.now);
-            if self.take(Ok::<_, Problems>(part), &format!("service {name}")) {
+            if self.take(Ok::<_, Problems>(part), &ErrorObject::new("service", name)) {
                 let after = self.scratch.service(service.id).map(|service| service.spec.clone());
                 let object = StackObject::Service { before: Some(service.spec.clone()), after };
                 self.note(name, Action::Update, object);
@@ -153,13 +156,13 @@ impl Work {
 
 /// Adds a problem if a secret or config that is removed with a stack is in use outside of it.
 pub(super) fn check_leaving(state: &State, stack: &Name, payload: &Payload, problems: &mut Problems) {
-    let field = format!("{} {}", payload.spec.kind, payload.spec.name);
+    let subject = ErrorObject::new(payload.spec.kind, &payload.spec.name);
     if let Some(option) = routes::setting_that_uses(state, payload) {
         let message =
             format!("it is in use by the cluster's settings: change `shoal swarm update {option}` first");
-        problems.add(field.as_str(), message);
+        problems.add(&subject, message);
     }
-    note_others(stack.as_str(), payloads::users(state, payload.id), field, problems);
+    note_others(stack.as_str(), payloads::users(state, payload.id), subject, problems);
 }
 
 /// The update of a job of which nothing differs but the contents that its tasks find: that is no wish for another run.

@@ -1,9 +1,12 @@
 //! How far a service must have come before another one that depends on it is started.
 
 use crate::state::State;
-use proto::model::{
-    DesiredState, Name, Problems, Service, ServiceMode, SlotKey, StackCondition, StackDependency, StackSpec,
-    TaskState, TaskStatus,
+use proto::{
+    model::{
+        DesiredState, Name, Problems, Service, ServiceMode, SlotKey, StackCondition, StackDependency,
+        StackSpec, TaskState, TaskStatus,
+    },
+    wire::ErrorObject,
 };
 use std::collections::BTreeSet;
 
@@ -46,7 +49,7 @@ pub fn check(spec: &StackSpec, problems: &mut Problems) {
                 "cannot wait for {}, because it is a scheduled job: use condition: service_started",
                 in_words(dependency)
             );
-            problems.add(format!("service {}", one.spec.name), message);
+            problems.add(&ErrorObject::new("service", &one.spec.name), message);
         }
     }
 }

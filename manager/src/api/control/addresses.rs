@@ -8,7 +8,7 @@ use manager_core::{
 };
 use proto::{
     convert::{address_in_words, task_in_brief},
-    model::{NetworkAddress, NetworkId, Problems, Service, Task},
+    model::{NetworkAddress, NetworkId, Problems, Service, Task, field_path as field},
     wire,
 };
 
@@ -25,29 +25,34 @@ pub(super) fn find_networks_or(
     problems: &mut Problems,
 ) {
     let Some(task) = &mut spec.task else { return };
-    task.attachments.retain_mut(|attachment| match find::network(state, &attachment.network) {
-        _ if let Some(id) = to_be_made(&attachment.network) => {
-            attachment.network = id.to_string();
-            true
-        }
-        Ok(network) => {
-            attachment.network = network.id.to_string();
-            true
-        }
-        Err(FindError::NotFound { name, .. }) => {
-            problems.add("--network", format!("network {name} not found"));
-            false
-        }
-        Err(FindError::OfEachNode(name)) => {
-            problems.add(
-                "--network",
-                format!("{name} is a node-local network and cannot be combined with other networks"),
-            );
-            false
-        }
-        Err(error @ FindError::Ambiguous { .. }) => {
-            problems.add("--network", error);
-            false
+    let mut index = 0;
+    task.attachments.retain_mut(|attachment| {
+        let entry = field::NETWORK.at(index);
+        index += 1;
+        match find::network(state, &attachment.network) {
+            _ if let Some(id) = to_be_made(&attachment.network) => {
+                attachment.network = id.to_string();
+                true
+            }
+            Ok(network) => {
+                attachment.network = network.id.to_string();
+                true
+            }
+            Err(FindError::NotFound { name, .. }) => {
+                problems.add(entry, format!("network {name} not found"));
+                false
+            }
+            Err(FindError::OfEachNode(name)) => {
+                problems.add(
+                    entry,
+                    format!("{name} is a node-local network and cannot be combined with other networks"),
+                );
+                false
+            }
+            Err(error @ FindError::Ambiguous { .. }) => {
+                problems.add(entry, error);
+                false
+            }
         }
     });
 }

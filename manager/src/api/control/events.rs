@@ -5,6 +5,7 @@ use crate::{
     api::event_log::{Moment, Next, Reader, Start},
     clock::Clock,
     consensus::leadership::Leadership,
+    rpc::status::leader_changing,
 };
 use futures::{StreamExt, stream};
 use manager_core::events::ClusterEvent;
@@ -22,8 +23,7 @@ impl ControlService {
     ) -> Result<Answers<ClusterEvents>, Status> {
         let WatchEventsRequest { since, until, after } = request;
         let state = self.state().await?;
-        let changing = || Status::unavailable("the cluster's leader is changing; try again");
-        let term = self.leadership.my_term().ok_or_else(changing)?;
+        let term = self.leadership.my_term().ok_or_else(leader_changing)?;
         let start = match (after, since) {
             (Some(version), _) => Start::After(version),
             (None, Some(time)) => Start::Since(Timestamp(time)),

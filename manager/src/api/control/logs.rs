@@ -1,7 +1,10 @@
 //! Reading the logs of tasks on any node.
 
 use super::{ControlService, service::Answers};
-use crate::{dispatcher::LogFollower, rpc::status::of_find};
+use crate::{
+    dispatcher::LogFollower,
+    rpc::status::{leader_changing, of_find},
+};
 use futures::{StreamExt, stream};
 use manager_core::{
     requests::find::{self, FindError},
@@ -32,8 +35,7 @@ impl ControlService {
         if options.follow
             && let Ok(service) = find::service(&state, &request.target)
         {
-            let changing = || Status::unavailable("the cluster's leader is changing; try again");
-            let term = self.leadership.my_term().ok_or_else(changing)?;
+            let term = self.leadership.my_term().ok_or_else(leader_changing)?;
             return Ok(self.follow_logs(service.id, options, term));
         }
         let by_node = tasks_of_target(&state, &request.target)?;

@@ -20,6 +20,7 @@ mod services;
 mod stack_payloads;
 mod stacks;
 mod tasks;
+mod validation;
 mod watch;
 
 pub(super) use passwords::shown;

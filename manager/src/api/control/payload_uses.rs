@@ -5,7 +5,10 @@ use manager_core::{
     state::State,
 };
 use proto::{
-    model::{PayloadKind, Problems},
+    model::{
+        PayloadKind, Problems,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 
@@ -23,16 +26,21 @@ pub(super) fn find_or(
 ) {
     let Some(container) = spec.task.as_mut().and_then(|task| task.container.as_mut()) else { return };
     let kinds = [
-        (PayloadKind::Secret, "--secret", &mut container.secrets),
-        (PayloadKind::Config, "--config", &mut container.configs),
+        (PayloadKind::Secret, field::SECRET, &mut container.secrets),
+        (PayloadKind::Config, field::CONFIG, &mut container.configs),
     ];
     for (kind, option, uses) in kinds {
-        uses.retain_mut(|used| match own(kind, used) {
-            Some(found) => {
-                *used = found;
-                true
+        let mut index = 0;
+        uses.retain_mut(|used| {
+            let entry = option.at(index);
+            index += 1;
+            match own(kind, used) {
+                Some(found) => {
+                    *used = found;
+                    true
+                }
+                None => find_one(state, kind, entry, used, problems),
             }
-            None => find_one(state, kind, option, used, problems),
         });
     }
 }
@@ -40,7 +48,7 @@ pub(super) fn find_or(
 fn find_one(
     state: &State,
     kind: PayloadKind,
-    option: &str,
+    option: Field,
     used: &mut wire::PayloadUse,
     problems: &mut Problems,
 ) -> bool {

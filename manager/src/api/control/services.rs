@@ -1,6 +1,6 @@
 //! Services: what people ask for.
 
-use super::{ControlService, addresses, payload_uses};
+use super::{ControlService, addresses, payload_uses, validation};
 use crate::{
     clock::new_id,
     consensus::store::ProposeError,
@@ -253,13 +253,7 @@ fn checked(
     let mut problems = Problems::default();
     addresses::find_networks(state, &mut spec, &mut problems);
     payload_uses::find(state, &mut spec, &mut problems);
-    match ServiceSpec::try_from(spec) {
-        Ok(spec) => problems.finish(spec).map_err(of_problems),
-        Err(others) => {
-            problems.0.extend(others.0);
-            Err(of_problems(problems))
-        }
-    }
+    validation::combine(problems, ServiceSpec::try_from(spec)).map_err(of_problems)
 }
 
 /// The specs that a service has and had, the newest first, each with what it has changed.

@@ -1,6 +1,6 @@
 //! Stacks: everything of one asked for, and answered, at once.
 
-use super::{ControlService, addresses, services, stack_payloads};
+use super::{ControlService, addresses, services, stack_payloads, validation};
 use crate::{
     clock::RandomIds,
     consensus::store::ProposeError,
@@ -18,6 +18,7 @@ use manager_core::{
 };
 use proto::{
     convert::stack_contents,
+    error_detail,
     model::{
         Id, IdSource, Name, NetworkId, PayloadKind, PayloadName, Problems, RegistryLogin, Stack, StackId,
         StackService, StackSpec,
@@ -29,7 +30,7 @@ use proto::{
     },
 };
 use std::collections::BTreeMap;
-use tonic::{Request, Status};
+use tonic::{Code, Request, Status};
 use tracing::info;
 
 impl ControlService {
@@ -205,22 +206,14 @@ fn checked(
         let mut found = Problems::default();
         addresses::find_networks_or(state, &to_be_made, service, &mut found);
         stack_payloads::find(state, payloads, service, &mut found);
-        for problem in found.0 {
-            problems.add(format!("service {}: {}", service.name, problem.field), problem.message);
-        }
+        problems.0.extend(found.within(&wire::ErrorObject::new("service", &service.name)).0);
     }
-    match StackSpec::try_from(wanted) {
-        Ok(spec) => problems.finish(spec).map_err(of_problems),
-        Err(others) => {
-            problems.0.extend(others.0);
-            Err(of_problems(problems))
-        }
-    }
+    validation::combine(problems, StackSpec::try_from(wanted)).map_err(of_problems)
 }
 
-/// What is in the way, a line each.
+/// Returns the status for conflicts with the cluster's state.
 fn of_refusals(problems: Problems) -> Status {
-    Status::failed_precondition(problems.to_string())
+    error_detail::status(Code::FailedPrecondition, problems)
 }
 
 fn wire_change(change: &StackChange) -> wire::StackChange {

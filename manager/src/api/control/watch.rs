@@ -1,7 +1,7 @@
 //! Following one service until it is removed.
 
 use super::{ControlService, service::Answers, services::view};
-use crate::rpc::status::of_find;
+use crate::rpc::status::{leader_changing, of_find};
 use manager_core::{requests::find, state::State};
 use proto::{
     convert::task_in_brief,
@@ -27,8 +27,7 @@ impl ControlService {
         let service = find::service(&state, &request.service).map_err(of_find)?.id;
         let (views, stream) = mpsc::channel(VIEWS_WAITING);
         let leadership = self.leadership.clone();
-        let changing = || Status::unavailable("the cluster's leader is changing; try again");
-        let term = Some(leadership.my_term().ok_or_else(changing)?);
+        let term = Some(leadership.my_term().ok_or_else(leader_changing)?);
         let states = self.store.watch();
         tokio::spawn(async move {
             tokio::select! {

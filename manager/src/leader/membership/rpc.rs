@@ -4,7 +4,7 @@ use super::{Membership, MembershipError};
 use crate::{
     caller::caller_node,
     consensus::members::{Newcomer, NewcomerError},
-    rpc::status::{of_membership, of_propose},
+    rpc::status::{leader_changing, of_membership, of_propose},
 };
 use manager_core::{
     cluster::{
@@ -69,18 +69,22 @@ impl Membership {
         // Before the group is changed, since a leader that took itself out can't write any more.
         self.note(|state| {
             let Some(node) = state.node(node.id) else { return Ok(None) };
+            let record = record_of_leaving(state, node, now);
             let mut left = self.changed(node, |node| {
                 node.spec.role = Role::Worker;
                 node.status.state = NodeState::Down;
                 node.status.message = LEFT.to_owned();
-                node.status.since = now;
+                // A retry is recognized by this time.
+                if record.is_some() {
+                    node.status.since = now;
+                }
             });
             // Another one may leave at the same moment.
             if let Some(left) = left.as_mut().filter(|_| node.manager.is_some()) {
                 left.expect.extend(check_demotion(state, node, &self.leadership.reachable(state))?);
             }
             if let Some(left) = &mut left {
-                left.changes.extend(record_of_leaving(state, node, now));
+                left.changes.extend(record);
             }
             Ok(left)
         })
@@ -135,7 +139,7 @@ async fn to_the_end(
 
 fn status(error: MembershipError) -> Status {
     match error {
-        MembershipError::NotLeader => Status::unavailable("the cluster's leader is changing; try again"),
+        MembershipError::NotLeader => leader_changing(),
         MembershipError::Busy | MembershipError::Slow => Status::unavailable(error.to_string()),
         MembershipError::Unconfirmed => Status::deadline_exceeded(error.to_string()),
         MembershipError::Record(error) => of_propose(error),

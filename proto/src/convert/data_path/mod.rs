@@ -13,6 +13,7 @@ use crate::{
         DataPathSpec, Encryption, EncryptionStage, NodeTunnel, Problems, TunnelDevice, TunnelKey,
         TunnelReport,
         data_path::{DATA_PATH_PORT, TUNNEL_INDEX_MAX},
+        field_path::{self as field, Field},
     },
     wire,
 };
@@ -43,7 +44,7 @@ impl TryFrom<wire::DataPathSpec> for DataPathSpec {
 
 /// Reads the settings, and adds every problem.
 pub(super) fn read(wire: wire::DataPathSpec, problems: &mut Problems) -> DataPathSpec {
-    let mut port = |option: &str, number: u32, lowest: u16| {
+    let mut port = |option: Field, number: u32, lowest: u16| {
         let port = u16::try_from(number).ok().filter(|&port| port >= lowest);
         if port.is_none() && number != 0 {
             problems.add(option, format!("{number} is out of range: use {lowest} to 65535"));
@@ -51,9 +52,9 @@ pub(super) fn read(wire: wire::DataPathSpec, problems: &mut Problems) -> DataPat
         port
     };
     DataPathSpec {
-        port: port("--data-path-port", wire.port, PORT_MIN).unwrap_or(DATA_PATH_PORT),
+        port: port(field::DATA_PATH_PORT, wire.port, PORT_MIN).unwrap_or(DATA_PATH_PORT),
         encrypted: wire.encrypted,
-        wireguard_port: port("--wireguard-port", wire.wireguard_port, 1),
+        wireguard_port: port(field::WIREGUARD_PORT, wire.wireguard_port, 1),
         key_epoch: wire.key_epoch,
     }
 }
@@ -69,7 +70,7 @@ impl From<EncryptionStage> for wire::EncryptionStage {
 }
 
 impl From<&Encryption> for wire::EncryptionStatus {
-    /// Leaves `waiting` and `stale_keys` empty: the leader fills them in.
+    /// Leaves `waiting`, `obstacles` and `stale_keys` empty: the leader fills them in.
     fn from(encryption: &Encryption) -> Self {
         wire::EncryptionStatus {
             stage: wire::EncryptionStage::from(encryption.stage).into(),
@@ -78,6 +79,7 @@ impl From<&Encryption> for wire::EncryptionStatus {
             since: encryption.since.0,
             waiting: Vec::new(),
             stale_keys: 0,
+            obstacles: None,
         }
     }
 }

@@ -16,14 +16,17 @@ use super::{
 };
 use crate::{
     http_path,
-    model::{HostPattern, Problems, Route, RouteAction, RouteLimits, RouteProtocol, RouteTls},
+    model::{
+        HostPattern, Problems, Route, RouteAction, RouteLimits, RouteProtocol, RouteTls,
+        field_path::{self as field, Field},
+    },
     wire,
 };
 use prost::Message;
 use std::num::{NonZeroU16, NonZeroU32, NonZeroU64};
 
 /// The option under which problems are reported.
-const OPTION: &str = "--route";
+const OPTION: Field = field::ROUTE;
 
 /// The maximum size of an encoded route, with all its options.
 pub const ROUTE_BYTES_MAX: usize = 16 << 10;
@@ -78,7 +81,7 @@ impl TryFrom<wire::Route> for Route {
         let route = read(wire, &mut found);
         let mut problems = Problems::default();
         for problem in found.0 {
-            problems.add(OPTION, format!("{address}: {}: {}", problem.field, problem.message));
+            problems.add(OPTION, format!("{address}: {problem}"));
         }
         match route {
             Some(route) => problems.finish(route),
@@ -95,12 +98,12 @@ fn read(wire: wire::Route, problems: &mut Problems) -> Option<Route> {
     let protocol = problems.take("protocol", protocol(wire.protocol));
     let tls = tls("tls", wire.tls, problems);
     let basic_auth = wire.basic_auth.map(|auth| options::basic_auth(auth, problems));
-    let allow = subnets("allow", &wire.allow, problems);
+    let allow = subnets(Field::key("allow"), &wire.allow, problems);
     let request_headers = options::headers("request-header", wire.request_headers, problems);
     let response_headers = options::headers("response-header", wire.response_headers, problems);
     let sticky_cookie = problems.take("sticky-cookie", options::cookie_name(wire.sticky_cookie)).flatten();
-    let timeout = bounds::span("timeout", wire.timeout_ms, problems);
-    let traefik_router = bounds::text("traefik-router", wire.traefik_router, problems);
+    let timeout = bounds::span(Field::key("timeout"), wire.timeout_ms, problems);
+    let traefik_router = bounds::text(Field::key("traefik-router"), wire.traefik_router, problems);
     let route = Route {
         host: host?,
         path: path?,

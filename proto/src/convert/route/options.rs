@@ -3,7 +3,7 @@
 use crate::{
     convert::bounds::shown,
     htpasswd,
-    model::{BasicAuth, PayloadName, Problems, RouteTls},
+    model::{BasicAuth, PayloadName, Problems, RouteTls, field_path::Field},
     wire::{self, route_tls::Mode},
 };
 use ipnet::IpNet;
@@ -110,7 +110,7 @@ pub(super) fn basic_auth(wire: wire::BasicAuth, problems: &mut Problems) -> Basi
 }
 
 /// Reads addresses and subnets. Host bits are cleared.
-pub(in crate::convert) fn subnets(option: &str, texts: &[String], problems: &mut Problems) -> Vec<IpNet> {
+pub(in crate::convert) fn subnets(option: Field, texts: &[String], problems: &mut Problems) -> Vec<IpNet> {
     if texts.len() > SUBNETS_MAX {
         problems.add(option, format!("specified {} times: the limit is {SUBNETS_MAX}", texts.len()));
         return Vec::new();

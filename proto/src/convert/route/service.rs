@@ -3,7 +3,7 @@
 use super::OPTION;
 use crate::{
     convert::autoscale,
-    model::{Autoscale, Problems, Route, ServiceSpec, route::ROUTES_MAX},
+    model::{Autoscale, Problems, Route, ServiceSpec, field_path as field, route::ROUTES_MAX},
     traefik, wire,
 };
 
@@ -26,15 +26,16 @@ pub(in crate::convert) fn routes(wire: Option<wire::Routes>, problems: &mut Prob
         problems.add(OPTION, format!("specified {} times: the limit is {ROUTES_MAX}", list.len()));
         return routes;
     }
-    for wire in list {
+    for (index, wire) in list.into_iter().enumerate() {
+        let entry = OPTION.at(index);
         match Route::try_from(wire) {
             Ok(route) => {
                 if let Some(conflict) = routes.iter().find_map(|earlier| route.conflict_with(earlier)) {
-                    problems.add(OPTION, format!("{}: {conflict}", route.address()));
+                    problems.add(entry, format!("{}: {conflict}", route.address()));
                 }
                 routes.push(route);
             }
-            Err(found) => problems.0.extend(found.0),
+            Err(found) => found.0.into_iter().for_each(|problem| problems.add(entry, problem.message)),
         }
     }
     routes
@@ -46,8 +47,7 @@ pub(in crate::convert) fn check_service(spec: &ServiceSpec, problems: &mut Probl
         problems.take(OPTION, spec.check_routable());
     }
     // Only a manager knows whether the labels become routes. A route that was rejected has its own problem.
-    let is_undecided =
-        traefik::has_routers(&spec.labels) || problems.0.iter().any(|problem| problem.field == OPTION);
+    let is_undecided = traefik::has_routers(&spec.labels) || problems.has(OPTION);
     if !is_undecided && let Err(found) = check_request_options(spec) {
         problems.0.extend(found.0);
     }
@@ -67,8 +67,8 @@ pub fn check_request_options(spec: &ServiceSpec) -> Result<(), Problems> {
         );
     }
     for (option, value) in [
-        ("--update-canary-weight", spec.update.canary_weight),
-        ("--update-max-error-rise", spec.update.max_error_rise),
+        (field::UPDATE_CANARY_WEIGHT, spec.update.canary_weight),
+        (field::UPDATE_MAX_ERROR_RISE, spec.update.max_error_rise),
     ] {
         if value.is_some() {
             problems.add(option, format!("applies only to routed requests: {REMEDY} the option"));

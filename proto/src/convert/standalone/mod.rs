@@ -12,7 +12,7 @@ pub use update::updated;
 use super::container;
 use crate::{
     model::{
-        Problems, ServiceSpec, TaskNetwork,
+        Problems, ServiceSpec, TaskNetwork, field_path as field,
         standalone::{ContainerOptions, ContainerRestartPolicy},
     },
     wire,
@@ -64,7 +64,7 @@ pub fn container_request(
 fn check_auto_remove(auto_remove: bool, restart: ContainerRestartPolicy, problems: &mut Problems) {
     if auto_remove && restart != ContainerRestartPolicy::No {
         problems.add(
-            "--restart",
+            field::RESTART,
             "conflicts with --rm, which removes the container when it exits: remove one of them",
         );
     }
@@ -74,7 +74,7 @@ fn check_reservation(spec: &ServiceSpec, problems: &mut Problems) {
     let reserved = spec.task.reservations.memory_bytes;
     if let Some(limit) = spec.task.limits.memory_bytes.filter(|limit| *limit < reserved) {
         problems.add(
-            "--memory-reservation",
+            field::RESERVE_MEMORY.labeled("--memory-reservation"),
             format!("{reserved} bytes is more than the memory limit of {limit}"),
         );
     }
@@ -91,26 +91,26 @@ fn check_conflicts(
     let confinement = &container.confinement;
     if references.network.is_some() {
         let conflicts = [
-            ("--network", spec.task.network != TaskNetwork::Node),
-            ("--publish", !spec.ports.is_empty()),
-            ("--publish-all", options.publish_all),
-            ("--hostname", container.hostname.is_some()),
-            ("--dns", !container.dns.servers.is_empty()),
-            ("--add-host", !container.hosts.is_empty()),
-            ("--mac-address", confinement.mac_address.is_some()),
-            ("--link", has_links),
+            (field::NETWORK_MODE, spec.task.network != TaskNetwork::Node),
+            (field::PUBLISH, !spec.ports.is_empty()),
+            (field::PUBLISH_ALL, options.publish_all),
+            (field::HOSTNAME, container.hostname.is_some()),
+            (field::DNS, !container.dns.servers.is_empty()),
+            (field::HOST.labeled("--add-host"), !container.hosts.is_empty()),
+            (field::MAC_ADDRESS, confinement.mac_address.is_some()),
+            (field::LINK, has_links),
         ];
         for (option, _) in conflicts.into_iter().filter(|(_, is_set)| *is_set) {
             problems.add(option, "conflicts with --network container:NAME: set it on that container instead");
         }
     }
     if has_links && spec.task.network == TaskNetwork::Host {
-        problems.add("--link", "conflicts with --network host: remove one of them");
+        problems.add(field::LINK, "conflicts with --network host: remove one of them");
     }
     if references.pid.is_some() && confinement.host_pid {
-        problems.add("--pid", "cannot be both host and container:NAME");
+        problems.add(field::PID, "cannot be both host and container:NAME");
     }
     if references.ipc.is_some() && confinement.ipc != Default::default() {
-        problems.add("--ipc", "container:NAME cannot be combined with another mode");
+        problems.add(field::IPC, "container:NAME cannot be combined with another mode");
     }
 }

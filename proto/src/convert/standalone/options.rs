@@ -5,6 +5,7 @@ use crate::{
     convert::bounds::{self, shown},
     model::{
         Alias, Problems, TaskId,
+        field_path::{self as field, Field},
         io_limits::IO_WEIGHTS,
         standalone::{CgroupOptions, ContainerLink, ContainerOptions, ContainerRestartPolicy, DeviceWeight},
     },
@@ -118,23 +119,24 @@ pub(super) fn options(
     wire: wire::ContainerOptions,
     problems: &mut Problems,
 ) -> (ContainerOptions, References) {
-    bounds::count("--link", wire.links.len(), problems);
-    bounds::count("--volumes-from", wire.volumes_from.len(), problems);
-    bounds::arguments("--env", &wire.unset_env, problems);
-    bounds::total("client_data", wire.client_data.len(), problems);
+    bounds::count(field::LINK, wire.links.len(), problems);
+    bounds::count(field::VOLUMES_FROM, wire.volumes_from.len(), problems);
+    bounds::arguments(field::ENV, &wire.unset_env, problems);
+    bounds::total(Field::key("client_data"), wire.client_data.len(), problems);
     if wire.domainname.len() > DOMAINNAME_BYTES_MAX || wire.domainname.contains(char::is_control) {
         let expected = format!("use at most {DOMAINNAME_BYTES_MAX} printable characters");
-        problems.add("--domainname", format!("`{}` is not valid: {expected}", shown(&wire.domainname)));
+        problems.add(field::DOMAINNAME, format!("`{}` is not valid: {expected}", shown(&wire.domainname)));
     }
     let references = References {
-        network: bounds::text("--network", wire.network_container, problems),
-        pid: bounds::text("--pid", wire.pid_container, problems),
-        ipc: bounds::text("--ipc", wire.ipc_container, problems),
-        links: problems.take_all("--link", wire.links.iter().map(|text| link(text))),
+        network: bounds::text(field::NETWORK_MODE, wire.network_container, problems),
+        pid: bounds::text(field::PID, wire.pid_container, problems),
+        ipc: bounds::text(field::IPC, wire.ipc_container, problems),
+        links: problems.take_all(field::LINK, wire.links.iter().map(|text| link(text))),
         volumes_from: problems
-            .take_all("--volumes-from", wire.volumes_from.iter().map(|text| volumes_from(text))),
+            .take_all(field::VOLUMES_FROM, wire.volumes_from.iter().map(|text| volumes_from(text))),
     };
-    let exposed = problems.take_all("--expose", wire.exposed_ports.iter().map(|text| ports::exposed(text)));
+    let exposed =
+        problems.take_all(field::EXPOSE, wire.exposed_ports.iter().map(|text| ports::exposed(text)));
     let options = ContainerOptions {
         restart: wire.restart.map(|policy| restart(policy, problems)).unwrap_or_default(),
         volumes_from: wire.volumes_from,
@@ -143,9 +145,9 @@ pub(super) fn options(
         exposed_ports: exposed.into_iter().collect(),
         publish_all: wire.publish_all,
         host_port_ranges: ports::ranges(wire.host_port_ranges, problems),
-        masked_paths: wire.masked_paths.map(|list| paths("MaskedPaths", list, problems)),
-        readonly_paths: wire.readonly_paths.map(|list| paths("ReadonlyPaths", list, problems)),
-        volume_driver: bounds::text("--volume-driver", wire.volume_driver, problems).unwrap_or_default(),
+        masked_paths: wire.masked_paths.map(|list| paths(Field::key("MaskedPaths"), list, problems)),
+        readonly_paths: wire.readonly_paths.map(|list| paths(Field::key("ReadonlyPaths"), list, problems)),
+        volume_driver: bounds::text(field::VOLUME_DRIVER, wire.volume_driver, problems).unwrap_or_default(),
         unset_env: wire.unset_env,
         client_data: wire.client_data,
         ..ContainerOptions::default()
@@ -163,20 +165,21 @@ pub(super) fn restart(wire: wire::ContainerRestartPolicy, problems: &mut Problem
         Ok(Condition::UnlessStopped) => ContainerRestartPolicy::UnlessStopped,
         Err(_) => {
             let expected = "use no, always, unless-stopped or on-failure";
-            problems.add("--restart", format!("unknown policy {}: {expected}", wire.condition));
+            problems.add(field::RESTART, format!("unknown policy {}: {expected}", wire.condition));
             ContainerRestartPolicy::No
         }
     };
     if wire.max_retries > 0 {
-        problems.add("--restart", "a maximum retry count can only be used with on-failure");
+        problems.add(field::RESTART, "a maximum retry count can only be used with on-failure");
     }
     policy
 }
 
 pub(super) fn cgroup(wire: wire::CgroupOptions, problems: &mut Problems) -> CgroupOptions {
-    for (option, value, range) in
-        [("--cpu-shares", wire.cpu_shares, CPU_SHARES), ("--cpu-period", wire.cpu_period_us, CPU_PERIOD_US)]
-    {
+    for (option, value, range) in [
+        (field::CPU_SHARES, wire.cpu_shares, CPU_SHARES),
+        (field::CPU_PERIOD, wire.cpu_period_us, CPU_PERIOD_US),
+    ] {
         if value != 0 && !range.contains(&value) {
             problems.add(
                 option,
@@ -187,22 +190,22 @@ pub(super) fn cgroup(wire: wire::CgroupOptions, problems: &mut Problems) -> Cgro
     let quota = wire.cpu_quota_us;
     if !matches!(quota, -1 | 0) && !u64::try_from(quota).is_ok_and(|quota| quota >= *CPU_PERIOD_US.start()) {
         problems.add(
-            "--cpu-quota",
+            field::CPU_QUOTA,
             format!("{quota} is out of range: must be at least 1000, or -1 for no limit"),
         );
     }
-    bounds::count("--blkio-weight-device", wire.device_weights.len(), problems);
+    bounds::count(field::BLKIO_WEIGHT_DEVICE, wire.device_weights.len(), problems);
     CgroupOptions {
         cpu_shares: wire.cpu_shares,
         cpu_period_us: wire.cpu_period_us,
         cpu_quota_us: quota,
         cpu_realtime_period_us: wire.cpu_realtime_period_us,
         cpu_realtime_runtime_us: wire.cpu_realtime_runtime_us,
-        cpuset_cpus: bounds::text("--cpuset-cpus", wire.cpuset_cpus, problems).unwrap_or_default(),
-        cpuset_mems: bounds::text("--cpuset-mems", wire.cpuset_mems, problems).unwrap_or_default(),
+        cpuset_cpus: bounds::text(field::CPUSET_CPUS, wire.cpuset_cpus, problems).unwrap_or_default(),
+        cpuset_mems: bounds::text(field::CPUSET_MEMS, wire.cpuset_mems, problems).unwrap_or_default(),
         oom_kill_disable: wire.oom_kill_disable,
         device_weights: problems
-            .take_all("--blkio-weight-device", wire.device_weights.into_iter().map(device_weight)),
+            .take_all(field::BLKIO_WEIGHT_DEVICE, wire.device_weights.into_iter().map(device_weight)),
     }
 }
 
@@ -220,7 +223,7 @@ fn device_weight(wire::DeviceWeight { path, weight }: wire::DeviceWeight) -> Res
     }
 }
 
-fn paths(option: &str, list: wire::PathList, problems: &mut Problems) -> Vec<String> {
+fn paths(option: Field, list: wire::PathList, problems: &mut Problems) -> Vec<String> {
     bounds::count(option, list.paths.len(), problems);
     for path in list.paths.iter().filter(|path| !path.starts_with('/')) {
         problems.add(option, format!("`{}` must be an absolute path", shown(path)));

@@ -2,7 +2,11 @@
 
 use crate::{
     convert::{bounds::shown, port},
-    model::{PortMode, PortTraffic, Problems, PublishedPort, standalone::parse_exposed_port},
+    model::{
+        PortMode, PortTraffic, Problems, PublishedPort,
+        field_path::{self as field, Field},
+        standalone::parse_exposed_port,
+    },
     wire,
 };
 use std::{
@@ -10,7 +14,7 @@ use std::{
     ops::RangeInclusive,
 };
 
-const OPTION: &str = "--publish";
+const OPTION: Field = field::PUBLISH;
 
 /// Reads the ports. Their mode is ignored, because all are published on the node itself.
 pub(super) fn requested(wires: &[wire::PublishedPort], problems: &mut Problems) -> Vec<PublishedPort> {
@@ -18,7 +22,7 @@ pub(super) fn requested(wires: &[wire::PublishedPort], problems: &mut Problems) 
     for wire in wires {
         // Only ingress ports may omit the published port.
         let wire = wire::PublishedPort { mode: wire::published_port::Mode::Ingress.into(), ..wire.clone() };
-        let Some(port) = port::port(&wire, problems) else { continue };
+        let Some(port) = port::port(OPTION, &wire, problems) else { continue };
         let port = PublishedPort { mode: PortMode::Host, traffic: PortTraffic::default(), ..port };
         let is_same =
             |known: &PublishedPort| (known.protocol, known.published) == (port.protocol, port.published);

@@ -3,7 +3,7 @@
 use super::{check_auto_remove, check_reservation, options};
 use crate::{
     convert::{io_limits, resources},
-    model::{Problems, ServiceSpec, standalone::ContainerOptions},
+    model::{Problems, ServiceSpec, field_path as field, standalone::ContainerOptions},
     wire,
 };
 
@@ -36,10 +36,10 @@ pub fn updated(
 
     let given = options::cgroup(request.cgroup.clone().unwrap_or_default(), &mut problems);
     if given.oom_kill_disable && !old.cgroup.oom_kill_disable {
-        problems.add("--oom-kill-disable", "cannot be updated: create a new container");
+        problems.add(field::OOM_KILL_DISABLE, "cannot be updated: create a new container");
     }
     if !given.device_weights.is_empty() && given.device_weights != old.cgroup.device_weights {
-        problems.add("--blkio-weight-device", "cannot be updated: create a new container");
+        problems.add(field::BLKIO_WEIGHT_DEVICE, "cannot be updated: create a new container");
     }
     set(&mut new.cgroup.cpu_shares, given.cpu_shares);
     set(&mut new.cgroup.cpu_period_us, given.cpu_period_us);

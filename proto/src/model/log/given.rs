@@ -1,12 +1,15 @@
 //! Options that somebody gave, taken one by one: what is left then is not known to the driver.
 
 use super::LogDriver;
-use crate::model::Problems;
+use crate::model::{
+    Problems,
+    field_path::{self as field, Field},
+};
 use regex_lite::Regex;
 use std::{collections::BTreeMap, fmt};
 
 /// What the problems are named after.
-const OPTION: &str = "--log-opt";
+const OPTION: Field = field::LOG_OPT;
 
 /// The options of a driver, and what is wrong with them.
 pub(super) struct Given<'a> {

@@ -5,7 +5,10 @@ use std::fmt::Display;
 use std::net::{Ipv4Addr, Ipv6Addr};
 use std::str::FromStr;
 
-use proto::model::{Alias, MacAddress, NetworkId, Problems, Task, TaskNetwork};
+use proto::model::{
+    Alias, MacAddress, NetworkId, Problems, Task, TaskNetwork,
+    field_path::{self as field, Field},
+};
 use proto::wire::EndpointOptions;
 use serde::{Deserialize, Serialize};
 
@@ -84,16 +87,16 @@ impl EndpointConfig {
     /// Validates and adds the settings of a request.
     pub fn with_options(self, aliases: BTreeSet<Alias>, options: &EndpointOptions) -> Result<Self, Problems> {
         let mut problems = Problems::default();
-        let ipv4: Option<Ipv4Addr> = optional("--ip", &options.ipv4_address, &mut problems);
-        let ipv6: Option<Ipv6Addr> = optional("--ip6", &options.ipv6_address, &mut problems);
-        let mac: Option<MacAddress> = optional("--mac-address", &options.mac_address, &mut problems);
+        let ipv4: Option<Ipv4Addr> = optional(field::IP, &options.ipv4_address, &mut problems);
+        let ipv6: Option<Ipv6Addr> = optional(field::IP6, &options.ipv6_address, &mut problems);
+        let mac: Option<MacAddress> = optional(field::MAC_ADDRESS, &options.mac_address, &mut problems);
         let links: Vec<EndpointLink> =
-            options.links.iter().filter_map(|text| problems.take("--link", parse_link(text))).collect();
+            options.links.iter().filter_map(|text| problems.take(field::LINK, parse_link(text))).collect();
         let given = [
-            ("--network-alias", !aliases.is_empty()),
-            ("--ip", ipv4.is_some()),
-            ("--ip6", ipv6.is_some()),
-            ("--link", !links.is_empty()),
+            (field::NETWORK.child("aliases").labeled("--network-alias"), !aliases.is_empty()),
+            (field::IP, ipv4.is_some()),
+            (field::IP6, ipv6.is_some()),
+            (field::LINK, !links.is_empty()),
         ];
         for (option, _) in given.into_iter().filter(|(_, is_given)| *is_given && self.is_bridge()) {
             problems.add(option, "supported only in user-defined networks: use one instead of `bridge`");
@@ -205,7 +208,7 @@ pub fn effective(
 }
 
 /// Parses a value that is absent if its string is empty.
-fn optional<T: FromStr<Err: Display>>(option: &str, text: &str, problems: &mut Problems) -> Option<T> {
+fn optional<T: FromStr<Err: Display>>(option: Field, text: &str, problems: &mut Problems) -> Option<T> {
     if text.is_empty() {
         return None;
     }

@@ -83,7 +83,7 @@ impl PayloadFile {
     ) -> wire::PayloadUse {
         let mut owner = |which: &str, text: &str| match text {
             "" => 0,
-            _ => problems.take(&format!("{field}.{which}"), text.parse()).unwrap_or(0),
+            _ => problems.take(format!("{field}.{which}"), text.parse()).unwrap_or(0),
         };
         wire::PayloadUse {
             uid: owner("UID", &self.uid),

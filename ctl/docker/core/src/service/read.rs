@@ -159,13 +159,13 @@ impl UpdateConfig {
             parallelism: self.parallelism,
             delay_ms: millis(self.delay),
             failure_action: problems
-                .take(&format!("{field}.FailureAction"), action)
+                .take(format!("{field}.FailureAction"), action)
                 .unwrap_or_default()
                 .into(),
             // Clients in Go leave a zero out, so it can't mean "don't watch".
             monitor_ms: if self.monitor == 0 { usual.monitor_ms } else { millis(self.monitor) },
             max_failure_ratio: self.max_failure_ratio,
-            order: problems.take(&format!("{field}.Order"), order).unwrap_or_default().into(),
+            order: problems.take(format!("{field}.Order"), order).unwrap_or_default().into(),
             progress_deadline_ms: self.progress_deadline.map(millis),
             canary: self.canary,
             canary_weight: self.canary_weight,

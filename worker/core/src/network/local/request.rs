@@ -6,7 +6,9 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use std::ops::RangeInclusive;
 
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use proto::model::{IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, NetworkId, NetworkSpec, Problems, Timestamp};
+use proto::model::{
+    IPV6_MTU_MIN, Ipv4Pool, Ipv6Pool, NetworkId, NetworkSpec, Problems, Timestamp, field_path as field,
+};
 use proto::wire;
 
 use super::{LocalNetwork, LocalNetworkError, LocalNetworks, is_predefined};
@@ -102,7 +104,7 @@ fn parse_spec(mut requested: wire::NetworkSpec) -> Result<NetworkSpec, Problems>
                 "`{}` is not a driver for local networks: use bridge or macvlan",
                 other.escape_debug()
             );
-            return Err(Problems::one("--driver", reason));
+            return Err(Problems::one(field::DRIVER, reason));
         }
     }
     let mut problems = Problems::default();
@@ -110,10 +112,11 @@ fn parse_spec(mut requested: wire::NetworkSpec) -> Result<NetworkSpec, Problems>
     let ipv6_pool = take_ipv6_pool(&mut requested.pools, &mut problems);
     let ipv6 = mem::take(&mut requested.ipv6) || ipv6_pool.is_some();
     if ipv6 && requested.mtu.is_some_and(|mtu| mtu < u32::from(IPV6_MTU_MIN)) {
-        problems.add("--opt mtu", format!("too small for IPv6: use at least {IPV6_MTU_MIN}"));
+        problems.add(field::OPT_MTU, format!("too small for IPv6: use at least {IPV6_MTU_MIN}"));
     }
     if ipv6 && ipv6_pool.is_none() && requested.driver == "macvlan" {
-        problems.add("--subnet", "a macvlan network with --ipv6 requires the IPv6 subnet of its parent link");
+        problems
+            .add(field::SUBNET, "a macvlan network with --ipv6 requires the IPv6 subnet of its parent link");
     }
     // Every local network is attachable.
     let attachable = mem::take(&mut requested.attachable);
@@ -165,7 +168,7 @@ fn normalized(value: &str) -> &str {
 fn take_ipv6_pool(pools: &mut Vec<wire::IpamPool>, problems: &mut Problems) -> Option<Ipv6Pool> {
     let ipv6: Vec<wire::IpamPool> = pools.extract_if(.., |pool| pool.subnet.contains(':')).collect();
     if ipv6.len() > 1 {
-        problems.add("--subnet", "specify at most one IPv4 and one IPv6 subnet");
+        problems.add(field::SUBNET, "specify at most one IPv4 and one IPv6 subnet");
     }
     let pool = ipv6.first()?;
     let is_unicast = |net: &Ipv6Net| (0x2000..0xfe00).contains(&net.addr().segments()[0]);
@@ -174,12 +177,12 @@ fn take_ipv6_pool(pools: &mut Vec<wire::IpamPool>, problems: &mut Problems) -> O
         let (first, last) = IPV6_PREFIXES.into_inner();
         let expected =
             format!("a unicast subnet with a prefix length of {first} to {last}, such as fd00:9::/64");
-        problems.add("--subnet", format!("`{}` is not {expected}", pool.subnet.escape_debug()));
+        problems.add(field::SUBNET, format!("`{}` is not {expected}", pool.subnet.escape_debug()));
         return None;
     };
     if !pool.range.is_empty() && pool.range != pool.subnet {
         problems.add(
-            "--ip-range",
+            field::IP_RANGE,
             "IPv6 addresses are derived from IPv4 addresses: specify a range for IPv4 only",
         );
     }
@@ -188,7 +191,7 @@ fn take_ipv6_pool(pools: &mut Vec<wire::IpamPool>, problems: &mut Problems) -> O
     }
     let gateway = pool.gateway.parse::<Ipv6Addr>().ok().filter(|gateway| subnet.contains(gateway));
     let outside = || format!("`{}` is not an address in {subnet}", pool.gateway.escape_debug());
-    Some(Ipv6Pool { subnet, gateway: problems.take("--gateway", gateway.ok_or_else(outside))? })
+    Some(Ipv6Pool { subnet, gateway: problems.take(field::GATEWAY, gateway.ok_or_else(outside))? })
 }
 
 /// Returns the first free subnet in Docker's order. 172.17.0.0/16 is left to the default bridge of a Docker Engine.
