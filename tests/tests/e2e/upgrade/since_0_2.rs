@@ -48,13 +48,14 @@ fn observe(cluster: &TestCluster, client: &Client) -> Result<Observed> {
     })
 }
 
-/// Turns encryption on, and builds and deploys `stack.yaml`.
+/// Turns encryption on, selects all nodes for proxies, and builds and deploys `stack.yaml`.
 fn deploy(cluster: &TestCluster, released: &Path, ca: &Authority) -> Result<()> {
     cluster.load_example("1")?;
     fs::create_dir(cluster.dir().join("shop"))?;
     fs::write(cluster.dir().join("shop/compose.yaml"), include_str!("stack.yaml"))?;
     fs::write(cluster.dir().join("tls.pem"), ca.issue(WEB_HOST, 1, DAY)?.bundle())?;
-    for line in ["swarm update --encrypt", "secret create tls tls.pem", DEPLOY] {
+    let settings = "swarm update --encrypt --edge-constraint node.platform.os==linux";
+    for line in [settings, "secret create tls tls.pem", DEPLOY] {
         cli(cluster, released, line)?;
     }
     Ok(())
