@@ -420,7 +420,10 @@ fn explain(status: &Status) -> String {
             let lines: String = message.lines().map(|line| format!("\n  {line}")).collect();
             format!("the managers rejected the request:{lines}")
         }
-        Code::Unavailable if status.reason() == ErrorReason::NoLeader => {
+        // A leader that loses its quorum steps down, and reports a leader change.
+        Code::Unavailable
+            if matches!(status.reason(), ErrorReason::NoLeader | ErrorReason::LeaderChanging) =>
+        {
             format!("{message} (the cluster needs quorum: more than half of its managers must be online)")
         }
         Code::Unimplemented => {
@@ -486,7 +489,9 @@ mod tests {
     #[test]
     fn only_a_missing_leader_is_blamed_on_quorum() {
         let report = |reason| CliError::cluster(Status::unavailable("down").with_reason(reason)).report();
-        assert!(report(ErrorReason::NoLeader).contains("the cluster needs quorum"));
+        for reason in [ErrorReason::NoLeader, ErrorReason::LeaderChanging] {
+            assert!(report(reason).contains("the cluster needs quorum"));
+        }
         assert_eq!(report(ErrorReason::NodeUnreachable), "down");
         assert_eq!(CliError::node(Status::unavailable("stopping")).report(), "stopping");
     }
