@@ -12,7 +12,7 @@ use proto::wire::{
     InfoResponse, ListLocalNetworksRequest, Role, access_client::AccessClient, backups_client::BackupsClient,
     builds_client::BuildsClient, cluster_images_client::ClusterImagesClient,
     containers_client::ContainersClient, control_client::ControlClient, ingress_client::IngressClient,
-    locks_client::LocksClient, manager_images_client::ManagerImagesClient,
+    inventory_client::InventoryClient, locks_client::LocksClient, manager_images_client::ManagerImagesClient,
     node_backups_client::NodeBackupsClient, node_engine_client::NodeEngineClient,
     node_local_client::NodeLocalClient, node_plugins_client::NodePluginsClient, trust_client::TrustClient,
 };
@@ -88,6 +88,11 @@ impl Client {
     /// Returns the client for routes and their certificates.
     pub fn ingress(&self) -> IngressClient<Channel> {
         IngressClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
+    }
+
+    /// Returns the client for the volumes and counters of all nodes.
+    pub fn inventory(&self) -> InventoryClient<Channel> {
+        InventoryClient::new(self.channel.clone()).max_decoding_message_size(ANSWER_BYTES_MAX)
     }
 
     /// The calls about who is let into the cluster.

@@ -22,7 +22,9 @@ use crate::{
         raft::{AddressBook, Member, Network, OlderProgram, Raft, RaftId, incarnation_of, settings},
         store::{ProposeError, Store},
     },
-    dispatcher::{Containers, DispatcherService, Hub, LogBroker, NetworkQuestions},
+    dispatcher::{
+        Containers, DispatcherService, Hub, LogBroker, NetworkQuestions, NodeQueries, VolumeRefresh,
+    },
     images::{DistributionService, Images},
     leader::{LeaderLoop, image_watch::LookUp, membership::Membership},
     recovery::{
@@ -229,7 +231,11 @@ impl Manager {
             config.node_services.clone(),
             &config.advertise_addr,
         );
+        let queries = NodeQueries { hub: hub.clone(), containers: containers.clone() };
+        let volumes = VolumeRefresh { store: store.clone(), queries };
         let means = ControlDeps {
+            volumes: volumes.clone(),
+            registries: config.registries.clone(),
             images: images.clone(),
             leadership: leadership.clone(),
             hub: hub.clone(),
@@ -250,12 +256,13 @@ impl Manager {
             clock,
             numbers: Arc::default(),
         };
-        let inventory = InventoryService::server(store.clone(), hub.clone(), containers.clone());
+        let inventory = InventoryService::server(store.clone(), volumes.clone());
         let containers = ContainersService {
             store: store.clone(),
             hub: hub.clone(),
             containers,
             forwards: Forwards::default(),
+            volumes: volumes.clone(),
         };
         let credentials = config.credentials.clone();
         let trust = TrustService {
@@ -325,6 +332,7 @@ impl Manager {
             clock,
             registries: config.registries.clone(),
             images,
+            volumes,
         };
         tasks.spawn(leader.run());
         let (stop, stopped) = oneshot::channel();

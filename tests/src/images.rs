@@ -132,45 +132,41 @@ pub fn skopeo_copy(from: &str, to: &str) -> Result<()> {
 
 /// Returns the archive of `example:VERSION`, `example:broken` or `example:base`, which `make-image` creates once.
 pub fn example(version: &str) -> Result<PathBuf> {
-    made_once(&format!("example-{version}"), |path| {
-        let mut make = script("make-image")?;
+    made_once("make-image", &format!("example-{version}"), |make| {
         if matches!(version, "broken" | "base") {
             make.arg(format!("--{version}"));
         }
-        make.arg(path).env("VERSION", version);
-        Ok(make)
+        make.env("VERSION", version)
     })
 }
 
-/// The image of a database from Debian's packages (`example-postgres:1` or `example-redis:1`), made once by the script that
-/// people use.
+/// Returns the archive of `example-postgres:1` or `example-redis:1`, which `make-database` creates once.
 pub fn database(name: &str) -> Result<PathBuf> {
-    made_once(&format!("database-{name}"), |path| {
-        let mut make = script("make-database")?;
-        make.arg(name).arg(path);
-        Ok(make)
-    })
+    made_once("make-database", &format!("database-{name}"), |make| make.arg(name))
 }
 
-fn workspace() -> Result<&'static Path> {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the crate lies in the workspace")
+/// Returns the archive of `example-python:1`, which `make-python` creates once.
+pub fn python() -> Result<PathBuf> {
+    made_once("make-python", "python", |make| make)
 }
 
-fn script(name: &str) -> Result<Command> {
-    Ok(Command::new(workspace()?.join("deploy/example").join(name)))
-}
-
-/// A file that a command makes for all tests.
-fn made_once(name: &str, make: impl FnOnce(&Path) -> Result<Command>) -> Result<PathBuf> {
-    let folder = workspace()?.join("target/test-images");
+/// Returns the archive that a script in `deploy/example` writes. It is cached for all tests until that script changes.
+fn made_once(
+    script: &str,
+    name: &str,
+    configure: impl FnOnce(&mut Command) -> &mut Command,
+) -> Result<PathBuf> {
+    let workspace = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the crate has no workspace")?;
+    let script = workspace.join("deploy/example").join(script);
+    let folder = workspace.join("target/test-images");
     fs::create_dir_all(&folder)?;
-    let path = folder.join(format!("{name}.tar"));
+    let path = folder.join(format!("{name}-{:.12}.tar", digest(&fs::read(&script)?)));
     // Several tests want it at the same time; the first one makes it.
     let lock = File::create(folder.join(format!("{name}.lock")))?;
     lock.lock()?;
     if !path.exists() {
         let beside = path.with_extension("new");
-        let output = make(&beside)?.output()?;
+        let output = configure(&mut Command::new(script)).arg(&beside).output()?;
         ensure!(output.status.success(), "{name} can't be made: {}", String::from_utf8_lossy(&output.stderr));
         fs::rename(&beside, &path)?;
     }

@@ -14,7 +14,8 @@ const HEAD: &str = "# Compose keys
 This page lists every key that `shoal stack deploy` recognizes, in its long syntax. The keys mean what the Compose
 specification defines, and its short forms work too. Shoal's own keys start with `x-`, except `deploy.autoscale`. Any other
 `x-` key is ignored, and any other unknown key is an error. See [Stacks](../guides/stacks.md) for how files are merged and
-deployed.
+deployed. Unlike in Compose, a service without `restart` is restarted after every exit, unless it
+[runs once](../guides/stacks.md#run-a-service-once).
 ";
 
 /// A file with every section that has keys of its own. The test fails if the parser knows another one.

@@ -71,6 +71,15 @@ pub struct BuildChoiceArgs {
     pub no_build: bool,
 }
 
+/// Options for the files that services mount from the project directory.
+#[derive(Debug, Args)]
+pub struct ProjectFilesArgs {
+    /// Maximum total size of the mounted project files that are sent with the stack
+    #[arg(long = "project-files-limit", value_name = "BYTES", default_value = "64M")]
+    #[arg(value_parser = proto::byte_size::parse)]
+    pub limit: u64,
+}
+
 /// Options of `stack deploy`.
 #[derive(Debug, Args)]
 #[command(after_help = DEPLOYING)]
@@ -102,6 +111,9 @@ pub struct DeployArgs {
     /// Style of the build progress
     #[arg(long, value_name = "MODE", value_enum, default_value = "auto")]
     pub progress: ProgressMode,
+    /// Project file options.
+    #[command(flatten)]
+    pub project_files: ProjectFilesArgs,
     /// Wait options.
     #[command(flatten)]
     pub wait: WaitArgs,
@@ -124,6 +136,9 @@ pub struct DiffArgs {
     /// Build selection options.
     #[command(flatten)]
     pub builds: BuildChoiceArgs,
+    /// Project file options.
+    #[command(flatten)]
+    pub project_files: ProjectFilesArgs,
     /// Exit with code 1 if there are changes, or 2 if they cannot be determined
     #[arg(long)]
     pub exit_code: bool,
@@ -183,6 +198,12 @@ pub struct RmArgs {
     #[arg(short, long, num_args = 0..=1, require_equals = true, default_missing_value = "true", default_value = "false")]
     #[arg(action = clap::ArgAction::Set, hide_possible_values = true, hide_default_value = true)]
     pub detach: bool,
+    /// Also remove the stack's volumes and their data on all nodes, except external ones
+    #[arg(short, long)]
+    pub volumes: bool,
+    /// Skip the confirmation prompt of --volumes
+    #[arg(short, long, requires = "volumes")]
+    pub force: bool,
     /// Stack names or IDs
     #[arg(required = true, value_name = "STACK")]
     pub stacks: Vec<String>,

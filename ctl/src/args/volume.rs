@@ -1,7 +1,8 @@
 //! Arguments of `shoal volume`.
 
 use super::list::{ListArgs, filter_keys};
-use clap::{Args, Subcommand};
+use clap::{Args, Subcommand, builder::NonEmptyStringValueParser};
+use proto::model::Name;
 use std::path::PathBuf;
 
 /// Subcommands.
@@ -23,12 +24,17 @@ pub enum VolumeCommand {
     Export(ExportArgs),
     /// Create a volume, or fill an empty one, from a tar archive
     Import(ImportArgs),
+    /// Select the copy of a volume that services use, or set its owner
+    Adopt(AdoptArgs),
 }
 
 /// Options of `volume ls`.
 #[derive(Debug, Args)]
 #[command(mut_arg("filters", filter_keys(crate::commands::volume::FILTERS)))]
 pub struct LsArgs {
+    /// List the volumes of all nodes, with their owners and sizes; implied with a context
+    #[arg(long)]
+    pub cluster: bool,
     /// Common list options.
     #[command(flatten)]
     pub list: ListArgs,
@@ -40,6 +46,9 @@ pub struct VolumeInspectArgs {
     /// Output format: 'json' or a Go template
     #[arg(short, long)]
     pub format: Option<String>,
+    /// Node of the volumes, by name or ID [default: the connected node; with a context, the only node that has each]
+    #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
+    pub node: Option<String>,
     /// Volume names
     #[arg(required = true, value_name = "VOLUME")]
     pub names: Vec<String>,
@@ -66,9 +75,13 @@ pub struct CreateArgs {
 /// Options of `volume rm`.
 #[derive(Debug, Args)]
 pub struct RmArgs {
-    /// Allow removal on a worker, which cannot check whether a service still needs the volume
+    /// Allow removal on a worker, which cannot check whether a service still needs the volume; with --node or a
+    /// context, also remove a lost or unused volume that a service names
     #[arg(short, long)]
     pub force: bool,
+    /// Node of the volumes, by name or ID [default: the connected node; with a context, the only node that has each]
+    #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
+    pub node: Option<String>,
     /// Volume names
     #[arg(required = true, value_name = "VOLUME")]
     pub names: Vec<String>,
@@ -116,7 +129,24 @@ pub struct ImportArgs {
     /// Read from a tar archive, plain or compressed with gzip, bzip2, xz or zstd [default: stdin]
     #[arg(short, long, value_name = "FILE")]
     pub input: Option<PathBuf>,
+    /// Stack that owns the volume [default: the owner of its other copies, or your stack if you are limited to stacks]
+    #[arg(long, value_name = "STACK")]
+    pub stack: Option<Name>,
     /// The volume.
     #[command(flatten)]
     pub target: TransferTarget,
+}
+
+/// Options of `volume adopt`.
+#[derive(Debug, Args)]
+pub struct AdoptArgs {
+    /// Node that has the copy, by name or ID
+    #[arg(long, value_name = "NODE", value_parser = NonEmptyStringValueParser::new())]
+    pub node: String,
+    /// Make this stack the owner of all copies
+    #[arg(long, value_name = "STACK")]
+    pub stack: Option<Name>,
+    /// Volume name, or the host path of a bind mount
+    #[arg(value_name = "VOLUME")]
+    pub name: String,
 }

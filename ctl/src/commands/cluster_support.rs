@@ -14,7 +14,7 @@ pub async fn cluster(client: &Client) -> Result<Cluster, Status> {
     Ok(client.control().get_cluster(GetClusterRequest {}).await?.into_inner())
 }
 
-/// Rejects options of feature level 12 below that level. An older leader would ignore them silently.
+/// Rejects options that need a higher feature level than the cluster's. An older leader would ignore them silently.
 pub async fn require(client: &Client, options: &[&str]) -> Result<(), CliError> {
     if options.is_empty() {
         return Ok(());
@@ -26,7 +26,11 @@ pub async fn require(client: &Client, options: &[&str]) -> Result<(), CliError> 
 /// Returns the options of a stack's services and networks that the cluster does not support yet.
 pub async fn unsupported_in_stack(client: &Client, stack: &StackSpec) -> Result<Vec<Problem>, CliError> {
     let services = stack.services.iter().filter_map(|service| service.spec.as_ref());
-    let services = services.map(|it| (ErrorObject::new("service", &it.name), feature_level::of_service(it)));
+    let services = services.map(|service| {
+        let mut options = feature_level::of_service(service);
+        options.retain(|option| *option != feature_level::KERNEL_OPTIONS);
+        (ErrorObject::new("service", &service.name), options)
+    });
     let networks = stack
         .networks
         .iter()

@@ -5,6 +5,7 @@ pub mod build;
 pub mod builder;
 mod cert;
 mod cluster_support;
+mod cluster_volumes;
 pub mod completion;
 mod confirmation;
 pub mod container;

@@ -1,10 +1,11 @@
 //! `shoal volume`.
 
-use super::{Session, confirmation, inspection, several::Refusals, volume_transfer};
+use super::{Session, cluster_volumes, confirmation, inspection, several::Refusals, volume_transfer};
 use crate::{
     args::volume::{CreateArgs, LsArgs, PruneArgs, RmArgs, VolumeCommand, VolumeInspectArgs},
     client::Client,
     error::CliError,
+    host::Host,
     output::{listing, sizes, volumes},
     parse::{filters, pairs},
 };
@@ -20,9 +21,18 @@ use tonic::{Code, Status};
 pub const FILTERS: &[&str] = &["dangling", "driver", "label", "name"];
 const PRUNE_FILTERS: &[&str] = &["label", "label!"];
 
-/// Carries a command out.
+/// Runs a command on the connected node or, with a context, `--cluster` or `--node`, through the managers.
 pub async fn run(session: &Session, command: VolumeCommand) -> Result<(), CliError> {
+    let is_context = matches!(session.host, Host::Cluster(_));
     match command {
+        VolumeCommand::Ls(args) if is_context || args.cluster => cluster_volumes::ls(session, args).await,
+        VolumeCommand::Inspect(args) if is_context || args.node.is_some() => {
+            cluster_volumes::inspect(session, args).await
+        }
+        VolumeCommand::Rm(args) if is_context || args.node.is_some() => {
+            cluster_volumes::rm(session, args).await
+        }
+        VolumeCommand::Adopt(args) => cluster_volumes::adopt(session, args).await,
         VolumeCommand::Ls(args) => ls(session, args).await,
         VolumeCommand::Inspect(args) => inspect(session, args).await,
         VolumeCommand::Create(args) => create(session, args).await,

@@ -34,16 +34,16 @@ pub async fn export(session: &Session, args: ExportArgs) -> Result<(), CliError>
             source,
         })
     };
-    let (_inputs, outputs) = open(session, &args.target, false).await?;
+    let (_inputs, outputs) = open(session, &args.target, VolumeTransfer::default()).await?;
     let Some(path) = path else {
         let write = |chunk: &[u8]| session.printer.data(chunk).map_err(|error| failed(error.0));
-        return receive(session, &args.target, outputs, write).await;
+        return receive(session, &args.target, outputs, write).await.map(drop);
     };
     let mut output = OutputFile::create(path).map_err(failed)?;
     let is_temporary = output.rename.is_some();
     let write = |chunk: &[u8]| output.file.write_all(chunk).map_err(failed);
     tokio::select! {
-        received = receive(session, &args.target, outputs, write) => received?,
+        received = receive(session, &args.target, outputs, write) => { received?; }
         // Returning removes the temporary file.
         Ok(()) = tokio::signal::ctrl_c(), if is_temporary => return Err(failed(io::ErrorKind::Interrupted.into())),
     }
@@ -59,11 +59,20 @@ pub async fn import(session: &Session, args: ImportArgs) -> Result<(), CliError>
         );
     }
     let chunks = source::open(path)?;
-    let (inputs, outputs) = open(session, &args.target, true).await?;
-    tokio::select! {
+    let stack = args.stack.as_ref().map(ToString::to_string).unwrap_or_default();
+    let transfer = VolumeTransfer { is_import: true, stack, ..Default::default() };
+    let (inputs, outputs) = open(session, &args.target, transfer).await?;
+    let has_owner = tokio::select! {
         received = receive(session, &args.target, outputs, |_| Ok(())) => received?,
         // The node discards the truncated archive.
         error = send(chunks, &inputs) => return Err(error.into()),
+    };
+    if args.stack.is_some() && !has_owner {
+        return Err(CliError::node(Status::failed_precondition(format!(
+            "volume `{}` was imported without an owner, because the node or the leader is too old for --stack: upgrade \
+             them, and run `shoal volume adopt --stack`",
+            args.target.name
+        ))));
     }
     Ok(session.printer.line(&args.target.name)?)
 }
@@ -72,12 +81,11 @@ pub async fn import(session: &Session, args: ImportArgs) -> Result<(), CliError>
 async fn open(
     session: &Session,
     target: &TransferTarget,
-    is_import: bool,
+    transfer: VolumeTransfer,
 ) -> Result<(mpsc::Sender<ContainerInput>, Streaming<ContainerOutput>), CliError> {
     let client = session.client().await?;
     let (name, node) = (target.name.clone(), target.node.clone().unwrap_or_default());
-    let (inputs, request) =
-        begin("", Action::Volume(VolumeTransfer { name, node, is_import, unprivileged: false }));
+    let (inputs, request) = begin("", Action::Volume(VolumeTransfer { name, node, ..transfer }));
     let explain = |status: Status, daemons: &str| match status.code() {
         Code::Unimplemented => {
             Status::unimplemented(format!("upgrade {daemons} to export or import volumes"))
@@ -108,18 +116,20 @@ async fn send(mut chunks: source::Pieces, inputs: &mpsc::Sender<ContainerInput>)
     }
 }
 
-/// Passes data to `write` and prints warnings, until the node confirms the transfer.
+/// Passes data to `write` and prints warnings, until the node confirms the transfer. Returns whether it stored an owner.
 async fn receive(
     session: &Session,
     target: &TransferTarget,
     mut outputs: Streaming<ContainerOutput>,
     mut write: impl FnMut(&[u8]) -> Result<(), CliError>,
-) -> Result<(), CliError> {
+) -> Result<bool, CliError> {
+    let mut has_owner = false;
     while let Some(output) = heard(&mut outputs).await? {
         match output {
             Kind::Stdout(chunk) => write(&chunk)?,
             Kind::Stderr(warning) => session.printer.warning(&String::from_utf8_lossy(&warning)),
-            Kind::Ended(_) => return Ok(()),
+            Kind::Started(_) => has_owner = true,
+            Kind::Ended(_) => return Ok(has_owner),
             _ => {}
         }
     }

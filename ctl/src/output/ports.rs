@@ -1,7 +1,7 @@
 //! Published ports in one cell: `*:8080-8081->80-81/tcp, 10.0.0.5:53->53/udp`.
 
 use docker_core::words;
-use proto::wire::{PublishedPort, Service, published_port::Mode, rollout_config::Order};
+use proto::wire::PublishedPort;
 
 /// The ports in order, neighbours joined to ranges.
 pub fn in_words(ports: &[PublishedPort]) -> String {
@@ -28,20 +28,6 @@ pub fn exposed(mut ports: Vec<(&str, u32)>) -> String {
     let ranges = ports.chunk_by(|(protocol, port), next| (*protocol, port + 1) == *next);
     let text = |ports: &[(&str, u32)]| format!("{}/{}", range(ports[0].1, ports.len() as u32), ports[0].0);
     ranges.map(text).collect::<Vec<_>>().join(", ")
-}
-
-/// The notice for a service that updates start-first and publishes a fixed host-mode port.
-pub fn start_first_notice(service: &Service) -> Option<String> {
-    let spec = service.spec.as_ref().filter(|_| service.job.is_none())?;
-    spec.update.as_ref().filter(|update| update.order() == Order::StartFirst)?;
-    let port = spec.ports.iter().find(|port| port.mode() == Mode::Host && port.published > 0)?;
-    Some(format!(
-        "shoal: note: service {}: a node can bind host port {}/{} only once, so a task is replaced stop-first instead of \
-         start-first unless another node can take it",
-        spec.name,
-        port.published,
-        words::protocol(port.protocol())
-    ))
 }
 
 fn continues(first: &PublishedPort, length: u32, port: &PublishedPort) -> bool {
@@ -88,22 +74,5 @@ mod tests {
     fn ports_of_some_addresses_stand_by_themselves() {
         let ports = ["[fd00::5]:81:81", "10.0.0.5:81:81", "80:80"].map(|text| publish::parse(text).unwrap());
         assert_eq!(in_words(&ports.concat()), "*:80->80/tcp, 10.0.0.5:81->81/tcp, [fd00::5]:81->81/tcp");
-    }
-
-    #[test]
-    fn start_first_with_a_fixed_host_port_gets_a_notice() {
-        use proto::wire::{RolloutConfig, ServiceSpec};
-        let notice = |order: Order, port| {
-            let update = Some(RolloutConfig { order: order.into(), ..RolloutConfig::default() });
-            let ports = publish::parse(port).unwrap();
-            let spec = Some(ServiceSpec { name: "proxy".into(), update, ports, ..ServiceSpec::default() });
-            start_first_notice(&Service { spec, ..Service::default() })
-        };
-        let fixed = "mode=host,published=8081,target=80";
-        let text = notice(Order::StartFirst, fixed).unwrap();
-        assert!(text.contains("service proxy: a node can bind host port 8081/tcp only once"), "{text}");
-        assert_eq!(notice(Order::StopFirst, fixed), None);
-        assert_eq!(notice(Order::StartFirst, "mode=host,target=80"), None);
-        assert_eq!(notice(Order::StartFirst, "8081:80"), None);
     }
 }

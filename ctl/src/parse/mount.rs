@@ -17,7 +17,7 @@ pub enum MountTextError {
     Quotes(String),
     /// No such option.
     #[error(
-        "unknown mount option `{0}`: expected type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size, tmpfs-mode or tmpfs-opt"
+        "unknown mount option `{0}`: expected type, source, target, readonly, consistency, bind-propagation, bind-recursive, bind-create-src, bind-anywhere, volume-nocopy, volume-subpath, volume-label, volume-driver, volume-opt, tmpfs-size, tmpfs-mode or tmpfs-opt"
     )]
     Unknown(String),
     /// An option that needs a value.
@@ -103,6 +103,7 @@ fn bind(key: &str, value: Option<&str>, options: &mut BindOptions) -> Result<(),
             options.recursive = recursion.word().to_owned();
         }
         "bind-create-src" => options.create_source = flag(key, value)?,
+        "bind-anywhere" => options.anywhere = flag(key, value)?,
         _ => return Err(MountTextError::Unknown(key.to_owned())),
     }
     Ok(())

@@ -5,7 +5,10 @@ use super::{
     tests::{loaded, shop_of},
 };
 use compose::Report;
-use proto::wire::{ContainerSpec, NetworkSpec, ServiceSpec, StackSpec};
+use proto::wire::{
+    CgroupOptions, ContainerSpec, DeviceWeight, KernelOptions, NetworkSpec, ServiceSpec, StackSpec,
+    restart_policy::Condition,
+};
 
 fn file(keys: &str) -> String {
     format!("services: {{web: {{image: x, {keys}}}}}")
@@ -35,6 +38,15 @@ fn lenient_forms_equal_their_strict_forms() {
             0,
         ),
         ("healthcheck: {test: x, interval: 0s, timeout: 0ms, retries: 0}", "healthcheck: {test: x}", 0),
+        ("healthcheck: {test: [CMD-SHELL, a, b]}", "healthcheck: {test: a b}", 1),
+        ("cpuset: '', cpu_shares: 0, oom_kill_disable: false", "", 0),
+        ("cpuset: all, cpu_shares: 1, cpu_quota: [], domainname: lan", "domainname: lan", 3),
+        ("cpus: 1, cpu_quota: 5000", "cpus: 1", 1),
+        (
+            "volumes: [{type: volume, target: /a, x-anywhere: true}]",
+            "volumes: [{type: volume, target: /a, volume: {labels: {shoal.anywhere: 'true'}}}]",
+            0,
+        ),
         ("volumes: ['/a:/srv/', '/b:/srv']", "volumes: ['/b:/srv']", 1),
         ("ports: ['81:80', '81:80/tcp']", "ports: ['81:80']", 0),
         ("ports: ['9000-9005:90']", "ports: ['9000:90']", 0),
@@ -185,5 +197,50 @@ fn a_bridge_becomes_an_overlay_unless_it_exists() {
             &report,
         );
         assert_eq!((spec.networks[0].driver.as_str(), report.warnings().len()), (driver, warnings));
+    }
+}
+
+#[test]
+fn x_anywhere_on_a_bind_equals_the_mount_option() {
+    let mounts =
+        container(service("volumes: [{type: bind, source: /a, target: /b, x-anywhere: true}]").0).mounts;
+    assert!(mounts[0].bind.as_ref().unwrap().anywhere);
+    assert_eq!(mounts, [crate::parse::mount::parse("type=bind,src=/a,dst=/b,bind-anywhere").unwrap()]);
+}
+
+#[test]
+fn each_kernel_key_sets_its_option() {
+    let keys = "domainname: lan, cpuset: 0, cpu_shares: 512, cpu_period: 50ms, cpu_quota: -1, cpu_rt_period: 900, \
+        cpu_rt_runtime: 400us, oom_kill_disable: true, blkio_config: {weight_device: [{path: /dev/sda, weight: 20}]}";
+    let cgroup = CgroupOptions {
+        cpu_shares: 512,
+        cpu_period_us: 50_000,
+        cpu_quota_us: -1,
+        cpu_realtime_period_us: 900,
+        cpu_realtime_runtime_us: 400,
+        cpuset_cpus: "0".into(),
+        cpuset_mems: String::new(),
+        oom_kill_disable: true,
+        device_weights: vec![DeviceWeight { path: "/dev/sda".into(), weight: 20 }],
+    };
+    assert_eq!(
+        container(service(keys).0).kernel,
+        Some(KernelOptions { domainname: "lan".into(), cgroup: Some(cgroup) })
+    );
+}
+
+#[test]
+fn an_awaited_service_without_a_restart_policy_runs_once() {
+    for (keys, condition, expected) in [
+        ("", "service_completed_successfully", Some(Condition::None)),
+        ("restart: always", "service_completed_successfully", Some(Condition::Any)),
+        ("deploy: {mode: replicated-job}", "service_completed_successfully", None),
+        ("", "service_started", None),
+    ] {
+        let web = format!("web: {{image: x, depends_on: {{init: {{condition: {condition}}}}}}}");
+        let text = format!("services: {{init: {{image: x, {keys}}}, {web}}}");
+        let mut spec = shop_of("f.yml", &[("f.yml", &text)]).0;
+        super::one_shot::disable_restarts(&mut spec, &loaded("f.yml", &[("f.yml", &text)]).0.project);
+        assert_eq!(first(&spec).task.unwrap().restart.map(|policy| policy.condition()), expected, "{text}");
     }
 }

@@ -19,6 +19,12 @@ pub fn convert(check: &Healthcheck, cx: &mut Converter) -> Option<Probe> {
         return Some(Probe { kind: Some(Kind::Disabled(true)), ..Default::default() });
     }
     let args: Vec<String> = check.test.iter().skip(1).map(|word| word.value.clone()).collect();
+    // Deployed services rely on the joined form, and would become unhealthy with Docker's meaning.
+    if let (Some("CMD-SHELL"), Some(extra)) = (form, check.test.get(2)) {
+        let message = "the items after CMD-SHELL are joined into one command, but Docker runs only the first: \
+             write the command as one string, or use CMD";
+        cx.warn(extra, message);
+    }
     let kind = form.and_then(|form| match form {
         "CMD-SHELL" => Some(args.join(" ")).filter(|command| !command.is_empty()).map(Kind::Shell),
         "CMD" => Some(Kind::Exec(Exec { args })),

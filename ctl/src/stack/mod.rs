@@ -11,14 +11,17 @@ mod devices;
 pub mod fixed_addresses;
 mod health;
 pub mod image_source;
+pub mod kernel_options;
 mod logging;
 mod mounts;
 mod network_spec;
 mod networks;
+pub mod one_shot;
 mod origins;
 mod payloads;
 mod placement;
 pub mod ports;
+pub mod project_files;
 pub mod rejected;
 mod resources;
 mod rollout;
@@ -29,7 +32,9 @@ mod spec;
 pub mod split_keys;
 
 pub use payloads::contents;
-pub use spec::{NAMESPACE, locate_rejection, locator, scoped, stack_spec};
+pub use spec::{
+    NAMESPACE, external_volumes, implicit_volumes, locate_rejection, locator, scoped, stack_spec,
+};
 
 #[cfg(test)]
 mod compatibility_tests;

@@ -56,6 +56,7 @@ fn set_option(option: MountOption, mount: &mut wire::Mount) {
     let wire::Mount { bind, volume, tmpfs_options, .. } = mount;
     match option {
         MountOption::CreateSource => bind.get_or_insert_default().create_source = true,
+        MountOption::Anywhere => bind.get_or_insert_default().anywhere = true,
         MountOption::Propagation(mode) => bind.get_or_insert_default().propagation = mode,
         MountOption::Recursive(mode) => bind.get_or_insert_default().recursive = mode,
         MountOption::NoCopy => volume.get_or_insert_default().no_copy = true,

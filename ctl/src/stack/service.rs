@@ -3,7 +3,7 @@
 use super::{
     autoscale, builds, container,
     converter::{Converter, unless_default},
-    devices, fixed_addresses, logging,
+    devices, fixed_addresses, kernel_options, logging,
     networks::Networks,
     payloads, placement,
     ports::ChosenPorts,
@@ -46,6 +46,7 @@ pub fn service_spec(
         ..Default::default()
     };
     resources::set(service, &mut task, cx);
+    kernel_options::set(service, &mut task, cx);
     devices::set(service, &mut task, cx);
     placement::set(service, stack, project, &mut task, cx);
     networks.connect(service, &mut task, cx);

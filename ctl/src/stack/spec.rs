@@ -97,6 +97,18 @@ pub fn scoped(stack: &str, key: &str) -> String {
     format!("{stack}_{key}")
 }
 
+/// Returns the cluster names of the volumes that have neither `name` nor `external`.
+pub fn implicit_volumes(project: &Project, stack: &str) -> Vec<String> {
+    let implicit = project.volumes.values().filter(|volume| volume.name.is_none() && !volume.external);
+    implicit.map(|volume| scoped(stack, &volume.key)).collect()
+}
+
+/// Returns the cluster names of the volumes that are declared as `external`.
+pub fn external_volumes(project: &Project, stack: &str) -> Vec<String> {
+    let external = project.volumes.values().filter(|volume| volume.external);
+    external.map(|volume| name_of(stack, &volume.key, volume.name.as_ref(), true)).collect()
+}
+
 /// The name of something in the cluster: its own, or one made of the stack's.
 pub(super) fn name_of(stack: &str, key: &At<String>, name: Option<&At<String>>, external: bool) -> String {
     match name {

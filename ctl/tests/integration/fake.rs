@@ -322,7 +322,7 @@ impl Control for Daemon {
         script.applied.push(request);
         let stack = Stack { spec: Some(spec), ..Default::default() };
         let services = vec![script.service.clone()];
-        Ok(Response::new(ApplyStackResponse { stack: Some(stack), changes, services }))
+        Ok(Response::new(ApplyStackResponse { stack: Some(stack), changes, services, ..Default::default() }))
     }
 
     not_scripted! {

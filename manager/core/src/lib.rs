@@ -14,6 +14,7 @@
 //! | [`updater`] | rolling updates and rollbacks |
 //! | [`allocator`], [`ipam`] | the addresses and other resources that services and tasks get |
 //! | [`scheduler`] | which node a task goes to, or why to none |
+//! | [`volumes`] | where data is, and where tasks must run to find it |
 //! | [`rebalancer`] | which tasks move to another node |
 //! | [`autoscaler`] | how many replicas a service needs |
 //! | [`cron`] | when a scheduled job runs |
@@ -65,6 +66,7 @@ pub mod state;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;
 pub mod updater;
+pub mod volumes;
 
 pub use decision::{CHANGES_MAX, Decision};
 

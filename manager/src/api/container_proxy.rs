@@ -1,9 +1,9 @@
 //! Proxy RPC through which users operate on a container, on whichever node it runs.
 
-use super::volume_transfer::{Authorized, authorize};
+use super::volume_transfer::{Authorized, authorize, record_import};
 use crate::{
     consensus::{author::Author, store::Store},
-    dispatcher::{Containers, Hub, Inputs, Outputs, Silence},
+    dispatcher::{Containers, Hub, Inputs, Outputs, Silence, VolumeRefresh},
     rpc::status::{author_of, of_container, of_propose},
 };
 use futures::{
@@ -24,7 +24,7 @@ use proto::{
     wire::{ErrorObject, ErrorReason},
 };
 use std::{
-    collections::{HashMap, hash_map::Entry},
+    collections::{BTreeSet, HashMap, hash_map::Entry},
     future::ready,
     sync::{Arc, Mutex, PoisonError},
     time::{Duration, Instant},
@@ -50,6 +50,8 @@ pub struct ContainersService {
     pub containers: Containers,
     /// Whose connections to ports were written down lately.
     pub forwards: Forwards,
+    /// Updates the volume records.
+    pub volumes: VolumeRefresh,
 }
 
 /// When somebody's connections to the ports of a container were last written down. A page may need a dozen, which would leave
@@ -143,13 +145,27 @@ impl containers_server::Containers for ContainersService {
         let author = author_of(&request)?;
         let mut inputs = request.into_inner();
         let request = first_request(&mut inputs).await?;
+        let refreshed = self.volumes.all(&BTreeSet::new()).await.map_err(of_propose)?;
         let state = self.store.current().await.map_err(of_propose)?;
         let Authorized { node, request, description } = authorize(author.person.as_ref(), &state, request)?;
-        author.note(&self.store, vec![description.clone()]).await.map_err(of_propose)?;
         // Not `unavailable`, which clients explain as a loss of quorum.
-        self.relay(node, request, inputs).await.map(Response::new).map_err(|silence| {
-            Status::failed_precondition(format!("cannot {description}: {silence}; see 'shoal node ls'"))
-        })
+        let failed = |cause: String| {
+            Status::failed_precondition(format!("cannot {description}: {cause}; see 'shoal node ls'"))
+        };
+        // Without the node's report, another stack's volume could pass for a new one.
+        let is_limited = author.person.as_ref().is_some_and(|user| !user.stacks.is_empty());
+        if let Some(error) = refreshed.failures.get(&node).filter(|_| is_limited) {
+            return Err(failed(error.to_string()));
+        }
+        author.note(&self.store, vec![description.clone()]).await.map_err(of_propose)?;
+        let is_import = matches!(&request.action, Some(Action::Volume(transfer)) if transfer.is_import);
+        let outputs =
+            self.relay(node, request, inputs).await.map_err(|silence| failed(silence.to_string()))?;
+        Ok(Response::new(if is_import {
+            record_import(outputs, self.volumes.clone(), node)
+        } else {
+            outputs
+        }))
     }
 }
 

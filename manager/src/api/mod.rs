@@ -11,4 +11,5 @@ pub(crate) mod inventory;
 pub(crate) mod pending_root;
 pub(crate) mod trust;
 pub(crate) mod users;
+mod volume_access;
 mod volume_transfer;

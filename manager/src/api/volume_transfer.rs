@@ -1,12 +1,21 @@
-//! Authorization of volume exports and imports.
+//! Authorization of volume exports and imports, and recording of imports.
 
-use crate::rpc::status::of_find;
-use manager_core::{authz, requests::find, state::State};
+use super::volume_access::{check_access, check_stack};
+use crate::{
+    dispatcher::{Outputs, VolumeRefresh},
+    rpc::status::of_find,
+};
+use futures::StreamExt;
+use manager_core::{requests::find, state::State, volumes::Owner};
 use proto::{
     model::{Mount, MountKind, NodeId, TaskId, User, UserRole, VolumeOptions},
-    wire::{ContainerRequest, VolumeTransfer, container_request::Action},
+    wire::{
+        ContainerOutput, ContainerRequest, VolumeTransfer, container_output::Kind, container_request::Action,
+    },
 };
+use std::collections::BTreeSet;
 use tonic::Status;
+use tracing::warn;
 
 /// The longest name of a directory, in bytes. It bounds the audit event.
 const NAME_BYTES_MAX: usize = 255;
@@ -31,11 +40,8 @@ pub(super) fn authorize(
     };
     let (name, verb) = (&transfer.name, if transfer.is_import { "import" } else { "export" });
     check_name(name)?;
-    if user.is_some_and(|user| !user.stacks.is_empty() && !authz::is_own_volume(user, state, name)) {
-        return Err(Status::permission_denied(format!(
-            "volume {name} is outside your stacks: its name must start with the stack name and `_`"
-        )));
-    }
+    check_access(user, state, name)?;
+    let stack = if transfer.is_import { owner_of_import(user, state, &transfer)? } else { String::new() };
     if transfer.node.is_empty() {
         return Err(Status::invalid_argument(format!(
             "cannot {verb} volume {name}: each node has its own volumes, so select one with --node"
@@ -48,9 +54,46 @@ pub(super) fn authorize(
     let request = ContainerRequest {
         // An older node parses the ID before it reports that it is too old for the action.
         task: TaskId::from_bits(0).to_string(),
-        action: Some(Action::Volume(VolumeTransfer { unprivileged, ..transfer })),
+        action: Some(Action::Volume(VolumeTransfer { unprivileged, stack, ..transfer })),
     };
     Ok(Authorized { node: node.id, request, description })
+}
+
+/// Returns the requested stack, or else the owner of the other copies, or else the user's stack that the name starts with.
+fn owner_of_import(user: Option<&User>, state: &State, transfer: &VolumeTransfer) -> Result<String, Status> {
+    let name = &transfer.name;
+    let recorded = state.volumes_named(name).find_map(|copy| match &copy.owner {
+        Owner::Stack(stack) => Some(stack.clone()),
+        Owner::None | Owner::Ambiguous => None,
+    });
+    match (check_stack(user, &transfer.stack)?, recorded) {
+        (Some(requested), Some(owner)) if requested != owner => Err(Status::failed_precondition(format!(
+            "volume {name} belongs to stack {owner}: import it without --stack, then change its owner with \
+             `shoal volume adopt --stack`"
+        ))),
+        (Some(stack), _) | (None, Some(stack)) => Ok(stack),
+        (None, None) => {
+            let stacks = user.into_iter().flat_map(|user| &user.stacks).map(ToString::to_string);
+            Ok(stacks
+                .max_by_key(|stack| (name.starts_with(&format!("{stack}_")), stack.len()))
+                .unwrap_or_default())
+        }
+    }
+}
+
+/// Delays the confirmation of an import until it is recorded, so that the client's next request finds it.
+pub(super) fn record_import(outputs: Outputs, volumes: VolumeRefresh, node: NodeId) -> Outputs {
+    Box::pin(outputs.then(move |output| {
+        let volumes = volumes.clone();
+        async move {
+            if matches!(output, Ok(ContainerOutput { kind: Some(Kind::Ended(_)) }))
+                && let Err(error) = volumes.nodes(vec![node], &BTreeSet::new()).await
+            {
+                warn!(%node, %error, "imported volume is not recorded until the next refresh");
+            }
+            output
+        }
+    }))
 }
 
 fn check_name(name: &str) -> Result<(), Status> {

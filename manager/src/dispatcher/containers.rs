@@ -52,6 +52,11 @@ impl Containers {
         self.known().serving.insert(node, session);
     }
 
+    /// Returns the session number of each node that serves container streams.
+    pub fn sessions(&self) -> BTreeMap<NodeId, u64> {
+        self.known().serving.clone()
+    }
+
     /// Has a node open its side, and says what comes from there.
     pub async fn open(&self, hub: &Hub, node: NodeId, inputs: Inputs) -> Result<Outputs, Silence> {
         self.open_within(hub, node, inputs, PATIENCE).await

@@ -10,7 +10,7 @@ use futures::{StreamExt, stream, stream::BoxStream};
 use manager_core::{
     authz::{self, Proof},
     images::{
-        CatalogChange, ImageName, access,
+        CatalogChange, ImageName, access, project_files,
         replication::{self, REPLICAS_BEFORE_ACK},
         tracker::{self, Scope},
     },
@@ -113,9 +113,13 @@ impl distribution_server::Distribution for DistributionService {
         &self,
         request: Request<wire::FindImageRequest>,
     ) -> Result<Response<wire::FindImageResponse>, Status> {
-        let (node, state, reference) = (caller_node(&request)?, self.state(), request.into_inner().reference);
-        let name = ImageName::parse(&reference)
-            .ok_or_else(|| Status::invalid_argument("the reference has an invalid digest"))?;
+        let (node, state) = (caller_node(&request)?, self.state());
+        let wire::FindImageRequest { reference, project_stack } = request.into_inner();
+        let name = match project_stack.as_str() {
+            "" => ImageName::parse(&reference)
+                .ok_or_else(|| Status::invalid_argument("the reference has an invalid digest"))?,
+            stack => project_files::name(stack, parse(&reference)?),
+        };
         if !access::node_may_read(&state, node, &name.repository) {
             return Err(Status::permission_denied(format!(
                 "a worker gets {reference} only for a task: create a service, or run the command on a manager"
@@ -158,7 +162,9 @@ impl distribution_server::Distribution for DistributionService {
             hints
                 .ports
                 .extend(u16::try_from(request.port).ok().filter(|port| *port > 0).map(|port| (node, port)));
-            let relays = !request.repository.is_empty();
+            // Nodes do not keep the archives of project files.
+            let relays =
+                !request.repository.is_empty() && project_files::owner(&request.repository).is_none();
             hints
                 .tracker
                 .start(tracker::Request { node, digest, scope, replicas: &replicas, relays }, is_usable)

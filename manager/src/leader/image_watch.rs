@@ -7,6 +7,7 @@ use crate::{
 };
 use futures::future::OptionFuture;
 use manager_core::{
+    authz::RegistryCheck,
     image_watch::{self, Look, RegistryResponse, Request, Rounds},
     state::State,
 };
@@ -24,6 +25,9 @@ const TRIES_MAX: usize = 10;
 pub trait LookUp: Send + Sync + 'static {
     /// What there is under the newest tag now, and under the present one; or why it can't be said, for people.
     async fn look_up(&self, request: &Request) -> Result<Look, String>;
+
+    /// Checks that an external registry or its mirror serves an image for the given credentials. The error is a message for users.
+    async fn check_access(&self, check: &RegistryCheck) -> Result<(), String>;
 }
 
 /// Follows until it is dropped, which ends the questions under way as well: whoever leads next asks anew.

@@ -8,6 +8,7 @@ mod error_rates;
 pub mod image_watch;
 pub mod membership;
 pub(crate) mod rebalancing;
+mod volumes;
 
 use crate::{
     clock::{Clock, ManyIds},
@@ -17,7 +18,7 @@ use crate::{
         raft::Raft,
         store::{ProposeError, Store},
     },
-    dispatcher::{AWAKE_PERIOD, Hub},
+    dispatcher::{AWAKE_PERIOD, Hub, VolumeRefresh},
     images::{Images, replication},
     recovery::backup,
 };
@@ -83,6 +84,8 @@ pub struct LeaderLoop {
     pub registries: Arc<dyn LookUp>,
     /// Image distribution.
     pub images: Images,
+    /// Updates the volume records.
+    pub volumes: VolumeRefresh,
 }
 
 impl LeaderLoop {
@@ -184,6 +187,7 @@ impl LeaderLoop {
             error_rates::run(&self.store, &self.hub, self.clock),
             image_watch::follow_always(&self.store, self.clock, self.registries.clone()),
             replication::run(&self.images),
+            volumes::run(&self.volumes),
             down_node_probe::knock_always(&self.store, &self.leadership)
         );
     }

@@ -5,7 +5,7 @@ use super::{
     capability::capabilities,
     confinement,
     dns_config::dns_config,
-    kernel, mount, payload, probe,
+    kernel, kernel_options, mount, payload, probe,
     time::millis,
 };
 use crate::{
@@ -54,6 +54,7 @@ impl From<&ContainerSpec> for wire::ContainerSpec {
             init: container.init,
             tty: container.tty,
             stdin_open: container.stdin_open,
+            kernel: container.kernel.as_deref().map(Into::into),
         }
     }
 }
@@ -99,6 +100,7 @@ pub(super) fn container(wire: wire::ContainerSpec, problems: &mut Problems) -> C
         init: wire.init,
         tty: wire.tty,
         stdin_open: wire.stdin_open,
+        kernel: wire.kernel.and_then(|options| kernel_options::read(options, problems)),
     };
     confinement::check_container(&container, problems);
     payload::check_targets(&container, problems);

@@ -15,6 +15,7 @@ pub(super) fn bind(options: &BindOptions) -> Option<mount::BindOptions> {
         propagation: word(options.propagation == Propagation::default(), options.propagation.word()),
         recursive: word(options.recursion == Recursion::default(), options.recursion.word()),
         create_source: options.create_source,
+        anywhere: options.anywhere,
     })
 }
 
@@ -26,6 +27,7 @@ pub(super) fn read_bind(wire: mount::BindOptions) -> Result<BindOptions, MountOp
         propagation: propagation.ok_or(MountOptionError::Propagation(wire.propagation))?,
         recursion: recursion.ok_or(MountOptionError::Recursion(wire.recursive))?,
         create_source: wire.create_source,
+        anywhere: wire.anywhere,
     })
 }
 

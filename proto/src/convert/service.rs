@@ -70,6 +70,7 @@ pub fn present_service(service: &Service) -> wire::Service {
         removing: service.removing,
         running_tasks: 0,
         desired_tasks: 0,
+        completed_replicas: 0,
         vips: service
             .vips
             .iter()

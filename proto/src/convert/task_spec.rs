@@ -76,6 +76,9 @@ pub(super) fn task_spec(wire: wire::TaskSpec, problems: &mut Problems) -> TaskSp
         rules,
         edge: wire.edge,
     };
+    if let (Some(options), Some(_)) = (&task.container.kernel, task.limits.nano_cpus) {
+        super::kernel_options::check_with_cpu_limit(options, problems);
+    }
     let of_network = task.container.sysctls.iter().enumerate().find(|(_, setting)| setting.is_of_network());
     if let (TaskNetwork::Host, Some((nth, setting))) = (task.network, of_network) {
         let name = setting.name();

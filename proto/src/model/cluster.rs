@@ -30,7 +30,7 @@ use std::{
 /// | 10 | build constraints |
 /// | 11 | fixed IPv4 addresses of services, task addresses outside a network's IP range |
 /// | 12 | routes, certificates and the edge service, request-based autoscaling and rollouts, the data path port and encryption |
-/// | 13 | reasons in the status of tasks and rollouts |
+/// | 13 | reasons in the status of tasks and rollouts, volume records |
 pub const FEATURE_LEVEL: u32 = 13;
 
 /// How much is kept of who did what, in bytes, if nothing else is asked for: some 5,000 changes.
@@ -56,6 +56,9 @@ pub const INGRESS_LEVEL: u32 = 12;
 
 /// First level at which the state stores a [`TaskReason`](super::TaskReason) or a [`RolloutReason`](super::RolloutReason).
 pub const REASONS_LEVEL: u32 = 13;
+
+/// First level with volume records, bindings to host paths, and project files.
+pub const VOLUMES_LEVEL: u32 = 13;
 
 pub use unreleased_levels::*;
 

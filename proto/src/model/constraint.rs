@@ -82,14 +82,17 @@ impl FromStr for NodeKey {
                 && name.chars().all(|c| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | '/'));
             good.then(|| name.to_owned()).ok_or_else(|| PlacementError::Key(text.to_owned()))
         };
-        match text {
+        // As in Swarm, only the name of a label is case-sensitive.
+        let lower = text.to_ascii_lowercase();
+        let after = |prefix: &str| lower.starts_with(prefix).then(|| &text[prefix.len()..]);
+        match lower.as_str() {
             "node.id" => Ok(NodeKey::Id),
             "node.hostname" => Ok(NodeKey::Hostname),
             "node.role" => Ok(NodeKey::Role),
             "node.ip" => Ok(NodeKey::Ip),
             "node.platform.os" => Ok(NodeKey::Os),
             "node.platform.arch" => Ok(NodeKey::Arch),
-            _ => match (text.strip_prefix("node.labels."), text.strip_prefix("engine.labels.")) {
+            _ => match (after("node.labels."), after("engine.labels.")) {
                 (Some(name), _) => label(name).map(NodeKey::Label),
                 (_, Some(name)) => label(name).map(NodeKey::EngineLabel),
                 _ => Err(PlacementError::Key(text.chars().take(100).collect())),
@@ -248,5 +251,11 @@ mod tests {
             }
             let _ = text.parse::<Preference>();
         }
+    }
+
+    #[test]
+    fn a_key_ignores_case_except_in_the_name_of_a_label() {
+        assert_eq!("Node.Role".parse(), Ok(NodeKey::Role));
+        assert_eq!("node.Labels.Disk".parse(), Ok(NodeKey::Label("Disk".into())));
     }
 }

@@ -2,7 +2,7 @@
 
 use super::{
     Confinement, DnsConfig, ExtraHost, HostTarget, Mount, MountKind, PayloadKind, PayloadUse, Probe, Signal,
-    Sysctl, Ulimit, VolumeOptions,
+    Sysctl, Ulimit, VolumeOptions, kernel_options::KernelOptions,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, ops::RangeInclusive, time::Duration};
@@ -89,6 +89,9 @@ pub struct ContainerSpec {
     /// Whether its standard input stays open, for those who attach.
     #[serde(default)]
     pub stdin_open: bool,
+    /// Its domain name and cgroup settings, if any is set. Needs feature level 13.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub kernel: Option<Box<KernelOptions>>,
 }
 
 impl ContainerSpec {

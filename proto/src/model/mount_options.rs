@@ -1,5 +1,6 @@
 //! What else can be said of a bind mount or of a volume, with docker's words.
 
+use super::project_files::DIGEST_LABEL;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
 
@@ -22,6 +23,9 @@ pub struct BindOptions {
     pub recursion: Recursion,
     /// Whether a source that is missing is made, as a folder.
     pub create_source: bool,
+    /// Whether tasks are placed without regard to the source, as for logs and caches. Needs feature level 13.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub anywhere: bool,
 }
 
 /// Which mounts made later on one side are seen on the other one.
@@ -193,14 +197,14 @@ impl BindOptions {
 }
 
 impl VolumeDevice {
-    /// The local driver's options, as people give them; `None` if there are none.
+    /// Parses the options of the local driver. Returns `None` if all are empty, which means a plain volume.
     pub fn from_options(
         options: impl IntoIterator<Item = (String, String)>,
     ) -> Result<Option<VolumeDevice>, MountOptionError> {
         let mut device = VolumeDevice { kind: String::new(), source: String::new(), options: String::new() };
         let mut is_given = false;
         for (name, value) in options {
-            is_given = true;
+            is_given |= !value.is_empty();
             match name.as_str() {
                 "type" => device.kind = value,
                 "device" => device.source = value,
@@ -267,7 +271,7 @@ impl VolumeOptions {
             if !is_within {
                 return Err(MountOptionError::Subpath(subpath.clone()));
             }
-            if !has_name && self.device.is_none() {
+            if !has_name && self.device.is_none() && !self.labels.contains_key(DIGEST_LABEL) {
                 return Err(MountOptionError::SubpathOfNothing);
             }
         }
@@ -296,7 +300,7 @@ mod tests {
 
     #[test]
     fn what_is_said_of_read_only_mounts_needs_one() {
-        let of = |recursion, propagation| BindOptions { recursion, propagation, create_source: false };
+        let of = |recursion, propagation| BindOptions { recursion, propagation, ..Default::default() };
         use {Propagation::*, Recursion::*};
         assert_eq!(of(Writable, RPrivate).check(false), Err(MountOptionError::NeedsReadOnly("writable")));
         assert_eq!(of(ReadOnly, RSlave).check(true), Err(MountOptionError::NeedsPrivate));
@@ -329,5 +333,11 @@ mod tests {
         assert_eq!(from("type=tmpfs"), Err(MountOptionError::HalfADevice));
         assert_eq!(from("o=ro"), Err(MountOptionError::HalfADevice));
         assert_eq!(from("size=1g"), Err(MountOptionError::VolumeOption("size".into())));
+    }
+
+    #[test]
+    fn empty_driver_options_mean_a_plain_volume() {
+        let options = ["type", "o", "device"].map(|name| (name.to_owned(), String::new()));
+        assert_eq!(VolumeDevice::from_options(options), Ok(None));
     }
 }

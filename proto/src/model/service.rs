@@ -1,11 +1,11 @@
 //! Services: what the user asked for, and what the managers keep beside it.
 
 use super::{
-    Autoscale, Autoscaling, Constraint, ContainerSpec, Cron, EndpointMode, ImageUpdates, ImageWatch,
-    IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment, NetworkId, PlacementRules,
-    Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort, RegistryLogin, Reservations,
-    RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route, Schedule, ServiceId, SlotKey,
-    Timestamp, log::LogConfig,
+    Autoscale, Autoscaling, Constraint, ContainerSpec, Cron, DesiredState, EndpointMode, ImageUpdates,
+    ImageWatch, IoLimits, JobConfig, JobRun, Limits, MinAvailable, Name, NetworkAttachment, NetworkId,
+    PlacementRules, Platform, PortMode, PortProtocol, Preference, Priority, PublishedPort, RegistryLogin,
+    Reservations, RestartHistory, Revision, RevisionMark, Rollout, RolloutConfig, Route, Schedule, ServiceId,
+    SlotKey, Task, TaskState, Timestamp, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeMap, net::Ipv4Addr, num::NonZeroU16, sync::Arc, time::Duration};
@@ -261,6 +261,20 @@ pub struct Service {
     /// What has come of following its image.
     #[serde(default)]
     pub image_watch: Option<Box<ImageWatch>>,
+}
+
+impl Service {
+    /// Returns whether a task has completed its replica: it exited with 0, and the restart policy starts no other.
+    pub fn is_completed_by(&self, task: &Task) -> bool {
+        let is_last = || match self.restarts.get(&task.slot).and_then(|history| history.given_up.as_ref()) {
+            Some(given_up) => given_up.task == task.id,
+            None => task.desired == DesiredState::Running && task.task_version == self.task_version,
+        };
+        task.status.state == TaskState::Complete
+            && matches!(self.spec.mode, ServiceMode::Replicated { .. })
+            && self.spec.task.restart.condition != RestartCondition::Any
+            && is_last()
+    }
 }
 
 /// The spec before the last update.

@@ -88,4 +88,7 @@ pub struct Stack {
     /// Secrets and configs that are removed as soon as no service uses them, or may go back to them, any more.
     #[serde(default)]
     pub leaving_payloads: BTreeSet<PayloadId>,
+    /// Whether `spec` has the kernel options of the Compose files. Below feature level 13 they are dropped.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub records_kernel_options: bool,
 }

@@ -1,4 +1,4 @@
-//! Options that only standalone containers have. They are stored in the node's task store, never in the cluster state.
+//! Options of standalone containers, which are stored in the node's task store. Services share [`CgroupOptions`].
 
 use super::{PortProtocol, TaskId};
 use serde::{Deserialize, Serialize};
@@ -24,7 +24,7 @@ pub struct ContainerOptions {
     pub volumes_from: Vec<String>,
     /// Its links in the network `bridge`.
     pub links: Vec<ContainerLink>,
-    /// The cgroup settings that services do not have.
+    /// The cgroup settings other than the task's limits.
     pub cgroup: CgroupOptions,
     /// The NIS domain name; empty if none.
     pub domainname: String,
@@ -72,7 +72,7 @@ pub struct ContainerLink {
     pub alias: String,
 }
 
-/// Cgroup settings of a standalone container. Zero or empty means not set.
+/// Cgroup settings of a container. Zero or empty means not set.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(default)]
 pub struct CgroupOptions {

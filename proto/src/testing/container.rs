@@ -70,6 +70,7 @@ pub fn container_spec() -> impl Strategy<Value = ContainerSpec> {
                     init,
                     tty,
                     stdin_open,
+                    kernel: None,
                 })
             },
         )

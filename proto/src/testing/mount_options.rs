@@ -13,6 +13,7 @@ pub(super) fn bind() -> impl Strategy<Value = BindOptions> {
         propagation,
         recursion,
         create_source,
+        anywhere: false,
     })
 }
 

@@ -2,10 +2,12 @@
 //! command line, removed whatever happens.
 
 mod agreement;
+mod client;
 mod clocks;
 mod container;
 mod datagrams;
 mod http;
+mod image_stores;
 mod lan;
 mod leftovers;
 mod load;
@@ -32,14 +34,12 @@ pub use response::Response;
 pub use tls::{TlsClient, TlsStream};
 pub use waiter::Waiter;
 
-use crate::images;
 use anyhow::{Context, Result, anyhow, bail, ensure};
 use dev_cluster::{Cluster, DownOptions, Node, Roots, UpOptions};
 use proto::{
     error_chain::full_chain,
     wire::{DesiredState, ListTasksRequest, TaskState},
 };
-use serde_json::json;
 use std::{
     collections::BTreeMap,
     net::Ipv4Addr,
@@ -75,15 +75,13 @@ pub struct TestCluster {
 struct Layout {
     managers: u8,
     workers: u8,
-    separate_images: bool,
     /// Whether the nodes stay outside any cluster.
     standalone: bool,
 }
 
 impl Layout {
-    /// Returns a layout whose nodes share one image store.
     fn new(managers: u8, workers: u8) -> Self {
-        Self { managers, workers, separate_images: false, standalone: false }
+        Self { managers, workers, standalone: false }
     }
 }
 
@@ -98,12 +96,6 @@ impl TestCluster {
         Self::start_program(Layout::new(managers, workers), &[&ANY_DISK, daemon_args].concat(), |_| program())
     }
 
-    /// Starts a cluster in which each node has its own image store, in `images` of its data directory.
-    pub fn start_with_separate_images(managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
-        let layout = Layout { separate_images: true, ..Layout::new(managers, workers) };
-        Self::start_program(layout, &[&ANY_DISK, daemon_args].concat(), |_| program())
-    }
-
     /// Starts a cluster whose nodes have clocks that can be set.
     pub fn start_with_clocks(managers: u8, workers: u8) -> Result<Self> {
         Self::start_program(Layout::new(managers, workers), &ANY_DISK, |dir| {
@@ -114,12 +106,6 @@ impl TestCluster {
     /// Starts a cluster whose daemons are this program, with no arguments but these.
     pub fn start_as(program: &Path, managers: u8, workers: u8, daemon_args: &[&str]) -> Result<Self> {
         Self::start_program(Layout::new(managers, workers), daemon_args, |_| Ok(program.to_owned()))
-    }
-
-    /// Starts a cluster of this binary in which each node has its own image store.
-    pub fn start_as_with_separate_images(program: &Path, managers: u8, workers: u8) -> Result<Self> {
-        let layout = Layout { separate_images: true, ..Layout::new(managers, workers) };
-        Self::start_program(layout, &ANY_DISK, |_| Ok(program.to_owned()))
     }
 
     /// Starts a cluster of a program, which may need files in the test's folder.
@@ -141,7 +127,7 @@ impl TestCluster {
         name: &str,
         roots: Roots,
         dir: tempfile::TempDir,
-        Layout { managers, workers, separate_images, standalone }: Layout,
+        Layout { managers, workers, standalone }: Layout,
         daemon_args: &[&str],
         program: PathBuf,
     ) -> Result<Self> {
@@ -151,7 +137,7 @@ impl TestCluster {
             workers: Some(workers),
             roots: roots.clone(),
             host_link: false,
-            separate_images,
+            separate_images: true,
             standalone,
             daemon_args: daemon_args.iter().map(ToString::to_string).collect(),
             patience: SOON,
@@ -178,7 +164,7 @@ impl TestCluster {
         Ok(())
     }
 
-    /// A folder of the test's own.
+    /// Returns the test's directory. The nodes do not find a project in it; see [`Self::shared_dir`].
     pub fn dir(&self) -> PathBuf {
         self.dir.path().to_owned()
     }
@@ -261,35 +247,24 @@ impl TestCluster {
     }
 
     fn command(&self, node: &str, args: &[&str]) -> Result<Command> {
-        let mut command = Command::new(program()?);
+        let mut command;
+        // Only these commands read a project.
+        if let ["stack", "deploy" | "diff", ..] = args {
+            command = self.client(program()?.canonicalize()?, &self.dir());
+            command.args(args.iter().map(|arg| self.client_path(Path::new(arg))));
+        } else {
+            command = Command::new(program()?);
+            command.args(args);
+        }
         command
-            .args(args)
             .env("SHOAL_HOST", format!("unix://{}", self.node(node).socket().display()))
             .env("NO_COLOR", "1");
         Ok(command)
     }
 
-    /// Loads the busybox image as `test:1` on the first manager.
-    pub fn load_busybox(&self) -> Result<()> {
-        let path = self.dir().join("busybox.tar");
-        images::busybox(&path, "test:1", json!({ "Cmd": ["sleep", "1000000"], "StopSignal": "SIGKILL" }))?;
-        self.load(&path)
-    }
-
-    /// Loads the example's image in one version.
-    pub fn load_example(&self, version: &str) -> Result<()> {
-        self.load(&images::example(version)?)
-    }
-
     /// Keeps a killed daemon's tasks from being replaced. By default its node is down after 1.5 s, which a restart can exceed.
     pub fn tolerate_slow_restarts(&self) -> Result<()> {
         self.shoal(&["swarm", "update", "--dispatcher-heartbeat", "30s"]).map(drop)
-    }
-
-    /// Loads an archive.
-    pub fn load(&self, path: &Path) -> Result<()> {
-        self.shoal(&["image", "load", "-q", "-i", &path.display().to_string()])?;
-        Ok(())
     }
 
     /// What a node answers to an HTTP request at one of its ports, asked from another node's network.

@@ -45,6 +45,7 @@ mod stacks_come_and_go;
 pub mod state_never_goes_back;
 pub mod stops_wait_for_balancers;
 mod tags_are_followed;
+mod tasks_find_their_data;
 mod tasks_that_wait_have_to;
 mod the_best_node_is_taken;
 mod update_respects_parallelism;
@@ -141,6 +142,7 @@ pub struct Promises {
     pub swings: Swings,
     begun: Begun,
     containers: Containers,
+    disks: tasks_find_their_data::Disks,
 }
 
 impl Promises {
@@ -173,6 +175,7 @@ impl Promises {
         no_number_twice::check_containers(&self.containers, task, state)?;
         reservations_fit::check_containers(&self.containers, task, node, state)?;
         generic_resources_are_owned_once::check_containers(&self.containers, task, node)?;
+        self.disks.start(task, node)?;
         self.containers.start(task, node);
         Ok(())
     }

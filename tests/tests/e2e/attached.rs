@@ -29,7 +29,7 @@ fn held(cluster: &TestCluster) -> Result<u32> {
 /// A cluster with an attachable network in which service `web` answers on the first worker.
 fn start() -> Result<TestCluster> {
     let cluster = TestCluster::start(1, 2)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     cluster.load_example("1")?;
     cluster.shoal(&["network", "create", "--attachable", "--subnet", "10.79.0.0/24", "back"])?;
     let place = ["--constraint", "node.hostname==w1", "--network", "back"];

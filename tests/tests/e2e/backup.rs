@@ -229,6 +229,8 @@ fn a_backup_brings_back_a_cluster_that_has_lost_all_its_managers() -> Result<()>
     for (task, process) in &new {
         ensure!(Path::new(&format!("/proc/{process}")).exists(), "{task} was stopped at once");
     }
+    // The backup has no images.
+    cluster.load_on(&["m1"], &cluster.busybox()?)?;
     // It works: what is wanted now is done.
     create(&cluster, "later")?;
     // What the backup does not know runs on for minutes, so there would be something left.
@@ -251,7 +253,7 @@ fn every_manager_writes_a_backup_that_falls_due_though_nobody_asks() -> Result<(
 #[test]
 fn a_backup_has_the_blobs_of_images_only_if_asked_and_a_new_node_runs_them() -> Result<()> {
     const OMITTED: &str = "the names of the cluster's images, but not their content";
-    let cluster = TestCluster::start_with_separate_images(1, 0, &[])?;
+    let cluster = TestCluster::start(1, 0)?;
     let stderr_of = |args: &[&str]| -> Result<String> {
         let output = cluster.run("m1", args)?;
         let stderr = String::from_utf8(output.stderr)?;

@@ -165,7 +165,7 @@ fn a_constraint_moves_builds_to_a_worker() -> Result<()> {
     const APP: &str = "shoal.internal/shop/app:1";
     const DOCKERFILE: &str =
         "FROM shoal.internal/shop/base:1\nCOPY source /\nRUN echo ran-$((6 * 7)) >> /source\n";
-    let cluster = TestCluster::start_with_separate_images(1, 1, &[])?;
+    let cluster = TestCluster::start(1, 1)?;
     add_user(&cluster, "stan", "operator --stack shop")?;
     load(&cluster, "shoal.internal/shop/base:1")?;
     cluster.shoal(&["swarm", "update", "--build-constraint", "node.labels.build==yes"])?;

@@ -33,7 +33,7 @@ fn image_of(cluster: &TestCluster, service: &str) -> Result<String> {
 #[test]
 fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
     const APP: &str = "shoal.internal/app:1";
-    let cluster = TestCluster::start_with_separate_images(2, 1, &[])?;
+    let cluster = TestCluster::start(2, 1)?;
     let list =
         |format| cluster.shoal_on("m2", &["image", "ls", "--cluster", "--no-trunc", "--format", format]);
     let push = |version| {
@@ -102,7 +102,7 @@ fn images_are_pushed_pulled_followed_listed_and_removed() -> Result<()> {
 #[test]
 fn users_load_list_and_remove_images_through_a_context_within_their_scope() -> Result<()> {
     const OWN: &str = "shoal.internal/shop/web:1";
-    let cluster = TestCluster::start_with_separate_images(2, 1, &[])?;
+    let cluster = TestCluster::start(2, 1)?;
     // This manager does not lead.
     let manager = format!("{}:2377", cluster.node("m2").addr());
     for (name, scope) in [("vera", "viewer"), ("otto", "operator"), ("stan", "operator --stack shop")] {

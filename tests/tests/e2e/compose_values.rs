@@ -12,6 +12,8 @@ services:
     image: test:1
     entrypoint: []
     hostname: my_host
+    domainname: example.org
+    cpuset: "0"
     stop_signal: SIGKILL
     tmpfs: ["/run:exec,uid=1000,gid=1001,nr_inodes=1k,noatime"]
     volumes: ["./new/data:/data"]
@@ -34,7 +36,8 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     let shoal = |line: &str| -> Result<String> {
         Ok(cluster.shoal(&line.split(' ').collect::<Vec<_>>())?.trim().to_owned())
     };
-    let (archive, file) = (cluster.dir().join("image.tar"), cluster.dir().join("compose.yaml"));
+    let project = cluster.shared_dir("project")?;
+    let (archive, file) = (cluster.dir().join("image.tar"), project.join("compose.yaml"));
     images::busybox(&archive, "test:1", json!({ "Entrypoint": ["/missing"], "Cmd": ["sleep", "1000"] }))?;
     cluster.load(&archive)?;
     fs::write(&file, SHOP)?;
@@ -54,7 +57,7 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     ensure!(warnings.contains("network my.shop_back.net is created as an overlay"), "{warnings}");
     ensure!(warnings.contains("network my.shop_old already exists as a bridge"), "{warnings}");
     assert_eq!(shoal("network inspect -f {{.Driver}} my.shop_back.net my.shop_old")?, "overlay\nbridge");
-    ensure!(cluster.dir().join("new/data").is_dir(), "the source of the short bind was not created");
+    ensure!(project.join("new/data").is_dir(), "the source of the short bind was not created");
     let ports = shoal("service inspect my.shop__client_ my.shop_shop.api")?;
     ensure!(
         ports.contains(r#""PublishedPort": 8001"#) && ports.contains(r#""PublishedPort": 8002"#),
@@ -66,6 +69,11 @@ fn a_file_for_docker_compose_runs_with_the_same_meaning() -> Result<()> {
     let inside = cluster.shoal(&["exec", "my.shop_shop.api.1", "sh", "-c", script])?;
     ensure!(inside.starts_with("my_host\n1000:1001\n"), "{inside}");
     ensure!(inside.contains("nosuid,nodev,noatime") && inside.contains("nr_inodes=1024"), "{inside}");
+
+    let script = "cat /proc/sys/kernel/domainname /etc/hosts /proc/self/status";
+    let inside = cluster.shoal(&["exec", "my.shop_shop.api.1", "sh", "-c", script])?;
+    ensure!(inside.starts_with("example.org\n") && inside.contains("my_host.example.org"), "{inside}");
+    ensure!(inside.contains("Cpus_allowed_list:\t0\n"), "{inside}");
 
     let (api, client) = (cluster.container("my.shop_shop.api")?, cluster.container("my.shop__client_")?);
     cluster.wait_until("shop.api resolves", Duration::from_secs(30), || {

@@ -64,6 +64,7 @@ fn files_are_copied_both_ways_through_every_node() -> Result<()> {
 
     // What a container has left is there until it is removed.
     let leave = ["test:1", "sh", "-c", "echo left >/tmp/file; echo kept >/data/file"];
+    cluster.load_on(&["w1"], &cluster.busybox()?)?;
     cluster.shoal_on("w1", &[&["run", "--name", "over", "-v", "kept:/data"], &leave[..]].concat())?;
     cluster.shoal(&[&["job", "run", "-q", "--wait", "--name", "once"], &leave[..]].concat())?;
     let copy = format!("{folder}/left");

@@ -159,9 +159,8 @@ fn leaders_that_die_cost_no_run_and_double_none_though_their_clocks_differ() -> 
     cluster.load_busybox()?;
     cluster.set_clock("m2", Some(Wrong::Ahead(Duration::from_secs(4))))?;
     cluster.set_clock("m3", Some(Wrong::Behind(Duration::from_secs(3))))?;
-    let folder = cluster.dir().join("out");
-    fs::create_dir(&folder)?;
-    let mount = format!("type=bind,source={},target=/out", folder.display());
+    let folder = cluster.shared_dir("out")?;
+    let mount = format!("type=bind,source={},target=/out,bind-anywhere", folder.display());
     // Managers go, and what runs on them would be begun anew elsewhere.
     let place = ["--constraint", "node.role==worker", "--mount", &mount];
     let every = ["--schedule", "*/10 * * * * *", "--overlap", "queue", "--run-history", "100"];

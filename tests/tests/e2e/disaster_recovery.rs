@@ -5,7 +5,7 @@ use crate::access::{
     user_token,
 };
 use anyhow::{Context, Result, ensure};
-use std::{fs, process::Command};
+use std::fs;
 use tests::{
     cluster::{TestCluster, inside, program},
     images,
@@ -28,10 +28,9 @@ fn run(cluster: &TestCluster, part: &str, environment: &[(&str, &str)]) -> Resul
     let binaries = program.parent().context("the binary has no directory")?;
     let directory = cluster.dir().join("guide");
     fs::create_dir_all(&directory)?;
-    let mut shell = Command::new("sh");
+    let mut shell = cluster.client("sh", &directory);
     shell
         .args(["-exc", &format!("exec 2>&1\n{script}")])
-        .current_dir(&directory)
         .env_clear()
         .env("PATH", format!("{}:/usr/bin:/bin", binaries.display()))
         .env("XDG_CONFIG_HOME", cluster.dir().join("home"))
@@ -77,7 +76,7 @@ fn check_guards(cluster: &TestCluster) -> Result<()> {
 #[test]
 fn a_database_is_copied_moved_and_restored_as_the_guide_shows() -> Result<()> {
     let (before, after) = GUIDE.split_once("## Restore after").context("the guide has no restore")?;
-    let cluster = TestCluster::start_with_separate_images(1, 2, &[])?;
+    let cluster = TestCluster::start(1, 2)?;
     cluster.load(&images::database("redis")?)?;
     let address = cluster.node("m1").addr().to_string();
     for (name, role, stacks) in [("prod", "admin", None), ("shop", "operator", Some("shop"))] {

@@ -73,12 +73,13 @@ fn is_whole(line: &str) -> bool {
 
 /// Puts the files into a folder, with what they mention beside them, and makes the cluster ready for them.
 fn made_ready(cluster: &TestCluster) -> Result<PathBuf> {
-    let folder = cluster.dir().join("stacks");
+    // The Docker client sends no project files.
+    let folder = cluster.shared_dir("stacks")?;
     let (own, read) = (
         Path::new(env!("CARGO_MANIFEST_DIR")).join("docker/stacks"),
         Path::new(env!("CARGO_MANIFEST_DIR")).join("../ctl/compose/tests/fixtures"),
     );
-    ensure!(Command::new("cp").arg("-r").args([&read, &folder]).status()?.success());
+    ensure!(Command::new("cp").arg("-rT").args([&read, &folder]).status()?.success());
     for name in ["a", "config", "logs", "data", "postgres14", "redis", "public/system", "monitoring/conf"] {
         fs::create_dir_all(folder.join(name))?;
     }

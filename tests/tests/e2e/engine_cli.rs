@@ -107,7 +107,7 @@ fn a_container_goes_through_its_lifecycle_outside_a_cluster() -> Result<()> {
 #[test]
 fn a_worker_has_local_networks_and_controls_the_containers_of_tasks() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     let cli = Cli { cluster: &cluster, node: "w1" };
 
     cli.run("network create --subnet 10.78.0.0/24 lab")?;

@@ -53,7 +53,7 @@ fn run_counted(cluster: &TestCluster, name: &str) -> Result<PathBuf> {
 fn standalone_containers_survive_joining_losing_the_managers_and_leaving() -> Result<()> {
     let cluster = TestCluster::standalone_with(1, 1, &[])?;
     let w1 = |line: &str| shoal(&cluster, "w1", line);
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     for query in ["ps -a", "volume ls", "network ls", "system df", "info"] {
         w1(query)?;
     }

@@ -102,7 +102,7 @@ fn a_process_that_runs_out_of_memory_is_told_whether_its_container_runs_on_or_en
 #[test]
 fn containers_that_were_run_on_a_node_are_told_there_among_what_happens_in_the_cluster() -> Result<()> {
     let cluster = TestCluster::start(1, 1)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     for node in ["m1", "w1"] {
         let ended = cluster.run(node, &["run", "--name", "box", "test:1", "sh", "-c", "exit 3"])?;
         ensure!(ended.status.code() == Some(3), "{ended:?}");

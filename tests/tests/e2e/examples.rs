@@ -1,7 +1,7 @@
 //! Runs the examples of the help and of the getting-started page.
 
 use anyhow::{Context, Result, ensure};
-use std::{fs, path::Path, process::Command};
+use std::{fs, path::Path};
 use tests::cluster::{TestCluster, program};
 
 const GETTING_STARTED: &str = include_str!("../../../docs/getting-started.md");
@@ -22,9 +22,9 @@ fn run(cluster: &TestCluster, directory: &Path, script: &str) -> Result<()> {
     ensure!(program.ends_with("shoal"), "the examples run `shoal`, but the binary is {}", program.display());
     let path =
         format!("{}:/usr/bin:/bin", program.parent().context("the binary has no directory")?.display());
-    let output = Command::new("sh")
+    let output = cluster
+        .client("sh", directory)
         .args(["-exc", script])
-        .current_dir(directory)
         .env("PATH", &path)
         .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
         .output()?;
@@ -34,9 +34,9 @@ fn run(cluster: &TestCluster, directory: &Path, script: &str) -> Result<()> {
 }
 
 fn start(managers: u8, workers: u8) -> Result<TestCluster> {
-    let cluster = TestCluster::start_with_separate_images(managers, workers, &[])?;
+    let cluster = TestCluster::start(managers, workers)?;
     for version in ["1", "2"] {
-        cluster.load_example(version)?;
+        cluster.load_on(&["m1"], &tests::images::example(version)?)?;
     }
     fs::create_dir(cluster.dir().join("examples"))?;
     Ok(cluster)

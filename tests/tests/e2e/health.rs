@@ -14,13 +14,12 @@ const SERVE: &str = "mkdir -p /www; echo $SLOT >/www/index.html; exec httpd -f -
 /// Loads the image and creates the directory that the containers mount at `/state`.
 fn prepare(cluster: TestCluster) -> Result<(TestCluster, PathBuf)> {
     cluster.load_busybox()?;
-    let state = cluster.dir().join("state");
-    fs::create_dir(&state)?;
+    let state = cluster.shared_dir("state")?;
     Ok((cluster, state))
 }
 
 fn create(cluster: &TestCluster, state: &std::path::Path, options: &[&str], program: &[&str]) -> Result<()> {
-    let mount = format!("type=bind,source={},target=/state", state.display());
+    let mount = format!("type=bind,source={},target=/state,bind-anywhere", state.display());
     let fixed =
         ["service", "create", "-q", "--name", "web", "--mount", &mount, "--env", "SLOT={{.Task.Slot}}"];
     let fixed = [&fixed[..], &["--stop-signal", "SIGKILL", "--restart-delay", "100ms"]].concat();
@@ -137,7 +136,7 @@ fn what_the_image_says_counts_unless_the_service_says_otherwise() -> Result<()> 
     let check = json!({ "Test": ["CMD", "ls", "/state/fine"], "Interval": second, "Retries": 1 });
     images::busybox(&path, "checked:1", json!({ "Cmd": ["sleep", "1000000"], "Healthcheck": check }))?;
     cluster.load(&path)?;
-    let mount = format!("type=bind,source={},target=/state", state.display());
+    let mount = format!("type=bind,source={},target=/state,bind-anywhere", state.display());
     let create = [
         "service",
         "create",

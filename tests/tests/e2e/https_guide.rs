@@ -1,7 +1,7 @@
 //! Runs the guide "From source to HTTPS".
 
 use anyhow::{Context, Result, ensure};
-use std::{fs, process::Command};
+use std::fs;
 use tests::cluster::{TestCluster, inside, program};
 
 const GUIDE: &str = include_str!("../../../docs/guides/https.md");
@@ -19,17 +19,16 @@ fn the_commands_of_the_https_guide_print_what_it_shows() -> Result<()> {
     ensure!(script.contains("curl") && expected.contains("https://"), "the guide has no request");
     ensure!(!script.contains("--acme"), "a test must not contact a public CA");
 
-    let cluster = TestCluster::start_with_separate_images(1, 1, &[])?;
+    let cluster = TestCluster::start(1, 1)?;
     cluster.load_example("1")?;
     let program = program()?;
     ensure!(program.ends_with("shoal"), "the guide runs `shoal`, but the binary is {}", program.display());
     let binaries = program.parent().context("the binary has no directory")?;
     let directory = cluster.dir().join("guide");
     fs::create_dir(&directory)?;
-    let mut shell = Command::new("sh");
+    let mut shell = cluster.client("sh", &directory);
     shell
         .args(["-exc", &format!("exec 2>&1\n{script}")])
-        .current_dir(&directory)
         .env("PATH", format!("{}:/usr/bin:/bin", binaries.display()))
         .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()));
     let output = inside(&cluster.outside(), || shell.output())??;

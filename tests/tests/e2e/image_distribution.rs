@@ -1,7 +1,11 @@
 //! Images on their way between nodes, each of which has its own image store.
 
 use crate::{
-    access::{callers, from_node, join_token},
+    access::{
+        callers, from_node, join_token,
+        people::{done, refused},
+        user_token,
+    },
     images::registry::Registry,
 };
 use anyhow::{Context, Result, ensure};
@@ -143,7 +147,7 @@ fn await_three_copies(
 
 #[test]
 fn an_image_loaded_on_one_manager_runs_on_every_node() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(3, 2, &[])?;
+    let cluster = TestCluster::start(3, 2)?;
     let statuses = cluster.shoal(&["node", "ls", "--format", "{{.ManagerStatus}} {{.Hostname}}"])?;
     let manager =
         |status| statuses.lines().find_map(|line| line.strip_prefix(status)).context(statuses.clone());
@@ -228,7 +232,7 @@ fn check_certificate_is_not_enough(cluster: &TestCluster, holders: [&str; 3], im
 
 #[test]
 fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_credentials() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(1, 4, &["--insecure-registry", "10.0.0.0/8"])?;
+    let cluster = TestCluster::start_with(1, 4, &["--insecure-registry", "10.0.0.0/8"])?;
     let host = format!("{}:5000", cluster.node("m1").addr());
     let registry = Registry::start(&cluster)?;
     for name in ["public", "private"] {
@@ -287,12 +291,33 @@ fn the_cluster_pulls_an_external_image_once_and_shares_it_only_with_the_same_cre
     await_versions(&cluster, "m1", "second", &only_on("w3", "private"))?;
     let after = registry.blob_downloads("private")?;
     ensure!(!before.is_empty() && after == before, "w3 did not get the blobs from w1: {after:#?}");
+
+    // w1 has the image, and would run it without credentials.
+    let token = user_token(&cluster, "stan", "operator", &["shop"])?;
+    done(
+        &cluster,
+        &format!("context create --host {}:2377 --token {token} stan", cluster.node("m1").addr()),
+    )?;
+    let create = format!(
+        "-c stan {} --label com.docker.stack.namespace=shop --name shop_app {}",
+        on("w1"),
+        pinned.trim()
+    );
+    refused(&cluster, &create, "cannot verify your access")?;
+    with_credentials(&format!("registry login {host}"))?;
+    done(&cluster, &create)?;
+    refused(
+        &cluster,
+        &format!("-c stan service update -d --image {host}/absent:1 shop_app"),
+        "cannot verify your access",
+    )?;
+    refused(&cluster, "-c stan service update -d --no-resolve-image --image a shop_app", "any image's ID")?;
     cluster.finish()
 }
 
 #[test]
 fn images_start_although_firewalls_close_the_port_of_workers() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(1, 3, &["--insecure-registry", "10.0.0.0/8"])?;
+    let cluster = TestCluster::start_with(1, 3, &["--insecure-registry", "10.0.0.0/8"])?;
     let firewall = "nft 'add table inet closed; add chain inet closed input { type filter hook input priority 0; }; \
                     add rule inet closed input tcp dport 2377 drop'";
     for worker in ["w1", "w2", "w3"] {
@@ -318,7 +343,7 @@ fn images_start_although_firewalls_close_the_port_of_workers() -> Result<()> {
 
 #[test]
 fn an_image_survives_a_corrupt_replica_and_the_loss_of_the_node_that_published_it() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(3, 2, &[])?;
+    let cluster = TestCluster::start(3, 2)?;
     let mut names = node_names(&cluster)?;
     let [corrupt, survivor, publisher] = MANAGERS;
     for name in ["damaged", "orphan"] {

@@ -82,11 +82,12 @@ fn a_node_with_a_damaged_ledger_ends_its_containers_when_it_leaves_and_can_join_
     cluster.shoal_on("w1", &["swarm", "leave", "--force"])?;
     ensure!(!lives(pid), "its container runs on, and its volume is nobody's");
     cluster.shoal_on("w1", &["volume", "rm", "data"])?;
-    // The task waits for the node that has its volume.
     cluster.shoal(&["node", "rm", "--force", "w1"])?;
     let token = cluster.shoal(&["swarm", "join-token", "-q", "worker"])?;
     let addr = format!("{}:2377", cluster.node("m1").addr());
     cluster.shoal_on("w1", &["swarm", "join", "--token", token.trim(), &addr])?;
+    // The node rejoined without the volume, so the task waits until its data is given up.
+    cluster.shoal(&["service", "leave-data", "db"])?;
     cluster.wait_until("it runs there again", SOON, || Ok(cluster.running("db")?.len() == 1))?;
     cluster.finish()
 }

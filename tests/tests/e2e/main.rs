@@ -92,6 +92,7 @@ mod run_attached;
 mod runtimes;
 mod secrets;
 mod service;
+mod shop;
 mod soak;
 mod stack_builds;
 mod stack_secrets;

@@ -60,7 +60,7 @@ fn five_managers_go_on_without_two() -> Result<()> {
     let cluster = TestCluster::start(5, 0)?;
     cluster.on(cluster.node("m4").kill())?;
     cluster.on(cluster.node("m5").kill())?;
-    cluster.load_busybox()?;
+    cluster.load_on(&["m1"], &cluster.busybox()?)?;
     cluster.wait_until("a service is created", SOON, || {
         cluster.shoal(&[
             "service",

@@ -97,7 +97,7 @@ fn a_task_that_is_alone_serves_until_its_replacement_does() -> Result<()> {
     };
     create("web", "--publish=8080:8080")?;
     for name in ["db1", "db2", "db3"] {
-        create(name, "--mount=type=bind,source=/tmp,target=/data")?;
+        create(name, "--mount=type=bind,source=/tmp,target=/data,bind-anywhere")?;
     }
     cluster.shoal(&["node", "update", "--availability", "active", "w1"])?;
     let output = cluster.run("m1", &["swarm", "rebalance", "--dry-run"])?;

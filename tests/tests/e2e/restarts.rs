@@ -51,10 +51,9 @@ fn no_container_line_or_exit_code_is_lost_however_often_the_daemon_is_killed() -
     let program = folder.path().join("shoal");
     replace(&program)?;
     let cluster = TestCluster::start_as(&program, 1, 1, &ANY_DISK)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     cluster.tolerate_slow_restarts()?;
-    let gate = cluster.dir().join("gate");
-    fs::create_dir(&gate)?;
+    let gate = cluster.shared_dir("gate")?;
     let opened = |name: &str| fs::write(gate.join(name), "");
     let on = |args: &[&str]| cluster.shoal_on("w1", args);
     let volume = format!("{}:/gate:ro", gate.display());

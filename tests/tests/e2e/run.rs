@@ -11,7 +11,7 @@ use tests::{
 
 fn cluster(workers: u8) -> Result<TestCluster> {
     let cluster = TestCluster::start(1, workers)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     Ok(cluster)
 }
 
@@ -75,8 +75,7 @@ fn a_command_in_the_foreground_gives_its_output_and_its_code_and_leaves_nothing(
 fn a_container_outlives_the_daemon_and_the_managers_know_nothing_of_it() -> Result<()> {
     let cluster = cluster(1)?;
     let on = |args: &[&str]| cluster.shoal_on("w1", args);
-    let gate = cluster.dir().join("gate");
-    std::fs::create_dir(&gate)?;
+    let gate = cluster.shared_dir("gate")?;
     let volume = format!("{}:/gate:ro", gate.display());
     on(&["run", "-d", "--name", "stays", "-v", "kept:/data", "test:1", "sleep", "1000000"])?;
     let until_open = "until [ -e /gate/open ]; do sleep 0.05; done; echo through; exit 5";
@@ -172,7 +171,7 @@ fn ports_of_the_node_lead_to_a_container_and_to_one_only() -> Result<()> {
     ensure!(run("chosen", "80")?.status.success());
     let listens = cluster.dir().join("listens.tar");
     images::busybox(&listens, "listens:1", json!({ "ExposedPorts": { "80/tcp": {} } }))?;
-    cluster.load(&listens)?;
+    cluster.load_on(&["w1"], &listens)?;
     let all = ["run", "-d", "--name", "all", "-e", "NAME=all", "-P", "listens:1", "sh", "-c", serve];
     cluster.shoal_on("w1", &all)?;
     let bound = "{{(index (index .NetworkSettings.Ports \"80/tcp\") 0).HostPort}}";

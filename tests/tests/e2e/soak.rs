@@ -147,9 +147,10 @@ fn what_nodes_use_does_not_grow() -> Result<()> {
     let seconds =
         std::env::var("SHOAL_SOAK").map_or(Ok(0), |seconds| seconds.parse()).context("SHOAL_SOAK")?;
     let cluster = TestCluster::start(3, 2)?;
-    cluster.load_example("1")?;
-    cluster.load_example("2")?;
-    cluster.load_busybox()?;
+    // An image that a node first fetched late in the run would look like a leak.
+    for archive in [tests::images::example("1")?, tests::images::example("2")?, cluster.busybox()?] {
+        cluster.load_on(&cluster.names(), &archive)?;
+    }
     // So that logs and histories come to their full length soon.
     cluster.shoal(&["swarm", "update", "--snapshot-interval", "100", "--task-history-limit", "1"])?;
     cluster.shoal(&["service", "create", "-q", "--name", "steady", "--mode", "global", "test:1"])?;

@@ -2,21 +2,16 @@
 
 use crate::routes::client::Client;
 use anyhow::{Context, Result, ensure};
-use std::{
-    collections::BTreeSet,
-    fs,
-    path::Path,
-    process::{Command, Output},
-};
+use std::{collections::BTreeSet, fs, path::Path, process::Output};
 use tests::cluster::{Load, SOON, TestCluster, program};
 
 /// Runs `shoal stack ARGS shop` in a project's directory, and returns its standard error too.
 fn run(cluster: &TestCluster, project: &Path, args: &[&str]) -> Result<(Output, String)> {
-    let output = Command::new(program()?)
+    let output = cluster
+        .client(program()?, project)
         .arg("stack")
         .args(args)
         .arg("shop")
-        .current_dir(project)
         .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
         .output()?;
     let stderr = String::from_utf8_lossy(&output.stderr).into_owned();
@@ -37,8 +32,8 @@ fn image(cluster: &TestCluster, service: &str) -> Result<String> {
 
 #[test]
 fn the_example_is_built_rolled_out_under_load_and_rolled_back() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(2, 1, &[])?;
-    cluster.load_example("base")?;
+    let cluster = TestCluster::start(2, 1)?;
+    cluster.load_on(&["m1"], &tests::images::example("base")?)?;
     let project = cluster.dir().join("project");
     fs::create_dir(&project)?;
     for name in ["compose.yaml", "Dockerfile", "nginx.conf", "index.txt"] {

@@ -26,12 +26,11 @@ services:
     <<: *wait
     command: sh -c "sleep 1; mkdir /www; echo $$GREETING > /www/index.html; exec httpd -f -h /www"
     environment: {GREETING: "${GREETING:-good morning}"}
-    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://127.0.0.1:80/"], interval: 1s}
+    healthcheck: {test: [CMD, wget, -q, -O, /dev/null, "http://database:80/"], interval: 1s}
     networks: {back: {aliases: [database]}}
   migrate:
     <<: *wait
     command: sh -c "sleep 1; echo migrated"
-    restart: "no"
 networks:
   back: {internal: true}
 "#;
@@ -78,6 +77,10 @@ fn a_stack_is_deployed_changed_and_removed_as_one() -> Result<()> {
     cluster.shoal(&["service", "scale", "-d", "shop_db=2"])?;
     ensure!(cluster.shoal(&["stack", "deploy", "-q", "-c", &file])?.is_empty());
     ensure!(cluster.shoal(&["stack", "diff", "-c", &file])?.trim() == "nothing would change");
+    let runs = cluster.shoal(&["service", "ps", "-q", "shop_migrate"])?;
+    ensure!(runs.lines().count() == 1, "the migration ran again: {runs}");
+    let status = String::from_utf8(cluster.run("m1", &["status"])?.stdout)?;
+    ensure!(status.contains("3 of 3 converged"), "{status}");
 
     // A file over it changes one service, adds one and takes one out.
     let over = write(
@@ -163,11 +166,11 @@ fn what_is_wrong_is_said_at_once_and_nothing_is_made() -> Result<()> {
     let clash = write(
         &dir,
         "clash.yaml",
-        "services:\n  web: {image: 'test:1'}\n  api: {image: 'test:1', ports: ['80:80'], domainname: shop}\n  db: {image: 'test:1', networks: [gone]}\n\
+        "services:\n  web: {image: 'test:1'}\n  api: {image: 'test:1', ports: ['80:80'], isolation: shop}\n  db: {image: 'test:1', networks: [gone]}\n\
          networks: {gone: {external: true}}\n",
     )?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;
-    ensure!(said.contains("services.api.domainname: ignored"), "{said}");
+    ensure!(said.contains("services.api.isolation: ignored"), "{said}");
     ensure!(said.contains("clash.yaml:4:36: services.db.networks.gone: network gone not found"), "{said}");
     cluster.shoal(&["network", "create", "gone"])?;
     let said = cluster.refused(&["stack", "deploy", "-c", &clash, "shop"])?;

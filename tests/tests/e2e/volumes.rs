@@ -1,6 +1,11 @@
-//! The volumes of a node: seen, made and removed by hand, and never taken from a service.
+//! The volume commands, on one node and across the cluster. None takes a volume from a service.
 
+use crate::access::{
+    people::{done, refused},
+    user_token,
+};
 use anyhow::{Result, ensure};
+use std::fs;
 use tests::{
     cluster::{SOON, TestCluster},
     docker_clients::{docker, docker_clients},
@@ -38,6 +43,84 @@ fn a_volume_stays_as_long_as_a_service_may_need_it() -> Result<()> {
     let pruned = cluster.ask_docker("w1", "POST /v1.41/volumes/prune", "")?;
     ensure!(pruned.contains(r#""VolumesDeleted":["scratch"]"#), "{pruned}");
     ensure!(cluster.shoal_on("w1", &["volume", "rm", "--force", "db"])? == "db\n");
+    cluster.finish()
+}
+
+const SHOP: &str = "
+services:
+  db: {image: 'test:1', stop_signal: SIGKILL, volumes: ['data:/data']}
+  web: {image: 'test:1', stop_signal: SIGKILL, volumes: ['media:/media']}
+volumes:
+  data:
+  media: {external: true, name: shop_media}
+";
+
+#[test]
+fn a_user_of_a_stack_manages_its_volumes_on_all_nodes() -> Result<()> {
+    let cluster = TestCluster::start(1, 2)?;
+    cluster.load_busybox()?;
+    let (address, token) = (cluster.node("m1").addr(), user_token(&cluster, "eve", "operator", &["shop"])?);
+    done(&cluster, &format!("context create --host {address}:2377 --token {token} eve"))?;
+    let eve = |command: &str| done(&cluster, &format!("--context eve {command}"));
+    let rejected =
+        |command: &str, reason: &str| refused(&cluster, &format!("--context eve {command}"), reason);
+    let expect_copies = |expected: &[&str]| -> Result<()> {
+        let listed =
+            eve("volume ls --filter name=data --format {{.Node}}:{{.Owner}}:{{.Status}}:{{.Services}}")?;
+        ensure!(listed.lines().eq(expected.iter().copied()), "{listed}");
+        Ok(())
+    };
+    let expect_warning = |args: &[&str]| -> Result<()> {
+        let output = cluster.run("m1", args)?;
+        let stderr = String::from_utf8(output.stderr)?;
+        ensure!(
+            output.status.success() && stderr.contains("volume shop_data: shop_db will wait"),
+            "{stderr}"
+        );
+        Ok(())
+    };
+    let [archive, compose] =
+        ["data.tar", "shop.yaml"].map(|name| cluster.dir().join(name).display().to_string());
+    fs::write(&compose, SHOP)?;
+    cluster.shoal(&["run", "--rm", "-v", "seed:/data", "test:1", "sh", "-c", "echo order >/data/rows"])?;
+    cluster.shoal(&["volume", "export", "-o", &archive, "seed"])?;
+    cluster.shoal(&["volume", "import", "-i", &archive, "--stack", "shop", "shop_media"])?;
+    cluster.shoal(&["volume", "import", "-i", &archive, "--stack", "shop_prod", "shop_prod_data"])?;
+    let import = |node: &str| eve(&format!("volume import -i {archive} --node {node} shop_data"));
+
+    import("w1")?;
+    import("w2")?;
+    expect_copies(&["w1:shop:imported:", "w2:shop:imported:"])?;
+    ensure!(eve("volume inspect --node w1 -f {{.Size}} shop_data")?.trim().parse::<u64>()? > 0);
+    rejected("volume rm shop_data", "select one with --node")?;
+    rejected("volume rm shop_prod_data", "outside your stacks")?;
+    rejected("volume adopt --node m1 --stack shop shop_prod_data", "outside your stacks")?;
+    rejected("volume adopt --node w2 --stack bank shop_data", "outside your stacks")?;
+
+    eve("volume adopt --node w2 shop_data")?;
+    cluster.shoal(&["stack", "deploy", "-c", &compose, "shop"])?;
+    expect_copies(&["w1:shop:abandoned:", "w2:shop:used:shop_db"])?;
+    rejected("volume rm --force --node w2 shop_data", "in use by service shop_db")?;
+    eve("volume rm --node w1 shop_data")?;
+
+    expect_warning(&["node", "drain", "w2"])?;
+    cluster.shoal_on("w2", &["swarm", "leave"])?;
+    expect_warning(&["node", "rm", "--force", "w2"])?;
+    expect_copies(&["w2:shop:lost:shop_db"])?;
+    rejected("volume rm --node w2 shop_data", "shop_db is waiting for it")?;
+    import("w1")?;
+    cluster.wait_until("the database runs on the import", SOON, || {
+        Ok(cluster.run("m1", &["exec", "shop_db", "cat", "/data/rows"])?.stdout == b"order\n")
+    })?;
+
+    let declined =
+        with_input(cluster.spawn_with_input("m1", &["stack", "rm", "--volumes", "shop"])?, "n\n".into())?;
+    let prompt = String::from_utf8(declined.stderr)?;
+    ensure!(prompt.contains("shop_data") && prompt.contains("nothing was changed"), "{prompt}");
+    eve("stack rm shop")?;
+    eve("stack rm --volumes --force shop")?;
+    let left = cluster.shoal(&["volume", "ls", "--cluster", "-q"])?;
+    ensure!(left == "seed\nshop_media\nshop_prod_data\n", "{left}");
     cluster.finish()
 }
 

@@ -7,8 +7,7 @@ use tests::cluster::{SOON, TestCluster};
 fn a_task_waits_until_another_one_has_stopped_writing_to_its_volume() -> Result<()> {
     let cluster = TestCluster::start(1, 0)?;
     cluster.load_busybox()?;
-    let gate = cluster.dir().join("gate");
-    std::fs::create_dir(&gate)?;
+    let gate = cluster.shared_dir("gate")?;
     let gate_mount = format!("type=bind,source={},target=/gate,readonly", gate.display());
     let create = |name: &str, more: &[&str], script: &str| {
         let service = ["service", "create", "-q", "--name", name, "--mount", "source=db-data,target=/data"];

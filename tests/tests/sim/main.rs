@@ -1,6 +1,7 @@
 //! Deterministic simulation of whole clusters: scripted scenarios and seeded random runs.
 
 mod cron;
+mod data;
 mod drains;
 mod histories;
 mod idle;

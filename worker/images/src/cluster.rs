@@ -2,6 +2,7 @@
 
 use std::cmp::Ordering;
 use std::fmt;
+use std::fs::File;
 use std::ops::Deref;
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -9,6 +10,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::stream::BoxStream;
+use proto::content_digest::ContentDigest;
 use tokio::sync::OwnedMutexGuard;
 
 use crate::pull::BasicAuth;
@@ -65,6 +67,13 @@ pub trait Cluster: Send + Sync {
 
     /// Prepares the download of a blob.
     fn sources(&self, origin: &BlobOrigin, digest: Digest, size: u64) -> Box<dyn Sources>;
+
+    /// Returns a verified archive of a stack's project files. It never enters the image store, where any task could use it.
+    fn project_files<'a>(
+        &'a self,
+        stack: &'a str,
+        digest: &'a ContentDigest,
+    ) -> BoxFuture<'a, Result<File, ClusterError>>;
 }
 
 /// The successive sources of one download.

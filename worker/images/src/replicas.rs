@@ -204,6 +204,17 @@ impl Upload {
 
     /// Verifies the content, syncs it and moves it into the store.
     pub fn commit(self, expected: &ContentDigest) -> Result<(), ReplicaError> {
+        self.verify(expected)?;
+        Ok(self.store.publish(&self.file, &self.path, expected)?)
+    }
+
+    /// Verifies the content, and returns it as an unlinked file instead of storing it.
+    pub fn into_file(self, expected: &ContentDigest) -> Result<File, ReplicaError> {
+        self.verify(expected)?;
+        Ok(File::open(&self.path).map_err(FsError::at("open", &self.path))?)
+    }
+
+    fn verify(&self, expected: &ContentDigest) -> Result<(), ReplicaError> {
         let mut actual = self.hasher.digest();
         if actual.algorithm() != expected.algorithm() {
             actual = hash_file(&self.path, expected.algorithm())?;
@@ -211,7 +222,7 @@ impl Upload {
         if actual != *expected {
             return Err(ReplicaError::Digest { expected: expected.clone(), actual });
         }
-        Ok(self.store.publish(&self.file, &self.path, expected)?)
+        Ok(())
     }
 }
 

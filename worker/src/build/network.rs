@@ -56,6 +56,7 @@ async fn attach(
             netns: attachment.netns.clone(),
             networks: Vec::new(),
             links: Vec::new(),
+            requester: None,
             has_way_out: attachment.has_way_out(),
             dns: DnsConfig::default(),
             running: None,

@@ -8,6 +8,7 @@ mod files;
 mod forward;
 mod list;
 mod program;
+mod project_query;
 mod query;
 mod signal;
 mod sizes;
@@ -62,6 +63,7 @@ struct Shared {
     board: Board,
     places: Semaphore,
     sizes: Sizes,
+    probes: query::Probes,
 }
 
 impl std::fmt::Debug for Containers {
@@ -73,7 +75,7 @@ impl std::fmt::Debug for Containers {
 impl Containers {
     pub(crate) fn new(node: Arc<Node>, board: Board) -> Self {
         let (places, sizes) = (Semaphore::new(CONVERSATIONS_MAX), Sizes::default());
-        Self(Arc::new(Shared { node, board, places, sizes }))
+        Self(Arc::new(Shared { node, board, places, sizes, probes: query::Probes::default() }))
     }
 
     /// How many files of containers' logs were removed before they were sent to whoever else is to have them.

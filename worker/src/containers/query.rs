@@ -1,33 +1,94 @@
-//! Serves the leader's queries for volumes and counters.
+//! Serves the leader's queries for volumes, host paths and counters.
 
-use super::{Containers, refusal};
-use crate::{blocking::blocking, executor::Node, storage::volumes::NamedVolume};
+use super::{Containers, refusal, volume};
+use crate::{
+    blocking::blocking,
+    executor::Node,
+    storage::{host_paths, probe_threads::ProbeThreads, volumes::NamedVolume},
+};
+use futures::future::join_all;
 use proto::{
     error_chain::full_chain,
     model::mount_options::LOCAL_DRIVER,
     wire::{
-        ContainerRefusal, NodeQuery, NodeQueryResult, ResponseCounters, ServiceCounters, TaskCounters,
-        VolumeSummary,
+        ContainerRefusal, DataQuery, DataReport, NodeQuery, NodeQueryResult, ResponseCounters,
+        ServiceCounters, TaskCounters, VolumeSummary,
     },
 };
 use std::{
     collections::BTreeSet,
-    time::{SystemTime, UNIX_EPOCH},
+    path::PathBuf,
+    time::{Duration, SystemTime, UNIX_EPOCH},
 };
 use worker_core::{own_task::is_own, volumes::uses_volume};
+use worker_files::disk_usage;
+
+/// Shorter than the leader's timeout, so that one hung path does not fail the whole report.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(2);
+/// Shorter than the leader's timeout for a query with sizes.
+const SIZE_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Separate threads for each kind of probe, so that a hung kind does not starve the others.
+#[derive(Default)]
+pub(super) struct Probes {
+    listings: ProbeThreads,
+    host_paths: ProbeThreads,
+    sizes: ProbeThreads,
+}
 
 impl Containers {
     /// Collects the data that a query selects.
     pub(super) async fn query(&self, query: NodeQuery) -> Result<NodeQueryResult, ContainerRefusal> {
         let mut result = NodeQueryResult::default();
+        if !query.remove_volume.is_empty() {
+            let (node, name) = (self.0.node.clone(), query.remove_volume);
+            blocking(move || volume::remove(&node, &name)).await.map_err(refusal)?;
+            result.is_removed = true;
+        }
         if query.volumes {
-            let node = self.0.node.clone();
-            result.volumes = blocking(move || volumes(&node)).await.map_err(refusal)?;
+            result.volumes = self.summarize_volumes(query.sizes).await.map_err(refusal)?;
+        }
+        if let Some(data) = query.data {
+            result.data = Some(self.report_data(data).await.map_err(refusal)?);
+        }
+        if let Some(project) = query.project {
+            let volumes = self.0.node.volumes.clone();
+            result.project = Some(blocking(move || super::project_query::run(&volumes, project)).await);
         }
         if !query.service_id.is_empty() {
             result.counters = Some(self.counters(&query.service_id, query.task_ids).await);
         }
         Ok(result)
+    }
+
+    async fn summarize_volumes(&self, with_sizes: bool) -> Result<Vec<VolumeSummary>, String> {
+        let node = self.0.node.clone();
+        let listed = self.0.probes.listings.run("summaries", SIZE_TIMEOUT, move || volumes(&node)).await;
+        let listed = listed.ok_or("listing its volumes timed out")??;
+        let measured = listed.into_iter().map(|(mut summary, directory)| async move {
+            if let Some(directory) = directory.filter(|_| with_sizes) {
+                let measure = move || disk_usage(&directory).ok();
+                summary.size_bytes =
+                    self.0.probes.sizes.run(&summary.name, SIZE_TIMEOUT, measure).await.flatten();
+            }
+            summary
+        });
+        Ok(join_all(measured).await)
+    }
+
+    async fn report_data(&self, query: DataQuery) -> Result<DataReport, String> {
+        let (probes, volumes) = (&self.0.probes, self.0.node.volumes.clone());
+        let volumes = probes.listings.run("report", PROBE_TIMEOUT, move || volumes.report());
+        let paths = query.host_paths.into_iter().map(|name| async move {
+            let path = PathBuf::from(&name);
+            let contents =
+                probes.host_paths.run(&name, PROBE_TIMEOUT, move || host_paths::probe(&path)).await;
+            (name, i32::from(contents.unwrap_or_default()))
+        });
+        let (volumes, paths) = tokio::join!(volumes, join_all(paths));
+        let volumes = volumes.ok_or("listing its volumes timed out")?;
+        let volumes = volumes.map_err(|error| format!("cannot list its volumes: {error}"))?;
+        Ok(DataReport { volumes, host_paths: paths.into_iter().collect() })
     }
 
     async fn counters(&self, service_id: &str, task_ids: Vec<String>) -> ServiceCounters {
@@ -47,20 +108,24 @@ impl Containers {
     }
 }
 
-/// Lists the node's volumes. Blocking.
-fn volumes(node: &Node) -> Result<Vec<VolumeSummary>, String> {
+/// Lists the node's volumes, with the directories of the plain local ones. Blocking.
+fn volumes(node: &Node) -> Result<Vec<(VolumeSummary, Option<PathBuf>)>, String> {
     let tasks = node.ledger.tasks().map_err(|error| full_chain(&error))?;
     let summary = |volume: NamedVolume| {
         let users: Vec<_> = tasks.iter().filter(|task| uses_volume(task, &volume.name)).collect();
         let services: BTreeSet<_> =
             users.iter().filter(|task| !is_own(task)).map(|task| task.service).collect();
-        VolumeSummary {
+        let is_plain = volume.plugin.is_none() && volume.device.is_none();
+        let summary = VolumeSummary {
             name: volume.name,
             driver: volume.plugin.map_or_else(|| LOCAL_DRIVER.to_owned(), |plugin| plugin.name),
             created_at: unix_ms(volume.created),
             containers: u32::try_from(users.len()).unwrap_or(u32::MAX),
             service_ids: services.iter().map(ToString::to_string).collect(),
-        }
+            labels: volume.labels.into_iter().collect(),
+            size_bytes: None,
+        };
+        (summary, is_plain.then_some(volume.data))
     };
     Ok(node.volumes.list_named().map_err(|error| full_chain(&error))?.into_iter().map(summary).collect())
 }

@@ -1,17 +1,21 @@
-//! Serves the export and import of volumes on container streams.
+//! Serves the export, import and removal of volumes on container streams.
 
 use super::{
     Containers,
     archive::{PIECES_MAX, forward_stdin, stdout_writer},
     refusal, say,
 };
-use crate::{blocking::blocking, executor::Node, storage::volumes::TransferError};
+use crate::{
+    blocking::blocking,
+    executor::Node,
+    storage::volumes::{NamedVolumeError, TransferError},
+};
 use futures::Stream;
 use proto::{
-    error_chain::Chain,
+    error_chain::{Chain, full_chain},
     model::Task,
     wire::{
-        ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, VolumeTransfer,
+        ContainerInput, ContainerOutput, ContainerRefusal, ProgramEnded, ProgramStarted, VolumeTransfer,
         container_output::Kind,
     },
 };
@@ -27,7 +31,7 @@ impl Containers {
     /// Exports or imports a volume, and sends `ended` on success.
     pub(super) async fn transfer_volume(
         &self,
-        VolumeTransfer { name, is_import, unprivileged, .. }: VolumeTransfer,
+        VolumeTransfer { name, is_import, unprivileged, stack, .. }: VolumeTransfer,
         inputs: impl Stream<Item = ContainerInput> + Send + Unpin,
         outputs: &mpsc::Sender<ContainerOutput>,
     ) -> Result<(), ContainerRefusal> {
@@ -35,10 +39,15 @@ impl Containers {
         info!(volume = name, action, "volume transfer requested");
         let (node, volume) = (self.0.node.clone(), name.clone());
         let transferred = if is_import {
+            let stack = Some(stack).filter(|stack| !stack.is_empty());
+            if stack.is_some() {
+                say(outputs, Kind::Started(ProgramStarted::default())).await;
+            }
             let (chunks, mut queue) = mpsc::channel::<Vec<u8>>(PIECES_MAX);
             let import = blocking(move || {
                 let archive = Pieces::new(|| queue.blocking_recv());
-                node.volumes.import(&volume, archive, unprivileged, &|| users(&node, &volume))
+                node.volumes
+                    .import(&volume, archive, unprivileged, stack.as_deref(), &|| users(&node, &volume))
             });
             tokio::select! {
                 imported = import => imported,
@@ -82,6 +91,26 @@ fn export(node: &Node, name: &str, outputs: &mpsc::Sender<ContainerOutput>) -> R
         warn(format!("volume `{name}` has sockets, which tar cannot store: {sockets} skipped"));
     }
     Ok(())
+}
+
+/// Removes a volume that the leader has found unused by services. Terminated tasks never restart, so unlike stopped
+/// standalone containers they do not keep it. Idempotent and blocking.
+pub(super) fn remove(node: &Node, volume: &str) -> Result<(), String> {
+    info!(volume, "volume removal requested");
+    let obstacle = |task: &Task| match is_own(task) {
+        true => Some(format!("it is in use by container {}: remove that first", task.spec.name)),
+        false => (!task.status.state.is_terminal())
+            .then(|| format!("it is in use by task {}: retry once that has stopped", task.name())),
+    };
+    let why_not = || match node.ledger.tasks() {
+        Ok(tasks) => tasks.iter().filter(|task| uses_volume(task, volume)).find_map(obstacle),
+        Err(error) => Some(full_chain(&error)),
+    };
+    match node.volumes.remove_named(volume, &why_not) {
+        Ok(_) | Err(NamedVolumeError::NotFound(_)) => Ok(()),
+        Err(NamedVolumeError::Needed { reason, .. }) => Err(reason),
+        Err(error) => Err(full_chain(&error)),
+    }
 }
 
 /// Names the containers that have a volume mounted, or are about to mount it. Blocking.

@@ -20,7 +20,7 @@ use proto::{
 };
 use std::{collections::BTreeMap, net::IpAddr, sync::Arc};
 use tracing::warn;
-use worker_core::{network::EndpointConfig, tables::Tables};
+use worker_core::{dns::Requester, network::EndpointConfig, tables::Tables};
 use worker_dns::ResolverError;
 use worker_network::{
     Access, Attachment, Container, Interface, Mac, MacvlanError, NetworkError, OverlayError,
@@ -234,6 +234,7 @@ pub(super) fn dns_client(task: &Task, attachment: &Attachment, endpoints: &[Endp
         netns: attachment.netns.clone(),
         networks: networks_of(task),
         links: endpoints.iter().flat_map(|endpoint| endpoint.links.clone()).collect(),
+        requester: Some(Requester::new(task.id, &task.spec.task.container)),
         has_way_out: attachment.has_way_out(),
         dns: task.spec.task.container.dns.clone(),
         running: None,

@@ -1,4 +1,4 @@
-//! Validates the resource limits of standalone containers, and changes them while a container runs.
+//! Validates the resource limits of containers, and changes them while a standalone container runs.
 
 use super::{disk_limits, node::Node};
 use crate::blocking::blocking;
@@ -41,7 +41,7 @@ pub(crate) async fn check(
     task: &Task,
     options: &ContainerOptions,
 ) -> Result<Vec<String>, LimitsError> {
-    Ok(checked(node, task, options).await?.warnings)
+    Ok(checked(node, task, &options.cgroup).await?.warnings)
 }
 
 /// Validates the limits of a running container, applies them, and returns warnings. After an error, some may have changed.
@@ -69,9 +69,9 @@ pub(crate) async fn apply(
 pub(super) async fn checked(
     node: &Arc<Node>,
     task: &Task,
-    options: &ContainerOptions,
+    options: &CgroupOptions,
 ) -> Result<Checked, LimitsError> {
-    let (node, spec, options) = (node.clone(), task.spec.clone(), options.cgroup.clone());
+    let (node, spec, options) = (node.clone(), task.spec.clone(), options.clone());
     blocking(move || check_on_node(&node, &spec.task, &options)).await
 }
 

@@ -3,12 +3,14 @@
 use super::{
     connection::{ConnectError, Connection, await_networks, connect},
     endpoint_settings::stored_endpoints,
+    kernel_options,
     limits::LimitsError,
     links::{self, LinkError},
     log::{self, LogPlanError},
     mounts::ResolveError,
     node::Node,
     of_node::OfNodeError,
+    project_files::{ProjectFilesError, ProjectMount},
     secret_mounts::SecretMountsError,
     shared_namespaces::ShareError,
     standalone_inputs::StandaloneInputs,
@@ -52,6 +54,7 @@ pub(super) struct Prepared {
     pub start: ContainerStart,
     pub ports: Vec<HostPort>,
     pub has_probes: bool,
+    pub project_mounts: Vec<ProjectMount>,
     /// What it reads if it is a service's; those of the node's own are asked for it with their start.
     pub stdin: Stdin,
 }
@@ -93,6 +96,8 @@ pub(super) enum PrepareError {
     },
     #[error(transparent)]
     Mount(#[from] ResolveError),
+    #[error(transparent)]
+    ProjectFiles(#[from] ProjectFilesError),
     #[error("cannot create the directory for the proxy's sockets in the daemon's run directory")]
     ProxySockets(#[source] std::io::Error),
     #[error(transparent)]
@@ -192,6 +197,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let users = self.users()?;
         let standalone = self.standalone_inputs(users.is_some()).await?;
         let standalone = standalone.as_ref();
+        let disk_weights = kernel_options::check(self.node, self.task).await?;
         let endpoints = stored_endpoints(self.node, self.task).await?;
         let ports =
             if is_disconnected(&endpoints) { Vec::new() } else { host_ports::host_ports(&self.task.spec) };
@@ -204,7 +210,9 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let (mut has, connection) =
             both(self.cancel, inputs, self.connect(users.clone(), standalone)).await?;
         self.go_on()?;
+        let project_mounts = self.project_mounts((has.identity.uid, has.identity.gid)).await?;
         let (id, attachment) = (self.task.id, connection.as_ref().and_then(|it| it.attachment.clone()));
+        has.of_node.disk_weights.extend(disk_weights);
         let effective = standalone.map(|it| it.complete(self.task, &self.node.runtime.dir(id), &mut has));
         let container = effective.as_ref().unwrap_or(&self.task.spec.task.container);
         let cgroup_parent = container.confinement.cgroup_parent.as_deref();
@@ -229,6 +237,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             of_node: &has.of_node,
         })?;
         oci_spec::cdi::apply(&has.edits, &mut spec);
+        kernel_options::apply(&mut spec, &self.task.spec.task, node_cgroups.version);
         if let Some(standalone) = standalone {
             standalone.apply(&mut spec, self.task, node_cgroups.version);
         }
@@ -265,7 +274,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
             persistence: standalone.map_or(Persistence::SingleRun, |it| it.persistence),
         };
         let stdin = if container.stdin_open { Stdin::Kept } else { Stdin::None };
-        Ok(Prepared { start, ports, has_probes, stdin })
+        Ok(Prepared { start, ports, has_probes, project_mounts, stdin })
     }
 
     /// Whom the container's users are on the node, if they are others there.
@@ -378,7 +387,9 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         };
         let mut extra_hosts = etc_files::extra_hosts(&self.task.spec.task.container.hosts, &gateway);
         extra_hosts.push_str(standalone.map_or("", |it| it.links.hosts.as_str()));
-        let domainname = standalone.map(|it| it.options.domainname.clone()).unwrap_or_default();
+        let of_service = self.task.spec.task.container.kernel.as_ref().map(|it| &it.domainname);
+        let domainname =
+            standalone.map(|it| &it.options.domainname).or(of_service).cloned().unwrap_or_default();
         Content { hostname, domainname, network, names, addresses, extra_hosts }
     }
 }

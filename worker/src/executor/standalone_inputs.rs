@@ -44,7 +44,7 @@ impl<P: Fn(String, Option<TaskReason>) + Send + Sync> Preparation<'_, P> {
         let persistence = if own.remove_when_ended { Persistence::Volatile } else { Persistence::Durable };
         let options = own.options;
         // The warnings were returned when the container was created.
-        let disk_weights = limits::checked(self.node, self.task, &options).await?.disk_weights;
+        let disk_weights = limits::checked(self.node, self.task, &options.cgroup).await?.disk_weights;
         let links = links::resolve(self.node, self.task, &options.links).await?;
         Ok(Some(StandaloneInputs { options, persistence, shared, links, disk_weights }))
     }

@@ -6,7 +6,7 @@ use super::{
     node::Node,
     oom,
     prepare::{Preparation, PrepareError, Prepared},
-    probes,
+    probes, project_files,
     reconnect::{await_connections, reconnect},
     secret_mounts,
 };
@@ -219,7 +219,7 @@ impl TaskRunner {
             // The agent does not ask for it; if it did, waiting for an answer would be worse.
             return self.tell(Outcome::Failed { error: "the task was not prepared".into() }).await;
         };
-        let Prepared { mut start, ports, has_probes, stdin } = *prepared;
+        let Prepared { mut start, ports, has_probes, project_mounts, stdin } = *prepared;
         let PendingAttach { mut streams, terminal } = self.node.beginnings.take(self.id);
         if streams.stdin == Stdin::None {
             streams.stdin = stdin;
@@ -230,6 +230,12 @@ impl TaskRunner {
         // A daemon that is killed would forget that this container was to be started, and start it again.
         if let Err(error) = self.node.ledger.check_durable() {
             return self.fail("cannot start task", &error).await;
+        }
+        if !project_mounts.is_empty() {
+            let node = self.node.clone();
+            if let Err(error) = blocking(move || project_files::fill(&node, project_mounts)).await {
+                return self.fail("cannot start task", &error).await;
+            }
         }
         if let Err(error) = host_ports::check_free(self.node.network.host(), &ports).await {
             return self.fail("cannot start task", &error).await;

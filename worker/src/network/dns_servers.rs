@@ -25,7 +25,7 @@ use tokio::{
 };
 use tracing::{debug, info, warn};
 use worker_core::{
-    dns::{ForwardOptions, is_on_node},
+    dns::{ForwardOptions, Requester, is_on_node},
     etc_files,
     known::Known,
     network::EndpointLink,
@@ -76,6 +76,8 @@ pub(crate) struct Client {
     pub networks: Vec<NetworkId>,
     /// Its aliases for other containers.
     pub links: Vec<EndpointLink>,
+    /// Its task and probes, for queries about its own service. A build step has none.
+    pub requester: Option<Requester>,
     /// Whether other names may be asked for outside.
     pub has_way_out: bool,
     /// Its own DNS settings. Its servers replace the node's.
@@ -89,6 +91,7 @@ pub(crate) struct Client {
 struct DnsServer {
     networks: Vec<NetworkId>,
     links: Vec<EndpointLink>,
+    requester: Option<Requester>,
     has_way_out: bool,
     names: watch::Sender<Arc<Names>>,
     resolver: Resolver,
@@ -247,7 +250,7 @@ impl DnsServers {
         self.look_at_host().await;
         let namespace = Namespace::open(&client.netns)?;
         let initial = known.snapshot().names_of(&client.networks).with_links(client.links.clone());
-        let (names, read) = watch::channel(Arc::new(initial));
+        let (names, read) = watch::channel(Arc::new(initial.with_requester(client.requester.clone())));
         let upstream = self.upstream_of(client).await?;
         let held = match client.running.clone() {
             Some(running) => blocking(move || running.held()).await.unwrap_or_else(|error| {
@@ -258,7 +261,8 @@ impl DnsServers {
         };
         let resolver = Resolver::open(&namespace, held, read, upstream, &self.nft).await?;
         let (networks, links) = (client.networks.clone(), client.links.clone());
-        Ok(DnsServer { networks, links, has_way_out: client.has_way_out, names, resolver })
+        let requester = client.requester.clone();
+        Ok(DnsServer { networks, links, requester, has_way_out: client.has_way_out, names, resolver })
     }
 
     /// Returns the servers that a container's queries are forwarded to.
@@ -308,7 +312,10 @@ impl DnsServer {
     /// Takes over the names as they are known now, if they are others for this container.
     fn catch_up(&self, known: &Known) {
         self.names.send_if_modified(|names| {
-            let now = known.names_of(&self.networks).with_links(self.links.clone());
+            let now = known
+                .names_of(&self.networks)
+                .with_links(self.links.clone())
+                .with_requester(self.requester.clone());
             let is_new = !now.are(names);
             if is_new {
                 *names = Arc::new(now);

@@ -20,6 +20,7 @@ async fn container() -> (Namespace, Client) {
             netns,
             networks,
             links: Vec::new(),
+            requester: None,
             has_way_out: false,
             dns: DnsConfig::default(),
             running: None,

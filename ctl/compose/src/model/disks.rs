@@ -1,5 +1,6 @@
 //! `blkio_config`: what a service may do with disks.
 
+use super::{KernelOption, kernel_options};
 use crate::{fields::Fields, place::At};
 use proto::model::RateKind;
 
@@ -10,6 +11,8 @@ pub struct Disks {
     pub weight: Option<At<i128>>,
     /// The rate limits.
     pub rates: Vec<DiskRate>,
+    /// The entries of `weight_device`.
+    pub device_weights: Vec<At<KernelOption>>,
 }
 
 /// A rate limit for one disk.
@@ -37,8 +40,11 @@ pub(super) fn read(service: &Fields) -> Disks {
     for (key, kind) in RATES {
         rates.extend(fields.list(key).into_iter().filter_map(|entry| rate(kind, entry)));
     }
-    let disks = Disks { weight: fields.number("weight"), rates };
-    fields.not_honoured(&[("weight_device", "per-device weights are not supported; set weight")]);
+    let disks = Disks {
+        weight: fields.number("weight"),
+        rates,
+        device_weights: kernel_options::device_weights(&fields),
+    };
     fields.finish();
     disks
 }

@@ -9,6 +9,7 @@ mod deploy;
 mod device_requests;
 mod disks;
 mod healthcheck;
+mod kernel_options;
 mod links;
 mod mounts;
 mod network;
@@ -26,6 +27,7 @@ pub use deploy::{Deploy, Placement, Resources, RestartPolicy, Rollout, UpdateCon
 pub use device_requests::DeviceRequest;
 pub use disks::{DiskRate, Disks};
 pub use healthcheck::Healthcheck;
+pub use kernel_options::KernelOption;
 pub use links::Link;
 pub use mounts::{Mount, MountKind, MountOption};
 pub use network::{Attachment, Ipam, Network, Pool};

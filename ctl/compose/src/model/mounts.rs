@@ -2,7 +2,7 @@
 
 use crate::{fields::Fields, place::At};
 use proto::{
-    model::{TmpfsMountOptions, TmpfsOptionError},
+    model::{TmpfsMountOptions, TmpfsOptionError, mount_options::ANYWHERE_LABEL},
     tmpfs::{TmpfsOptions, mount_options},
 };
 
@@ -30,6 +30,8 @@ pub struct Mount {
 pub enum MountOption {
     /// `bind.create_host_path`.
     CreateSource,
+    /// `x-anywhere` of a bind mount.
+    Anywhere,
     /// `bind.propagation`.
     Propagation(String),
     /// `bind.recursive`.
@@ -47,7 +49,9 @@ pub enum MountOption {
 impl MountOption {
     fn kind(&self) -> MountKind {
         match self {
-            Self::CreateSource | Self::Propagation(_) | Self::Recursive(_) => MountKind::Bind,
+            Self::CreateSource | Self::Anywhere | Self::Propagation(_) | Self::Recursive(_) => {
+                MountKind::Bind
+            }
             Self::NoCopy | Self::Subpath(_) | Self::Label(..) => MountKind::Volume,
             Self::Tmpfs(_) => MountKind::Tmpfs,
         }
@@ -172,6 +176,12 @@ fn mount(fields: Fields) -> Option<Mount> {
         let labels = volume.pairs("labels").into_iter();
         options.extend(labels.map(|(name, value)| value.map(|value| MountOption::Label(name, value))));
         volume.finish();
+    }
+    if let Some(anywhere) = fields.truth("x-anywhere").filter(|anywhere| anywhere.value) {
+        options.push(anywhere.with(match kind.as_deref() {
+            Some(MountKind::Volume) => MountOption::Label(ANYWHERE_LABEL.to_owned(), "true".to_owned()),
+            _ => MountOption::Anywhere,
+        }));
     }
     if let Some(kind) = &kind {
         for other in options.extract_if(.., |option| option.kind() != kind.value) {

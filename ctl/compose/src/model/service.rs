@@ -1,9 +1,9 @@
 //! A service.
 
 use super::{
-    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, Link, Mount, Port,
-    PullPolicy, Route, VolumesFrom, confinement, device_requests, disks, links, mounts, network, references,
-    routes, volumes_from,
+    Attachment, Build, Confinement, Dependency, Deploy, Disks, FileReference, Healthcheck, KernelOption,
+    Link, Mount, Port, PullPolicy, Route, VolumesFrom, confinement, device_requests, disks, kernel_options,
+    links, mounts, network, references, routes, volumes_from,
 };
 use crate::{
     fields::Fields,
@@ -87,6 +87,8 @@ pub struct Service {
     pub mem_swappiness: Option<At<i128>>,
     /// What it may do with disks.
     pub disks: Disks,
+    /// Its domain name and cgroup settings.
+    pub kernel_options: Vec<At<KernelOption>>,
     /// Its networks.
     pub networks: Vec<Attachment>,
     /// Something else than networks of the cluster.
@@ -152,19 +154,11 @@ const NOT_HONOURED: &[(&str, &str)] = &[
     ("attach", "a deployment does not stream container output; use `shoal service logs`"),
     ("cpu_count", "set deploy.resources.limits.cpus instead"),
     ("cpu_percent", "set deploy.resources.limits.cpus instead"),
-    ("cpu_period", "set deploy.resources.limits.cpus instead"),
-    ("cpu_quota", "set deploy.resources.limits.cpus instead"),
-    ("cpu_rt_period", "real-time CPU scheduling is not supported; set deploy.resources.limits.cpus"),
-    ("cpu_rt_runtime", "real-time CPU scheduling is not supported; set deploy.resources.limits.cpus"),
-    ("cpu_shares", "all containers have the same CPU weight; set deploy.resources.limits.cpus"),
-    ("cpuset", "CPU pinning is not supported"),
     ("credential_spec", "applies only to Windows containers"),
     ("develop", "applies only to `docker compose watch`"),
-    ("domainname", "set hostname instead"),
     ("external_links", "attach both services to the same network instead"),
     ("isolation", "applies only to Windows containers"),
     ("models", "AI models are not supported"),
-    ("oom_kill_disable", "the OOM killer cannot be disabled; set oom_score_adj"),
     ("post_start", "lifecycle hooks are not supported"),
     ("pre_stop", "lifecycle hooks are not supported"),
     ("provider", "provider services are not supported; a service must run a container"),
@@ -225,6 +219,7 @@ impl Service {
             memswap_limit: fields.text_or_number("memswap_limit"),
             mem_swappiness: fields.number("mem_swappiness"),
             disks: disks::read(&fields),
+            kernel_options: kernel_options::read(&fields),
             networks: network::attachments(&fields),
             network_mode: network_mode(&fields),
             ports: references::ports(&fields),

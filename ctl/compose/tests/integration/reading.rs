@@ -261,17 +261,11 @@ fn everything_that_is_wrong_is_named_with_its_place() {
 #[test]
 fn what_is_not_honoured_is_named() {
     assert_eq!(warnings("voting-app.yml"), [""; 0]);
-    let mail = warnings("mail.yml");
-    let keys: Vec<_> = mail.iter().filter_map(|warning| warning.split(": ").nth(1)).collect();
-    assert_eq!(keys, ["services.relay.domainname"]);
-}
-
-#[test]
-fn who_wants_shares_of_processors_is_told_what_the_kernel_holds_containers_to() {
+    assert_eq!(warnings("mail.yml"), [""; 0]);
     let mut files = files();
-    files.0.insert("/project/a.yml".into(), b"services: {a: {image: x, cpu_shares: 512}}".to_vec());
+    files.0.insert("/project/a.yml".into(), b"services: {a: {image: x, cpu_percent: 50}}".to_vec());
     let told = read_with(&files, &["a.yml"], &[]).2;
-    assert!(told.len() == 1 && told[0].ends_with("set deploy.resources.limits.cpus"), "{told:?}");
+    assert!(told.len() == 1 && told[0].ends_with("set deploy.resources.limits.cpus instead"), "{told:?}");
 }
 
 #[test]

@@ -8,9 +8,9 @@ use crate::{
     node::Node,
 };
 use manager::caller::{Caller, caller_of};
-use manager_core::images::{access, is_internal};
+use manager_core::images::{access, is_internal, project_files};
 use proto::{
-    model::User,
+    model::{Name, User, cluster::VOLUMES_LEVEL},
     wire::{self, manager_images_server},
 };
 use tokio::runtime::Handle;
@@ -57,6 +57,30 @@ impl manager_images_server::ManagerImages for ManagerImagesService {
             }
         }
         Ok(Response::new(images::load_response(&loaded)))
+    }
+
+    async fn send_project_files(
+        &self,
+        request: Request<Streaming<wire::SendProjectFilesRequest>>,
+    ) -> Result<Response<wire::SendProjectFilesResponse>, Status> {
+        let (caller, mut chunks) = (caller_of(&request)?, request.into_inner());
+        let user = self.authorize(caller, "/shoal.v1.ManagerImages/SendProjectFiles").await?;
+        let level =
+            self.0.snapshot().and_then(|it| Some(it.manager?.store().snapshot().cluster()?.feature_level));
+        if level < Some(VOLUMES_LEVEL) {
+            return Err(Status::failed_precondition(
+                "the cluster cannot store project files yet: upgrade all managers first",
+            ));
+        }
+        let first = chunks.message().await?.unwrap_or_default();
+        first.stack.parse::<Name>().map_err(|error| Status::invalid_argument(error.to_string()))?;
+        let repository = project_files::repository(&first.stack);
+        if user.as_ref().is_some_and(|user| access::check_write(user, &repository).is_err()) {
+            return Err(Status::permission_denied(format!("stack {} is outside your stacks", first.stack)));
+        }
+        let actor = Actor { user: user.map(|user| user.id), addr: caller.addr };
+        self.0.distribution.store_project_files(actor, first, chunks).await?;
+        Ok(Response::new(wire::SendProjectFilesResponse {}))
     }
 
     async fn resolve_image(

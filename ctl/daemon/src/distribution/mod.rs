@@ -5,6 +5,7 @@
 pub(crate) mod backups;
 mod builds;
 pub(crate) mod catalog;
+mod project_files;
 mod replicate;
 pub(crate) mod server;
 mod sources;
@@ -21,6 +22,7 @@ use sources::{PeerSources, Unreachable};
 use std::{
     collections::BTreeMap,
     error::Error,
+    fs::File,
     path::PathBuf,
     sync::{Arc, Mutex, MutexGuard, PoisonError},
     time::Duration,
@@ -145,7 +147,8 @@ impl Distribution {
     }
 
     async fn find_image(&self, reference: &Reference) -> Result<FindImageResponse, Status> {
-        let (mut leader, request) = (self.leader()?, FindImageRequest { reference: reference.to_string() });
+        let request = FindImageRequest { reference: reference.to_string(), ..Default::default() };
+        let mut leader = self.leader()?;
         match ask(leader.find_image(request)).await {
             // Managers of an older version have no catalog.
             Err(status) if status.code() == Code::Unimplemented => Ok(FindImageResponse::default()),
@@ -205,6 +208,15 @@ impl Cluster for Distribution {
             (lock, self.intact_replica(digest).await)
         }
         .boxed()
+    }
+
+    fn project_files<'a>(
+        &'a self,
+        stack: &'a str,
+        digest: &'a ContentDigest,
+    ) -> BoxFuture<'a, Result<File, ClusterError>> {
+        async move { self.fetch_project_files(stack, digest).await.map_err(|status| cluster_error(&status)) }
+            .boxed()
     }
 
     fn sources(&self, origin: &BlobOrigin, digest: Digest, size: u64) -> Box<dyn Sources> {

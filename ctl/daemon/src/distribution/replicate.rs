@@ -6,7 +6,7 @@ use proto::content_digest::ContentDigest;
 use std::{convert::Infallible, path::PathBuf};
 use tonic::Status;
 use tracing::warn;
-use worker_images::{ReplicaError, Sources};
+use worker_images::{ReplicaError, Sources, Upload};
 
 impl Distribution {
     /// Returns a blob's file in the replica store, after taking it from the image store or another node if necessary. The
@@ -23,7 +23,19 @@ impl Distribution {
             let digest = digest.clone();
             return blocking(move || replicas.import(&digest, &file).map(|()| path)).await;
         }
-        let mut sources = PeerSources::new(self.clone(), None, digest.clone(), size);
+        let sources = PeerSources::new(self.clone(), None, digest.clone(), size);
+        self.download(sources, digest, size, Upload::commit).await.map(|()| path)
+    }
+
+    /// Downloads a blob until `finish` accepts its digest.
+    pub(super) async fn download<T: Send + 'static>(
+        &self,
+        mut sources: PeerSources,
+        digest: &ContentDigest,
+        size: u64,
+        finish: fn(Upload, &ContentDigest) -> Result<T, ReplicaError>,
+    ) -> Result<T, Status> {
+        let replicas = self.replicas().await?;
         loop {
             let (store, algorithm) = (replicas.clone(), digest.algorithm());
             let mut upload = blocking(move || store.upload(algorithm)).await?;
@@ -48,8 +60,8 @@ impl Distribution {
                 }
             }
             let expected = digest.clone();
-            match blocking(move || Ok::<_, Infallible>(upload.commit(&expected))).await? {
-                Ok(()) => return Ok(path),
+            match blocking(move || Ok::<_, Infallible>(finish(upload, &expected))).await? {
+                Ok(finished) => return Ok(finished),
                 // No source is asked for an empty blob, so a retry would not end.
                 Err(ReplicaError::Digest { .. }) if size > 0 => sources.reject(),
                 Err(error) => return Err(super::failed(&error)),

@@ -93,6 +93,12 @@ impl PeerSources {
         }
     }
 
+    /// Makes this a download for a task that uses a repository of the catalog.
+    pub(super) fn in_repository(mut self, repository: String) -> Self {
+        self.request.repository = repository;
+        self
+    }
+
     async fn next_source(&mut self, offset: u64) -> Result<Option<PeerStream>, ClusterError> {
         self.failed.extend(self.current.take().map(|(node, _)| node));
         if offset > self.progress.0 {

@@ -6,15 +6,19 @@ use crate::{
 };
 use manager::leader::image_watch::LookUp;
 use manager_core::{
+    authz::RegistryCheck,
     image_watch::{FoundImage, Look, Request},
     images::is_internal,
     state::State,
 };
-use proto::{error_chain::full_chain, model::Platform};
+use proto::{
+    error_chain::full_chain,
+    model::{Platform, RegistryLogin},
+};
 use std::{collections::BTreeSet, time::Duration};
 use tokio::time::timeout;
 use worker_images::{
-    BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up_news,
+    BasicAuth, PullOptions, Reference, ReferenceError, RemoteImage, list_tags, look_up, look_up_news,
 };
 
 /// How long a registry may take. Runs of jobs wait no longer either.
@@ -28,15 +32,18 @@ impl ImageLookup {
     pub fn new(node: Node) -> Self {
         Self(node)
     }
+
+    fn options(&self, login: Option<RegistryLogin>) -> PullOptions {
+        let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
+        PullOptions { auth, ..settings(&self.0.config) }
+    }
 }
 
 #[tonic::async_trait]
 impl LookUp for ImageLookup {
     async fn look_up(&self, request: &Request) -> Result<Look, String> {
         let reference = read(&request.question.image)?;
-        let login = request.login.clone();
-        let auth = login.map(|login| BasicAuth { username: login.username, password: login.password });
-        let options = PullOptions { auth, ..settings(&self.0.config) };
+        let options = self.options(request.login.clone());
         let catalog = catalog_lookup::catalog_state(&self.0).await;
         let source = match catalog.as_ref() {
             Some(state) if is_internal(&reference.name()) => Source::Catalog(&self.0, state),
@@ -48,14 +55,19 @@ impl LookUp for ImageLookup {
             }
             _ => Source::Registry(&options),
         };
-        match timeout(PATIENCE, look(&reference, request, source)).await {
-            Ok(look) => look,
-            Err(_) => {
-                let seconds = PATIENCE.as_secs();
-                Err(format!("registry {} timed out after {seconds} s", reference.registry()))
-            }
-        }
+        timeout(PATIENCE, look(&reference, request, source)).await.map_err(|_| timed_out(&reference))?
     }
+
+    async fn check_access(&self, check: &RegistryCheck) -> Result<(), String> {
+        let (reference, options) = (read(&check.image)?, self.options(check.login.clone()));
+        let found =
+            timeout(PATIENCE, look_up(&reference, &options)).await.map_err(|_| timed_out(&reference))?;
+        found.map(drop).map_err(|error| full_chain(&error))
+    }
+}
+
+fn timed_out(reference: &Reference) -> String {
+    format!("registry {} timed out after {} s", reference.registry(), PATIENCE.as_secs())
 }
 
 /// The location of a followed image.

@@ -1,10 +1,16 @@
 //! Validation of pushed manifests and indexes, in the OCI formats and in Docker's schema 2.
 
-use super::error::{ApiError, Code};
+use super::{
+    annotations::Annotations,
+    error::{ApiError, Code},
+};
 use manager_core::images::{CatalogError, Manifest};
 use proto::content_digest::ContentDigest;
 use serde::Deserialize;
-use std::collections::{BTreeMap, BTreeSet};
+use std::{
+    collections::BTreeSet,
+    sync::{Mutex, PoisonError},
+};
 
 /// The maximum size of a manifest, as the specification recommends.
 pub(super) const BYTES_MAX: usize = 4 << 20;
@@ -18,6 +24,9 @@ const DOCKER_MANIFEST: &str = "application/vnd.docker.distribution.manifest.v2+j
 /// Prefixes of the media types of layers that clients do not upload.
 const FOREIGN_LAYERS: [&str; 2] =
     ["application/vnd.oci.image.layer.nondistributable.", "application/vnd.docker.image.rootfs.foreign."];
+
+/// Held while parsing, which can take many times a manifest's size: a type error quotes the whole value, with escapes.
+static PARSING: Mutex<()> = Mutex::new(());
 
 #[derive(Debug, Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -37,7 +46,7 @@ struct Fields {
     layers: Option<Vec<Descriptor>>,
     manifests: Option<Vec<Descriptor>>,
     subject: Option<Descriptor>,
-    annotations: Option<BTreeMap<String, String>>,
+    annotations: Option<Annotations>,
 }
 
 /// A well-formed manifest or index.
@@ -50,7 +59,7 @@ pub(super) struct Document {
     subject: Option<ContentDigest>,
     /// The type under which it is listed as a referrer.
     pub artifact_type: Option<String>,
-    pub annotations: BTreeMap<String, String>,
+    pub annotations: Annotations,
 }
 
 fn invalid(cause: impl std::fmt::Display) -> ApiError {
@@ -58,12 +67,13 @@ fn invalid(cause: impl std::fmt::Display) -> ApiError {
 }
 
 impl Document {
-    /// Parses a manifest that was sent with the given `Content-Type`.
+    /// Parses a manifest that was sent with the given `Content-Type`. Blocks while another one is parsed.
     pub(super) fn parse(bytes: &[u8], content_type: Option<&str>) -> Result<Self, ApiError> {
         // Serde would also read the fields from an array.
         if !bytes.trim_ascii_start().starts_with(b"{") {
             return Err(invalid("expected a JSON object"));
         }
+        let _parsing = PARSING.lock().unwrap_or_else(PoisonError::into_inner);
         let fields: Fields = serde_json::from_slice(bytes).map_err(invalid)?;
         if fields.schema_version != 2 {
             return Err(invalid("`schemaVersion` must be 2: push in the OCI format or in Docker's schema 2"));

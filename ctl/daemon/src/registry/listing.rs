@@ -11,7 +11,7 @@ use super::{
 use http::StatusCode;
 use manager_core::images::{CatalogError, access, is_internal};
 use proto::content_digest::ContentDigest;
-use serde_json::{Value, json};
+use serde_json::json;
 use std::io::Read;
 use tokio::task::spawn_blocking;
 
@@ -54,11 +54,11 @@ pub(super) async fn referrers(
     }
     let (mut descriptors, mut bytes, mut last) = (Vec::new(), 0, None);
     for (digest, stored) in candidates {
-        let descriptor = describe(context, digest, &stored.manifest.media_type).await?;
-        if query.artifact_type.as_deref().is_some_and(|wanted| descriptor["artifactType"] != wanted) {
+        let (artifact_type, descriptor) = describe(context, digest, &stored.manifest.media_type).await?;
+        if query.artifact_type.is_some() && query.artifact_type != artifact_type {
             continue;
         }
-        bytes += descriptor.to_string().len() + 1;
+        bytes += descriptor.len() + 1;
         if let Some(last) = last.filter(|_| bytes > PAGE_BYTES_MAX) {
             let mut parameters = vec![("last", last)];
             parameters.extend(query.artifact_type.as_deref().map(|wanted| ("artifactType", wanted)));
@@ -69,12 +69,17 @@ pub(super) async fn referrers(
         descriptors.push(descriptor);
         last = Some(digest.as_str());
     }
-    let index = json!({ "schemaVersion": 2, "mediaType": OCI_INDEX, "manifests": descriptors });
-    Ok(reply(StatusCode::OK, headers, full(index.to_string())))
+    let index =
+        format!(r#"{{"schemaVersion":2,"mediaType":"{OCI_INDEX}","manifests":[{}]}}"#, descriptors.join(","));
+    Ok(reply(StatusCode::OK, headers, full(index)))
 }
 
-/// Builds the descriptor of a referrer. Its type and annotations are not in the catalog, so the manifest is read.
-async fn describe(context: &Context, digest: &ContentDigest, media_type: &str) -> Result<Value, ApiError> {
+/// Returns a referrer's artifact type, and its descriptor as JSON. The catalog lacks the type and annotations, so the manifest is read.
+async fn describe(
+    context: &Context,
+    digest: &ContentDigest,
+    media_type: &str,
+) -> Result<(Option<String>, String), ApiError> {
     let size = context.catalog.blobs.get(digest).map_or(0, |blob| blob.size);
     let mut descriptor = json!({ "mediaType": media_type, "digest": digest, "size": size });
     let (file, media_type) = (context.open(digest, size).await?, media_type.to_owned());
@@ -86,11 +91,8 @@ async fn describe(context: &Context, digest: &ContentDigest, media_type: &str) -
     let unreadable =
         |cause| ApiError::storage(format!("cannot read manifest {digest} ({cause}): push it again"));
     let document = spawn_blocking(read).await?.map_err(unreadable)?;
-    if let Some(artifact_type) = document.artifact_type {
-        descriptor["artifactType"] = artifact_type.into();
+    if let Some(artifact_type) = &document.artifact_type {
+        descriptor["artifactType"] = artifact_type.as_str().into();
     }
-    if !document.annotations.is_empty() {
-        descriptor["annotations"] = json!(document.annotations);
-    }
-    Ok(descriptor)
+    Ok((document.artifact_type, document.annotations.add_to(&descriptor)))
 }

@@ -3,7 +3,7 @@
 //!
 //! | Module | Job |
 //! | --- | --- |
-//! | `route`, `range`, `paging`, `document` | parse and validate requests, without I/O |
+//! | `route`, `range`, `paging`, `document`, `annotations` | parse and validate requests, without I/O |
 //! | `server` | the listener, TLS, and limits on connections |
 //! | `proxied` | connections from the node's edge proxies |
 //! | `auth` | Basic authentication |
@@ -12,6 +12,7 @@
 //! | `sessions` | open uploads, which exist only on the manager that opened them |
 //! | `body`, `error` | streaming, responses and error codes |
 
+mod annotations;
 mod auth;
 mod body;
 mod context;
@@ -41,7 +42,7 @@ use route::{Action, Name, Route};
 use std::{net::IpAddr, sync::Arc};
 use tokio::sync::Semaphore;
 
-/// The number of pushed manifests that are in memory at once.
+/// The number of manifest pushes and referrer listings that hold a manifest in memory at once.
 const MANIFESTS_IN_MEMORY_MAX: usize = 16;
 
 /// The entry point of a request. Both require the same authentication.
@@ -125,7 +126,10 @@ impl Registry {
         let uploads = uploads::Uploads { context, sessions: &self.sessions, name };
         match action {
             Action::ListTags(page) => listing::tags(context, name, &page),
-            Action::ListReferrers(query) => listing::referrers(context, name, &query).await,
+            Action::ListReferrers(query) => {
+                let _permit = self.manifest_permits.acquire().await;
+                listing::referrers(context, name, &query).await
+            }
             Action::GetManifest(target) => pull::manifest(context, name, &target, request).await,
             Action::GetBlob(digest) => pull::blob(context, name, &digest, request).await,
             Action::PutManifest(target) => {

@@ -1,20 +1,34 @@
-//! Finds the options of a request that need feature level 12. Clients check them, because an older leader ignores unknown fields.
+//! Finds the options of a request that need feature level 12 or 13. Clients check them, because an older leader ignores
+//! unknown fields.
 
 use proto::{
-    model::{Problem, Problems, cluster::check_ingress_level, data_path::DATA_PATH_PORT, field_path::Field},
+    model::{
+        Problem, Problems,
+        cluster::{INGRESS_LEVEL, VOLUMES_LEVEL},
+        data_path::DATA_PATH_PORT,
+        field_path::Field,
+    },
     wire::{ClusterSpec, NetworkSpec, ServiceSpec},
 };
 
-/// Returns the options of a service that need level 12.
+const BIND_ANYWHERE: &str = "--mount bind-anywhere";
+/// The option that a stack may use at any level: the deployment then ignores it with a warning.
+pub const KERNEL_OPTIONS: &str = "KernelOptions";
+
+/// Returns the options of a service that need level 12 or 13.
 pub fn of_service(spec: &ServiceSpec) -> Vec<&'static str> {
     let update = spec.update.unwrap_or_default();
     let autoscale = spec.autoscale.as_ref();
+    let container = spec.task.as_ref().and_then(|task| task.container.as_ref());
+    let mut binds = container.iter().flat_map(|it| &it.mounts).filter_map(|mount| mount.bind.as_ref());
     used([
         ("--route", spec.routes.as_ref().is_some_and(|routes| !routes.list.is_empty())),
         ("--autoscale requests", autoscale.is_some_and(|autoscale| autoscale.requests != 0.0)),
         ("--autoscale concurrency", autoscale.is_some_and(|autoscale| autoscale.concurrency != 0.0)),
         ("--update-canary-weight", update.canary_weight.is_some()),
         ("--update-max-error-rise", update.max_error_rise.is_some()),
+        (BIND_ANYWHERE, binds.any(|bind| bind.anywhere)),
+        (KERNEL_OPTIONS, container.is_some_and(|container| container.kernel.is_some())),
     ])
 }
 
@@ -51,11 +65,16 @@ pub fn of_cluster(spec: &ClusterSpec) -> Vec<&'static str> {
     ])
 }
 
-/// Rejects each of the options if the cluster's level is below 12.
+/// Rejects each option that needs a higher level than the cluster's.
 pub fn check(options: &[&str], feature_level: u32) -> Result<(), Problems> {
     let mut problems = Problems::default();
     for option in options {
-        if let Err(error) = check_ingress_level(feature_level) {
+        let needed =
+            if [BIND_ANYWHERE, KERNEL_OPTIONS].contains(option) { VOLUMES_LEVEL } else { INGRESS_LEVEL };
+        if feature_level < needed {
+            let error = format!(
+                "needs feature level {needed}, but the cluster has level {feature_level}: upgrade all managers first"
+            );
             let path = Field::of_flag(option).map(Field::path).unwrap_or_default();
             problems.0.push(Problem { path, ..Problem::new(option, error) });
         }

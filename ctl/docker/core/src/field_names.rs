@@ -166,6 +166,7 @@ const CONTAINER_SPEC: Names = &[
     ("secrets", "Secrets"),
     ("configs", "Configs"),
     ("init", "Init"),
+    ("kernel", "KernelOptions"),
     ("confinement.security_opts", "Privileges"),
     ("confinement.mac_address", "MacAddress"),
 ];

@@ -148,6 +148,7 @@ const DOCKER: &[(ApiVersion, &[&str])] = &[
 const OWN: &[&str] = &[
     "Affinities",
     "AntiAffinities",
+    "Anywhere",
     "Autoscale",
     "BlkioDeviceReadBps",
     "BlkioDeviceReadIOps",
@@ -167,6 +168,7 @@ const OWN: &[&str] = &[
     "HostIP",
     "IpcMode",
     "Job",
+    "KernelOptions",
     "MacAddress",
     "MaskedPaths",
     "MaxErrorRise",

@@ -41,6 +41,9 @@ struct BindOptions {
     read_only_non_recursive: bool,
     #[serde(skip_serializing_if = "Not::not")]
     read_only_force_recursive: bool,
+    /// An extension of Shoal.
+    #[serde(skip_serializing_if = "Not::not")]
+    anywhere: bool,
 }
 
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
@@ -102,6 +105,7 @@ impl From<wire::mount::BindOptions> for BindOptions {
             read_only_non_recursive: is("writable"),
             read_only_force_recursive: is("readonly"),
             create_mountpoint: options.create_source,
+            anywhere: options.anywhere,
             propagation: options.propagation,
         }
     }

@@ -85,7 +85,7 @@ pub struct ContainerLists {
     /// Add a bind mount, volume or tmpfs (type=bind|volume|tmpfs,source=SOURCE,target=TARGET[,readonly])
     ///
     /// Bind mounts also accept bind-propagation=rprivate|private|rslave|slave|rshared|shared,
-    /// bind-recursive=enabled|disabled|writable|readonly and bind-create-src. Volumes accept volume-nocopy,
+    /// bind-recursive=enabled|disabled|writable|readonly, bind-create-src and bind-anywhere. Volumes accept volume-nocopy,
     /// volume-subpath=PATH, volume-label=KEY=VALUE, and either volume-opt=type=..., volume-opt=device=... and
     /// volume-opt=o=... as in mount(8), or volume-driver=PLUGIN with the plugin's own volume-opt=NAME=VALUE.
     /// Tmpfs mounts accept tmpfs-size=SIZE, tmpfs-mode=MODE and tmpfs-opt=OPTION, such as tmpfs-opt=exec or

@@ -29,7 +29,7 @@ pub async fn run(session: &Session, args: DrainArgs) -> Result<(), CliError> {
     let mut refusals = Refusals::default();
     let mut drained = Vec::new();
     for node in &args.nodes {
-        if refusals.take(update::carry_out(&client, node, &change).await)?.is_some() {
+        if refusals.take(update::carry_out(session, &client, node, &change).await)?.is_some() {
             drained.push(node);
         }
     }

@@ -1,6 +1,7 @@
 //! `shoal node`.
 
 mod add;
+mod data;
 mod drain;
 mod inspect;
 mod ls;

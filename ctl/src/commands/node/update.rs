@@ -1,6 +1,10 @@
 //! `node update`.
 
-use super::{Session, own_name, taints};
+use super::{
+    Session,
+    data::{self, Departure},
+    own_name, taints,
+};
 use crate::{
     args::node::UpdateArgs,
     client::Client,
@@ -19,7 +23,7 @@ pub async fn run(session: &Session, args: UpdateArgs) -> Result<(), CliError> {
     let client = session.client().await?;
     let mut refusals = Refusals::default();
     for node in &args.nodes {
-        if refusals.take(carry_out(&client, node, &args).await)?.is_some() {
+        if refusals.take(carry_out(session, &client, node, &args).await)?.is_some() {
             session.printer.line(node)?;
         }
     }
@@ -32,9 +36,18 @@ pub fn check(args: &UpdateArgs) -> Result<(), Problems> {
     edit(&without_removals, &mut NodeSpec::default())
 }
 
-/// Reads the node, changes what was given, and writes it.
-pub async fn carry_out(client: &Client, node: &str, args: &UpdateArgs) -> Result<(), CliError> {
+/// Applies the options to a node, and warns about its data if they drain it.
+pub async fn carry_out(
+    session: &Session,
+    client: &Client,
+    node: &str,
+    args: &UpdateArgs,
+) -> Result<(), CliError> {
     let (control, name) = (client.control(), own_name::resolve(client, node).await?);
+    let warning = match args.availability.as_deref().and_then(|text| choice::availability(text).ok()) {
+        Some(Availability::Drain) => data::warning(client, node, Departure::Drain).await?,
+        _ => None,
+    };
     retry::while_stale(async || {
         let mut control = control.clone();
         let request = GetNodeRequest { node: name.clone() };
@@ -45,6 +58,9 @@ pub async fn carry_out(client: &Client, node: &str, args: &UpdateArgs) -> Result
         control.update_node(request).await.map_err(CliError::cluster)
     })
     .await?;
+    if let Some(warning) = warning {
+        session.printer.warning(&warning);
+    }
     Ok(())
 }
 

@@ -6,8 +6,9 @@ use crate::{
     client::Client,
     commands::{cluster_support, image::resolve},
     error::CliError,
-    output::ports,
+    output::start_first,
     spec::{self, Surroundings},
+    stack::NAMESPACE,
 };
 use docker_core::{feature_level, names};
 use proto::{
@@ -27,7 +28,7 @@ pub async fn run(session: &Session, args: CreateArgs) -> Result<(), CliError> {
     let login = resolve::pin(session, &client, &args.task.image, &mut spec).await?;
     let service = made(&client, args.name.is_some(), spec, login).await?;
     session.printer.line(&service.id)?;
-    if let Some(notice) = ports::start_first_notice(&service) {
+    if let Some(notice) = start_first::notice(&service) {
         session.printer.note(&notice);
     }
     converge::wait_with_routes(session, client, &service, &args.wait).await
@@ -63,14 +64,17 @@ async fn create_with_random_name(
     client: &Client,
     mut request: CreateServiceRequest,
 ) -> Result<Service, CliError> {
+    // `ADJECTIVE_NOUN` would be in the namespace of another stack.
+    let is_in_stack = request.spec.as_ref().is_some_and(|spec| spec.labels.contains_key(NAMESPACE));
+    let random_name = || names::random().map(|name| if is_in_stack { name.replace('_', "-") } else { name });
     for _ in 1..NAME_TRIES {
-        request.spec.get_or_insert_default().name = names::random()?;
+        request.spec.get_or_insert_default().name = random_name()?;
         match create(client, request.clone()).await {
             Err(CliError::Cluster(refusals))
                 if refusals.iter().all(|status| status.code() == Code::AlreadyExists) => {}
             outcome => return outcome,
         }
     }
-    request.spec.get_or_insert_default().name = names::random()?;
+    request.spec.get_or_insert_default().name = random_name()?;
     create(client, request).await
 }

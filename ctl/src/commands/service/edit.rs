@@ -32,11 +32,11 @@ pub async fn edit_with(
         let request = GetServiceRequest { service: service.to_owned() };
         let found = control.get_service(request).await.map_err(CliError::cluster)?.into_inner();
         let mut spec = found.spec.unwrap_or_default();
-        let is_supported = !feature_level::of_service(&spec).is_empty();
+        let supported = feature_level::of_service(&spec);
         change(&mut spec)?;
-        if !is_supported {
-            cluster_support::require(client, &feature_level::of_service(&spec)).await?;
-        }
+        let mut added = feature_level::of_service(&spec);
+        added.retain(|option| !supported.contains(option));
+        cluster_support::require(client, &added).await?;
         let (service, version, registry_login) = (found.id, found.version, registry_login.clone());
         let request = UpdateServiceRequest { service, version, spec: Some(spec), registry_login };
         Ok(control.update_service(request).await.map_err(CliError::cluster)?.into_inner())

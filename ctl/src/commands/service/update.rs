@@ -6,7 +6,7 @@ use crate::{
     client::Client,
     commands::image::resolve,
     error::CliError,
-    output::ports,
+    output::start_first,
     spec::{self, NetworkIds},
 };
 use proto::{
@@ -59,7 +59,7 @@ pub async fn run(session: &Session, mut args: UpdateArgs) -> Result<(), CliError
             args.service
         ));
     }
-    if let Some(notice) = ports::start_first_notice(&service) {
+    if let Some(notice) = start_first::notice(&service) {
         session.printer.note(&notice);
     }
     converge::wait_with_routes(session, client, &service, &args.wait).await

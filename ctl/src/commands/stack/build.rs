@@ -158,7 +158,7 @@ impl<'a> Plan<'a> {
 
     fn add_build(&mut self, service: &'a Service) {
         let Some(build) = &service.build else { return };
-        let Read { loaded, stack, report } = self.read;
+        let Read { loaded, stack, report, .. } = self.read;
         if !has_context(build) {
             let message = format!(
                 "{} is not a directory: correct the path, or pass --no-build to keep the deployed image",

@@ -3,7 +3,7 @@
 use super::{
     Session,
     build::{Overrides, Plan},
-    converge, diff, images, left_over, project,
+    converge, diff, images, left_over, project, project_files,
 };
 use crate::{
     args::stack::DeployArgs,
@@ -11,7 +11,7 @@ use crate::{
     client::Client,
     commands::{cluster_support, image::resolve, route},
     error::CliError,
-    output::{ports, stack_changes},
+    output::{stack_changes, start_first},
 };
 use proto::{
     network_promotion::promote,
@@ -25,6 +25,8 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     let mut request = read.request(session, args.prune, args.dry_run)?;
     let client = session.client().await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
+    let archives =
+        project_files::plan(session, &client, &read, &mut request, args.project_files.limit).await?;
     cluster_support::warn_of_mtus(session, &client, &request.spec.get_or_insert_default().networks).await;
     if args.with_registry_auth {
         request.registry_logins = images::logins(request.spec.get_or_insert_default())?;
@@ -54,6 +56,7 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     if args.dry_run {
         return diff::show(session, &client, &read, request).await.map(drop);
     }
+    project_files::send(session, &client, &read.stack, archives).await?;
     let applied =
         client.control().apply_stack(request).await.map_err(|status| read.rejection(status))?.into_inner();
     for line in stack_changes::done(&applied.changes) {
@@ -72,9 +75,10 @@ pub async fn run(session: &Session, args: DeployArgs) -> Result<(), CliError> {
     converge::wait(session, client, &name, &applied.services, &args.wait).await
 }
 
-/// Returns the notices about tasks that are not replaced as the user may expect.
+/// Returns the notices about tasks that are not placed or replaced as the user may expect.
 pub fn notices(applied: &ApplyStackResponse, pinned: &images::Pinned) -> Vec<String> {
-    let mut notices: Vec<String> = applied.services.iter().filter_map(ports::start_first_notice).collect();
+    let mut notices: Vec<String> = applied.services.iter().filter_map(start_first::notice).collect();
+    notices.extend(data_warnings(applied));
     for before in pinned.services.iter().filter(|spec| pinned.republished.contains(resolve::image_of(spec))) {
         let mut deployed = applied.services.iter();
         let after =
@@ -82,6 +86,14 @@ pub fn notices(applied: &ApplyStackResponse, pinned: &images::Pinned) -> Vec<Str
         notices.extend(after.and_then(|after| resolve::stale_tasks_warning(before, after)));
     }
     notices
+}
+
+/// Returns the managers' warnings about volumes and host paths.
+pub fn data_warnings(applied: &ApplyStackResponse) -> impl Iterator<Item = String> {
+    applied
+        .warnings
+        .iter()
+        .map(|warning| format!("shoal: warning: {}", crate::output::quote::one_line(warning)))
 }
 
 /// Converts the stack's external networks to cluster networks if they are local to this node.

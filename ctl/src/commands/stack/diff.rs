@@ -1,6 +1,6 @@
 //! `stack diff`, which is `stack deploy --dry-run` under another name.
 
-use super::{Session, build::Plan, images, left_over, project};
+use super::{Session, build::Plan, images, left_over, project, project_files};
 use crate::{
     args::stack::DiffArgs,
     client::Client,
@@ -28,6 +28,7 @@ async fn compare(session: &Session, args: DiffArgs) -> Result<bool, CliError> {
     let mut request = read.request(session, args.prune, true)?;
     let client = session.client().await?;
     read.require_support(&client, request.spec.get_or_insert_default()).await?;
+    project_files::plan(session, &client, &read, &mut request, args.project_files.limit).await?;
     let plan = Plan::new(session, &client, &read, &request, &args.builds, when).await?;
     plan.note_skipped(session);
     let spec = request.spec.get_or_insert_default();
@@ -49,6 +50,7 @@ pub async fn show(
     let prune = request.prune;
     let (applied, text) = plan(client, read, request).await?;
     session.printer.data(text)?;
+    super::deploy::data_warnings(&applied).for_each(|warning| session.printer.note(&warning));
     if !prune {
         left_over::tell(session, client, &applied).await?;
     }

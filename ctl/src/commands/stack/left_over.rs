@@ -20,7 +20,9 @@ pub async fn warning(client: &Client, applied: &ApplyStackResponse) -> Result<Op
         return Ok(None);
     }
     let all = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
-    let is_left = |service: &&Service| own.contains(&service.id) && !is_deployed(&service.id);
+    // A removed service is listed until its tasks have stopped, even if the deployment has recreated it.
+    let is_left =
+        |service: &&Service| !service.removing && own.contains(&service.id) && !is_deployed(&service.id);
     let services = all.into_inner().services;
     let left = services.iter().filter(is_left).filter_map(|service| service.spec.as_ref());
     let names: Vec<&str> = left.map(|spec| spec.name.as_str()).collect();

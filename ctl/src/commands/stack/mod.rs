@@ -11,8 +11,10 @@ mod left_over;
 mod ls;
 mod pasted;
 mod project;
+mod project_files;
 mod ps;
 mod rm;
+mod rm_volumes;
 mod services;
 
 pub use pasted::PastedStacks;

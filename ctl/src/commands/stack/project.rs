@@ -9,10 +9,14 @@ use crate::{
     client::Client,
     commands::{cluster_support, payload::content},
     error::{CliError, ComposeErrors},
-    stack::{self, deployed, fixed_addresses, rejected, split_keys, stack_spec},
+    stack::{
+        self, deployed, fixed_addresses, kernel_options, one_shot, project_files::Checkout, rejected,
+        split_keys, stack_spec,
+    },
 };
 use compose::{Loaded, Report, Source};
 use proto::{
+    content_digest::{Algorithm, ContentDigest},
     convert::check_stack_size,
     wire::{ApplyStackRequest, Content, GetClusterRequest, ListNetworksRequest, ServiceSpec, StackSpec},
 };
@@ -27,6 +31,8 @@ pub struct Read {
     pub stack: String,
     /// The diagnostics so far.
     pub report: Report,
+    /// The location of the project on this machine.
+    pub checkout: Checkout,
 }
 
 /// Reads the project. What is not honoured is told on the way.
@@ -75,10 +81,24 @@ pub fn read_with(args: &ProjectArgs, stack: Option<&str>, keeps_variables: bool)
     let loaded = compose::read(&source, &args.profiles, &report);
     let stack =
         stack.map(str::to_owned).or_else(|| Some(loaded.as_ref()?.project.name.as_ref()?.value.clone()));
+    let checkout = checkout(directory, &paths);
     match (loaded, stack) {
-        (Some(loaded), Some(stack)) => Ok(Read { loaded, stack, report }),
-        (Some(loaded), None) => Ok(Read { loaded, stack: String::new(), report }),
+        (Some(loaded), Some(stack)) => Ok(Read { loaded, stack, report, checkout }),
+        (Some(loaded), None) => Ok(Read { loaded, stack: String::new(), report, checkout }),
         (None, _) => Err(ComposeErrors(report.errors()).into()),
+    }
+}
+
+/// Identifies a project, whose default directory is that of its first Compose file.
+fn checkout(directory: Option<&str>, paths: &[String]) -> Checkout {
+    let directory = directory.or_else(|| Path::new(paths.first()?).parent()?.to_str());
+    let files = paths.iter().filter(|path| *path != STDIN && Path::new(path).is_file());
+    let digest = |path: &String| {
+        Some((path.clone(), ContentDigest::of(Algorithm::Sha256, &std::fs::read(path).ok()?).to_string()))
+    };
+    Checkout {
+        directory: directory.unwrap_or("/").to_owned(),
+        compose_files: files.filter_map(digest).collect(),
     }
 }
 
@@ -108,7 +128,7 @@ impl Read {
         CliError::cluster(stack::locate_rejection(status, &self.loaded.project, &self.stack, &self.report))
     }
 
-    /// Adjusts the spec to the networks and services that are already deployed. Returns the warnings.
+    /// Marks the one-shot services, and adjusts the spec to the deployed networks and services. Returns the warnings.
     pub async fn reconcile(
         &self,
         client: &Client,
@@ -116,6 +136,7 @@ impl Read {
         services: &[ServiceSpec],
     ) -> Result<Report, CliError> {
         let report = Report::default();
+        one_shot::disable_restarts(spec, &self.loaded.project);
         deployed::keep_binds(spec, &self.loaded.project, services);
         split_keys::keep_in_services(spec, &self.loaded.project, services, &report);
         crate::stack::ports::choose_free(spec, &self.loaded.project, services);
@@ -140,7 +161,8 @@ impl Read {
         Ok(report)
     }
 
-    /// Removes the fixed addresses and the implied aliases that the managers reject in a dry run. Returns the warnings.
+    /// Removes the fixed addresses and the implied aliases that the managers reject in a dry run. Returns the warnings,
+    /// including those about kernel options that do not take effect yet.
     pub async fn drop_rejected(
         &self,
         client: &Client,
@@ -149,7 +171,8 @@ impl Read {
     ) -> Report {
         let (project, report) = (&self.loaded.project, Report::default());
         // The managers report one error for each service, so a removal can reveal the next. Other errors recur in the real request.
-        let mut is_unchecked = rejected::needs_dry_run(project);
+        let mut is_unchecked = rejected::needs_dry_run(project)
+            || kernel_options::users(request.spec.get_or_insert_default()).next().is_some();
         while is_unchecked {
             let trial = ApplyStackRequest { dry_run: true, ..request.clone() };
             is_unchecked = match client.control().apply_stack(trial).await {
@@ -160,7 +183,12 @@ impl Read {
                     &status,
                     &report,
                 ),
-                _ => false,
+                Ok(planned) => {
+                    let spec = request.spec.get_or_insert_default();
+                    kernel_options::warn_of_deferred(spec, project, &planned.get_ref().services, &report);
+                    false
+                }
+                Err(_) => false,
             };
         }
         report
@@ -178,7 +206,16 @@ impl Read {
             stack::contents(project, &spec.payloads, values, &content::read_file, &self.report)
         };
         let (spec, contents) = self.checked(session, read)?;
-        let request = ApplyStackRequest { spec: Some(spec), prune, dry_run, contents, ..Default::default() };
+        let implicit_volumes = stack::implicit_volumes(project, &self.stack);
+        let request = ApplyStackRequest {
+            spec: Some(spec),
+            prune,
+            dry_run,
+            contents,
+            implicit_volumes,
+            external_volumes: stack::external_volumes(project, &self.stack),
+            ..Default::default()
+        };
         check_stack_size(&request)?;
         Ok(request)
     }

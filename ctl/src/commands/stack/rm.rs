@@ -1,6 +1,6 @@
 //! `stack rm`.
 
-use super::Session;
+use super::{Session, rm_volumes};
 use crate::{args::stack::RmArgs, commands::several::Refusals, error::CliError};
 use proto::wire::{GetStackRequest, RemoveStackRequest, RemoveStackResponse, Stack};
 use std::time::Duration;
@@ -14,10 +14,15 @@ const LOOKS_IN_SILENCE: u32 = 25;
 /// Removes stacks, and waits until nothing is left of them.
 pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
     let client = session.client().await?;
+    let volumes = if args.volumes { rm_volumes::confirm(session, &client, &args).await? } else { Vec::new() };
     let mut refusals = Refusals::default();
     let mut removed: Vec<RemoveStackResponse> = Vec::new();
     for stack in args.stacks {
+        let has_volumes = volumes.iter().any(|copy| copy.stack == stack);
         let answer = client.control().remove_stack(RemoveStackRequest { stack }).await;
+        if has_volumes && answer.as_ref().is_err_and(|status| status.code() == Code::NotFound) {
+            continue;
+        }
         let Some(answer) = refusals.take(answer.map_err(CliError::cluster))? else { continue };
         let answer = answer.into_inner();
         let services = answer.services.iter().map(|name| format!("Removing service {name}"));
@@ -45,6 +50,7 @@ pub async fn run(session: &Session, args: RmArgs) -> Result<(), CliError> {
             }
         }
     }
+    rm_volumes::remove(session, &client, volumes, &mut refusals).await?;
     refusals.finish()
 }
 

@@ -231,6 +231,7 @@ fn mount_options(mount: &Mount) -> String {
         options.push(("bind-propagation", bind.propagation.clone()));
         options.push(("bind-recursive", bind.recursive.clone()));
         options.push(("bind-create-src", if bind.create_source { "true".into() } else { String::new() }));
+        options.push(("bind-anywhere", if bind.anywhere { "true".into() } else { String::new() }));
     }
     if let Some(volume) = &mount.volume {
         options.push(("volume-nocopy", if volume.no_copy { "true".into() } else { String::new() }));

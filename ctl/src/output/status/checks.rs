@@ -78,7 +78,8 @@ pub(super) fn nodes(nodes: &[Node], now_ms: i64) -> Check {
 
 /// Whether the tasks of a service are needed to determine its state.
 pub fn needs_tasks(service: &Service) -> bool {
-    let is_behind = service.running_tasks < service.desired_tasks || rollout_in_progress(service).is_some();
+    let is_behind = service.running_tasks + service.completed_replicas < service.desired_tasks
+        || rollout_in_progress(service).is_some();
     !service.removing && (is_behind || is_global(service))
 }
 
@@ -123,7 +124,8 @@ fn why_not_converged(service: &Service, own: &[&Task]) -> Option<String> {
     // The desired count of a global service leaves out tasks that wait for their restart delay.
     let delayed =
         own.iter().filter(|task| is_global(service) && task.desired() == DesiredState::Ready).count();
-    let (running, desired) = (service.running_tasks as usize, service.desired_tasks as usize + delayed);
+    let unfinished = service.desired_tasks.saturating_sub(service.completed_replicas);
+    let (running, desired) = (service.running_tasks as usize, unfinished as usize + delayed);
     let missing = || (running < desired).then(|| format!("{running} of {desired} tasks running"));
     Some(with_cause(rollout_in_progress(service).or_else(missing)?, &cause))
 }

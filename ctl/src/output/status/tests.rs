@@ -93,6 +93,15 @@ fn a_down_node_is_reported_with_the_time_and_cause() {
 }
 
 #[test]
+fn completed_replicas_are_not_missing() {
+    let with = |completed| {
+        problems(|it| (it.services[0].running_tasks, it.services[0].completed_replicas) = (0, completed))
+    };
+    assert_eq!(with(3), [""; 0]);
+    assert_eq!(with(2), ["web: 0 of 1 tasks running"]);
+}
+
+#[test]
 fn a_pending_task_explains_its_service() {
     let lines = problems(|observed| {
         observed.services[0].running_tasks = 2;

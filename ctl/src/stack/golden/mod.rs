@@ -48,7 +48,11 @@ fn convert(file: &str, text: &str) -> Option<Vec<String>> {
     };
     let report = Report::default();
     let loaded = compose::read(&source, &["*".to_owned()], &report);
-    let spec = loaded.map(|loaded| stack_spec(&loaded.project, "shop", &report));
+    let mut spec = loaded.map(|loaded| stack_spec(&loaded.project, "shop", &report));
+    // 0.2 ignored kernel options, and the managers replace no task just to add them.
+    for service in spec.iter_mut().flat_map(|spec| &mut spec.services) {
+        service.spec.as_mut()?.task.as_mut()?.container.as_mut()?.kernel = None;
+    }
     report.errors().iter().for_each(|error| eprintln!("{error}"));
     spec.filter(|_| !report.has_errors()).map(|spec| flatten::stack(&spec))
 }

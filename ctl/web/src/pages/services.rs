@@ -52,10 +52,13 @@ fn row(cx: &Context, service: &Service) -> Row<6> {
     Row(service.id.clone(), cells)
 }
 
-/// Renders the running tasks of a service, or the completed tasks of a job.
+/// Renders the running tasks of a service, or the completed tasks of a job or a one-shot service.
 pub fn task_meter(service: &Service) -> Markup {
     let (part, whole, suffix) = match &service.job {
         Some(job) => (job.completed_tasks, job.total_tasks, " completed"),
+        None if service.running_tasks == 0 && service.completed_replicas > 0 => {
+            (service.completed_replicas, service.desired_tasks, " completed")
+        }
         None => (service.running_tasks, service.desired_tasks, ""),
     };
     ui::meter(part.into(), whole.into(), &format!("{part}/{whole}{suffix}"))

@@ -77,7 +77,7 @@ fn health(stack: &Stack, members: &[&Service]) -> Health {
 
 fn row(cx: &Context, stack: &Stack, members: &[&Service]) -> Row<5> {
     let running = members.iter().map(|service| u64::from(service.running_tasks)).sum();
-    let desired = members.iter().map(|service| u64::from(service.desired_tasks)).sum();
+    let desired = members.iter().map(|service| u64::from(status::expected_tasks(service))).sum();
     let cells = [
         ui::stack_link(name(stack)),
         health(stack, members).badge(),

@@ -9,7 +9,7 @@ use crate::{
     },
 };
 use maud::{Markup, html};
-use proto::wire::{ClusterVolume, ListClusterVolumesRequest};
+use proto::wire::{ClusterVolume, ListClusterVolumesRequest, cluster_volume};
 use tonic::Status;
 
 const LIST: List<6> = List {
@@ -22,7 +22,7 @@ const LIST: List<6> = List {
 };
 
 pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
-    let listed = api.list_cluster_volumes(ListClusterVolumesRequest {}).await?;
+    let listed = api.list_cluster_volumes(ListClusterVolumesRequest::default()).await?;
     Ok(html! {
         (cx.heading("Persistent data on all nodes.", ui::nothing()))
         (ui::missing_nodes(&listed.failures))
@@ -31,15 +31,17 @@ pub async fn load(api: &Api, cx: &Context) -> Result<Markup, Status> {
 }
 
 fn keywords(listed: &ClusterVolume) -> String {
-    let name = listed.volume.as_ref().map_or("", |volume| &volume.name);
-    format!("{name} {} {}", listed.hostname, listed.services.join(" "))
+    format!("{} {} {}", listed.name(), listed.hostname, listed.services.join(" "))
 }
 
 fn row(cx: &Context, listed: &ClusterVolume) -> Row<6> {
     let volume = listed.volume.clone().unwrap_or_default();
     let cells = [
         ui::text(&volume.name),
-        ui::link(&Page::Node(listed.node_id.clone()), &listed.hostname),
+        match listed.status() {
+            cluster_volume::Status::Lost => ui::text(format!("{} (removed)", listed.hostname)),
+            _ => ui::link(&Page::Node(listed.node_id.clone()), &listed.hostname),
+        },
         ui::text(&volume.driver),
         ui::service_links(&listed.services),
         ui::text(volume.containers),

@@ -68,12 +68,18 @@ pub fn service(service: &Service) -> Health {
     }
     let unfinished =
         service.rollout.as_ref().map(|status| rollout(status.state())).filter(|it| it.0 < Tone::Good);
-    unfinished.unwrap_or(match (service.running_tasks, service.desired_tasks) {
+    unfinished.unwrap_or(match (service.running_tasks, expected_tasks(service)) {
+        (0, 0) if service.completed_replicas > 0 => Health(Tone::Good, "succeeded"),
         (0, 0) => Health(Tone::Neutral, "no tasks"),
         (0, _) => Health(Tone::Bad, "down"),
         (running, desired) if running < desired => Health(Tone::Warning, "degraded"),
         _ => Health(Tone::Good, "running"),
     })
+}
+
+/// Returns the number of tasks that should be running.
+pub fn expected_tasks(service: &Service) -> u32 {
+    service.desired_tasks.saturating_sub(service.completed_replicas)
 }
 
 pub fn job(run: &JobStatus) -> Health {
@@ -153,5 +159,13 @@ mod tests {
             [RolloutState::Paused, RolloutState::RollbackCompleted].map(word),
             ["update paused", "degraded"]
         );
+    }
+
+    #[test]
+    fn a_service_has_succeeded_once_all_replicas_have_completed() {
+        let word = |completed_replicas| {
+            service(&Service { desired_tasks: 2, completed_replicas, ..Default::default() }).1
+        };
+        assert_eq!([1, 2].map(word), ["down", "succeeded"]);
     }
 }

@@ -6,7 +6,10 @@
 //! A service can be given more than whoever asks for it has: files of a node, a secret of another stack. So what it comes to
 //! have by a change is looked at as well; what an admin has given it before it keeps.
 
+mod images;
+mod names;
 mod uses;
+mod volume_owners;
 mod volumes;
 
 use crate::{
@@ -14,13 +17,15 @@ use crate::{
     networks, payloads,
     state::{Change, ObjectId, State},
 };
+pub use images::{RegistryCheck, RequestedImage, registry_check};
 use proto::model::{
     HostPattern, Name, PersonId, TokenDigest, User, UserRole, mount_passwords::without_passwords,
     stack::stack_of,
 };
 use std::collections::BTreeMap;
-pub use uses::is_own_volume;
 use uses::{Uses, of_connections, of_network};
+pub(crate) use volume_owners::mounting_stacks;
+pub use volume_owners::{VolumeCollision, check_implicit_volumes, is_own_volume};
 pub use volumes::note_volumes;
 
 /// How a person proves who they are.
@@ -66,6 +71,28 @@ pub enum Denied {
         /// What is theirs.
         stacks: String,
     },
+    /// A new object would take a name from another stack.
+    #[error(
+        "{object} is out of scope: its name is reserved for another stack; choose one that starts with a stack of {name} and `_`, \
+         and not with another stack's name"
+    )]
+    ReservedName {
+        /// The user.
+        name: Name,
+        /// The new object.
+        object: String,
+    },
+    /// A service would get a volume that the user's stacks do not own.
+    #[error(
+        "volume {volume} is out of scope: {name} may only mount volumes that their stacks own, and new ones named STACK_NAME; \
+         rename it, or ask an admin to assign it with `shoal volume adopt --stack`"
+    )]
+    Volume {
+        /// The user.
+        name: Name,
+        /// The volume's name.
+        volume: String,
+    },
     /// A service would get at more of its nodes than it has.
     #[error("{options}: this grants host access, and only an admin may set it on {object}")]
     IntoNodes {
@@ -106,6 +133,10 @@ pub fn check<'a>(
             }
             if person.level < UserRole::Admin {
                 check_uses(person, before, after, object)?;
+            }
+            if !person.stacks.is_empty() {
+                names::check(person, before, after, object)?;
+                volume_owners::check(person, before, after, object)?;
             }
         }
     }
@@ -152,7 +183,7 @@ fn level_for(object: ObjectId, before: &State, after: &State) -> UserRole {
 
 /// Whether an object belongs to a stack of the person's, who may have the whole cluster; also if it is not there.
 pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
-    let is_own_name = |name: &str| person.stacks.iter().any(|own| own.as_str() == name);
+    let is_own_name = |name: &str| has_stack(person, name);
     let is_labelled = |labels: &BTreeMap<String, String>| stack_of(labels).is_some_and(is_own_name);
     person.stacks.is_empty()
         || match object {
@@ -175,6 +206,11 @@ pub fn is_own(person: &User, state: &State, object: ObjectId) -> bool {
                 state.certificate_by_id(id).is_none_or(|record| is_own_host(person, state, &record.host))
             }
         }
+}
+
+/// Whether a stack is one of those that a user is limited to.
+fn has_stack(user: &User, stack: &str) -> bool {
+    user.stacks.iter().any(|own| own.as_str() == stack)
 }
 
 /// Returns whether a user has the whole cluster, or a stack with a route on a host.
@@ -288,5 +324,7 @@ fn changed_people(before: &State, after: &State) -> Vec<String> {
 
 #[cfg(test)]
 mod route_tests;
+#[cfg(test)]
+mod separation_tests;
 #[cfg(test)]
 mod tests;

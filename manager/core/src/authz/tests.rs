@@ -44,7 +44,7 @@ fn bind(source: &str) -> MountKind {
 }
 
 /// As somebody asks for it who is no admin.
-fn volume(name: &str) -> MountKind {
+pub(super) fn volume(name: &str) -> MountKind {
     let options = VolumeOptions { folder_only: true, ..VolumeOptions::default() };
     MountKind::Volume { name: Some(name.into()), options }
 }

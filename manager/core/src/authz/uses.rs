@@ -1,8 +1,7 @@
 //! What a service or network has that whoever asks for it may not have themselves.
 
-use super::{is_own, volumes};
+use super::{has_stack, images, is_own, volumes};
 use crate::{
-    images::{self, ImageName},
     routes::{self, Owner},
     state::{ObjectId, State},
 };
@@ -11,6 +10,7 @@ use proto::model::{
     TaskNetwork, Template, TemplateField, User,
     confinement::Seccomp,
     log::{LogAddress, LogConfig},
+    stack::stack_of,
 };
 use std::collections::BTreeSet;
 
@@ -61,17 +61,12 @@ impl Uses {
         let of_routes = routes::secrets_of(state, spec).map(|secret| ObjectId::Payload(secret.id));
         let others =
             networks.chain(payloads).chain(of_routes).filter(|&object| !is_own(person, state, object));
-        let volumes = container.mounts.iter().filter_map(|mount| match &mount.kind {
-            MountKind::Volume { name: Some(name), .. } => Some(filled(name, spec)),
-            _ => None,
+        // The label would make another stack the owner of a new volume.
+        let volumes = container.mounts.iter().filter_map(volumes::named).filter_map(|(name, options)| {
+            let stack = stack_of(&options.labels).filter(|stack| !has_stack(person, stack))?;
+            Some(format!("volume {name} (it has the label of stack {stack})"))
         });
-        let volumes = volumes
-            .filter(|name| !is_own_volume(person, state, name))
-            .map(|name| format!("volume {name} (its name must start with the stack name and `_`)"));
-        let image = ImageName::parse(&container.image)
-            .map(|name| name.repository)
-            .filter(|name| images::is_internal(name) && images::access::check_read(person, name).is_err())
-            .map(|name| format!("image {name} (its name must start with `shoal.internal/STACK/`)"));
+        let image = images::foreign(person, &container.image);
         let others = others.filter_map(|object| state.words(object)).chain(volumes).chain(image);
         let of_others = others.chain(hosts_under_other_wildcards(person, state, spec)).collect();
         Self { of_nodes, of_others, wildcards }
@@ -95,7 +90,7 @@ fn hosts_under_other_wildcards(person: &User, state: &State, spec: &ServiceSpec)
 }
 
 /// A text of a service's mounts with what the service itself says in it: by another label they show something else.
-fn filled(text: &str, spec: &ServiceSpec) -> String {
+pub(super) fn filled(text: &str, spec: &ServiceSpec) -> String {
     let value = |field: &TemplateField| match field {
         TemplateField::ServiceName => spec.name.to_string(),
         TemplateField::ServiceLabel(name) => spec.labels.get(name).cloned().unwrap_or_default(),
@@ -175,14 +170,4 @@ fn links(state: &State, networks: impl Iterator<Item = NetworkId>) -> impl Itera
 pub(super) fn of_connections(state: &State, task: &Task) -> Uses {
     let of_nodes = links(state, task.connections.iter().map(|it| it.network)).collect();
     Uses { of_nodes, ..Uses::default() }
-}
-
-/// Whether a volume's name starts with one of the user's stacks and `_`. Of stacks `a` and `a_b`, the longer match counts.
-pub fn is_own_volume(person: &User, state: &State, volume: &str) -> bool {
-    let begins = |stack: &str| volume.strip_prefix(stack).is_some_and(|rest| rest.starts_with('_'));
-    let own =
-        person.stacks.iter().map(|stack| stack.as_str()).filter(|stack| begins(stack)).map(str::len).max();
-    let others = state.stacks().map(|stack| stack.spec.name.as_str());
-    let of_others = others.filter(|name| begins(name)).map(str::len).max();
-    own.is_some() && own >= of_others
 }

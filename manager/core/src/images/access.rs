@@ -1,6 +1,6 @@
 //! Access to repositories, for users and for nodes.
 
-use super::{CatalogChange, ImageName, tracker::Scope};
+use super::{CatalogChange, ImageName, project_files, tracker::Scope};
 use crate::{requests::registry_login::login_for, state::State};
 use proto::{
     image_reference::{CLUSTER_REGISTRY, to_component},
@@ -42,6 +42,9 @@ pub fn check_write(user: &User, repository: &str) -> Result<(), AccessDenied> {
     if user.level < UserRole::Operator {
         return Err(AccessDenied::ReadOnly { user: user.name.clone() });
     }
+    if user.stacks.iter().any(|stack| project_files::owner(repository) == Some(stack.as_str())) {
+        return Ok(());
+    }
     check_read(user, repository)
 }
 
@@ -81,7 +84,8 @@ fn tasks_using<'a>(
 ) -> impl Iterator<Item = &'a Arc<Task>> {
     state.tasks_on(node).filter(move |task| {
         !task.status.state.is_terminal()
-            && ImageName::parse(&task.spec.task.container.image)
-                .is_some_and(|name| name.repository == repository)
+            && project_files::used_by(&task.spec)
+                .chain(ImageName::parse(&task.spec.task.container.image))
+                .any(|name| name.repository == repository)
     })
 }

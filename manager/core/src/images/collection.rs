@@ -4,7 +4,7 @@
 //! cluster's registry. A manifest keeps its blobs, its children and its referrers. Every manager sweeps when it applies
 //! [`CatalogChange::Collect`](super::CatalogChange::Collect), so a change to these rules needs a new feature level.
 
-use super::{Catalog, ImageName, Repository, is_internal};
+use super::{Catalog, ImageName, Repository, is_internal, project_files};
 use crate::state::State;
 use proto::{
     content_digest::ContentDigest,
@@ -32,7 +32,7 @@ pub fn is_due(state: &State, now: Timestamp) -> bool {
     has_garbage(&images_of(service_specs(state))) && has_garbage(&images_in_use(state))
 }
 
-/// Returns the images of all services, revisions and tasks.
+/// Returns the images and project files of all services, revisions and tasks.
 pub(super) fn images_in_use(state: &State) -> BTreeSet<ImageName> {
     images_of(service_specs(state).chain(state.tasks().map(|task| &task.spec)))
 }
@@ -45,11 +45,12 @@ fn service_specs(state: &State) -> impl Iterator<Item = &Arc<ServiceSpec>> {
 }
 
 fn images_of<'a>(specs: impl Iterator<Item = &'a Arc<ServiceSpec>>) -> BTreeSet<ImageName> {
-    let mut images = BTreeSet::new();
+    let (mut images, mut archives) = (BTreeSet::new(), BTreeSet::new());
     for spec in specs {
         images.insert(spec.task.container.image.as_str());
+        archives.extend(project_files::used_by(spec));
     }
-    images.into_iter().filter_map(ImageName::parse).collect()
+    images.into_iter().filter_map(ImageName::parse).chain(archives).collect()
 }
 
 pub(super) fn sweep(catalog: &mut Catalog, in_use: &BTreeSet<ImageName>, now: Timestamp) {
@@ -61,8 +62,9 @@ pub(super) fn sweep(catalog: &mut Catalog, in_use: &BTreeSet<ImageName>, now: Ti
     }
     let mut blobs = BTreeSet::new();
     catalog.repositories.retain(|name, repository| {
+        let is_uploaded = is_internal(name) || project_files::owner(name).is_some();
         let swept =
-            live_part(repository, is_internal(name), used.get(name.as_str()).map_or(&[], Vec::as_slice), now);
+            live_part(repository, is_uploaded, used.get(name.as_str()).map_or(&[], Vec::as_slice), now);
         if swept != **repository {
             *repository = Arc::new(swept);
         }

@@ -39,6 +39,9 @@ pub fn list(state: &State, user: Option<&User>, now: Timestamp) -> Vec<ListedIma
     let in_use = LazyCell::new(|| collection::images_in_use(state));
     let mut images = Vec::new();
     for (name, repository) in &state.catalog().repositories {
+        if super::project_files::owner(name).is_some() {
+            continue;
+        }
         if user.is_some_and(|user| access::check_read(user, name).is_err()) {
             continue;
         }

@@ -9,6 +9,7 @@
 //! | [`access`] | which repositories a user or a node may use |
 //! | [`collection`] | what is no longer referenced |
 //! | [`listing`] | which images a user sees, and how many copies they have |
+//! | [`project_files`] | how the archives of project files are stored |
 //! | [`replication`] | which nodes store the blobs |
 //! | [`tracker`] | from which node a blob is downloaded |
 
@@ -17,6 +18,7 @@ mod catalog;
 mod change;
 pub mod collection;
 pub mod listing;
+pub mod project_files;
 pub mod replication;
 #[cfg(any(test, feature = "testing"))]
 pub mod testing;

@@ -24,6 +24,7 @@ use crate::{
     reconcile::Scope,
     state::{Change, State},
     updater::canary,
+    volumes,
 };
 use proto::model::{
     Availability, DesiredState, IdSource, Node, RolloutOrder, Service, ServiceMode, Task, TaskState,
@@ -123,7 +124,10 @@ fn has_to_move(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
 /// Whether the slot's next task has to return to the data of those before.
 fn has_data(state: &State, service: &Service, slot: &SlotTasks<'_>) -> bool {
     let (spec, _) = canary::wanted(service, slot.key);
-    state.homes_of(spec, slot.key).next().is_some()
+    state.homes_of(spec, slot.key).any(|(source, home)| {
+        let name = volumes::mounted_name(source, &spec.name, slot.key);
+        name.is_none_or(|name| volumes::stand_ins(state, spec, &name, home).is_empty())
+    })
 }
 
 /// The tasks of a slot that have to leave their nodes, the last one that was stopped included.

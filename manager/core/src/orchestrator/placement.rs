@@ -3,8 +3,10 @@
 
 use crate::orchestrator::taints;
 use proto::model::{
-    Comparison, Constraint, MountKind, Node, NodeDescription, ServiceSpec, TaskSpec, cluster::INGRESS_LEVEL,
-    comparison::number, constraint::NodeKey,
+    Comparison, Constraint, MountKind, Node, NodeDescription, ServiceSpec, TaskSpec,
+    cluster::{INGRESS_LEVEL, VOLUMES_LEVEL},
+    comparison::number,
+    constraint::NodeKey,
 };
 use std::{borrow::Cow, net::IpAddr};
 
@@ -30,7 +32,10 @@ pub fn supports_routes(node: &Node) -> bool {
 
 /// Returns whether a node must be upgraded before it can run tasks of a spec.
 pub fn needs_upgrade(node: &Node, spec: &ServiceSpec) -> bool {
-    (spec.task.edge || spec.is_routed()) && !supports_routes(node)
+    let is_below = |level| node.description.as_ref().is_none_or(|it| it.feature_level < level);
+    ((spec.task.edge || spec.is_routed()) && !supports_routes(node))
+        || (is_below(VOLUMES_LEVEL)
+            && (spec.task.container.kernel.is_some() || spec.task.container.has_project_files()))
 }
 
 /// Whether the node runs one of the image's platforms. A node whose agent never registered may run any.

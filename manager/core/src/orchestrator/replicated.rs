@@ -62,8 +62,9 @@ pub(crate) fn decide(
             }
         } else {
             let count = filled.len() - wanted;
-            let has_data = volume_binding::kept_volumes(&service.spec.task).next().is_some()
-                && !state.slots_with_data(&service.spec.name).is_empty();
+            let has_data = filled
+                .iter()
+                .any(|&number| state.homes_of(&service.spec, SlotKey::Replica(number)).next().is_some());
             let given_up = match has_data {
                 true => filled.iter().rev().take(count).copied().collect(),
                 false => surplus(state, &filled, &all, count),

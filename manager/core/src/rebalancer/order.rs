@@ -52,6 +52,9 @@ impl<'a> Obstacle<'a> {
 impl fmt::Display for Obstacle<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
+            Self::Data(path) if crate::volumes::is_host_path(path) => {
+                write!(f, "its data is in `{path}` on its node")
+            }
             Self::Data(volume) => write!(f, "its data is in volume `{volume}` of its node"),
             Self::Written(name) => write!(
                 f,

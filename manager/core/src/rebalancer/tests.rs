@@ -22,9 +22,12 @@ impl IdSource for OtherIds {
     }
 }
 
-/// A folder of the node.
+/// Returns a host directory that does not bind its task to a node.
 pub(super) fn folder(source: &str) -> MountKind {
-    MountKind::Bind { source: source.to_owned(), options: Default::default() }
+    MountKind::Bind {
+        source: source.to_owned(),
+        options: proto::model::BindOptions { anywhere: true, ..Default::default() },
+    }
 }
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -155,7 +158,7 @@ fn what_can_not_be_there_twice_is_held_and_the_plan_says_why() {
         service("folder").mount(folder("/srv/data")),
         service("address").confined(address),
         service("volume").volume("data"),
-        service("other-volume").volume("data"),
+        service("other-volume").volume("other"),
     ]);
     let plan = plan(&harness.state, harness.now, &harness.liveness, &mut OtherIds::default());
     let held: BTreeMap<String, String> = plan.held.into_iter().collect();
@@ -165,7 +168,7 @@ fn what_can_not_be_there_twice_is_held_and_the_plan_says_why() {
             "folder",
             "its replacement would write to `/srv/data` at the same time; allow that with --update-order start-first",
         ),
-        ("other-volume", "its data is in volume `data` of its node"),
+        ("other-volume", "its data is in volume `other` of its node"),
         ("volume", "its data is in volume `data` of its node"),
     ];
     let expected = expected.map(|(name, why)| (name.to_owned(), why.to_owned()));

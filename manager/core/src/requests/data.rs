@@ -4,6 +4,7 @@ use super::service::ServiceError;
 use crate::{
     orchestrator::{budget::as_seen, runs},
     state::{Change, State, Transaction},
+    volumes::{self, Sharing},
 };
 use proto::model::{Service, Slot, SlotKey};
 
@@ -14,7 +15,15 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
     let name = &service.spec.name;
     let asked = slot.map(SlotKey::Replica);
     let is_asked = |key: &SlotKey| asked.is_none_or(|asked| asked == *key);
-    let has_data = state.slots_with_data(name).into_iter().filter(is_asked);
+    let mut slots = state.slots_with_data(name);
+    // A task that has never run may be waiting for an existing copy.
+    let sharing = Sharing::of(state);
+    for task in state.tasks_of(service.id).filter(|task| task.is_runnable() && task.node.is_none()) {
+        if !volumes::locate(&sharing, &task.spec, task.slot).is_ok_and(|found| found.required.is_none()) {
+            slots.insert(task.slot);
+        }
+    }
+    let has_data = slots.into_iter().filter(is_asked);
     let tasks_of = |key: SlotKey| state.tasks_in(service.id, key);
     let (at_home, away): (Vec<SlotKey>, Vec<SlotKey>) =
         has_data.partition(|&key| tasks_of(key).any(|task| runs(state, task)));
@@ -28,7 +37,24 @@ pub fn leave(state: &State, service: &Service, slot: Option<Slot>) -> Result<Tra
     let left = away.iter().map(|&slot| Change::LeaveData { service: service.id, slot });
     // One may have come to run meanwhile.
     let expect = away.iter().flat_map(|&key| tasks_of(key)).map(|task| as_seen(task));
-    Ok(Transaction { expect: expect.collect(), changes: left.collect() })
+    let transaction = Transaction { expect: expect.collect(), changes: left.collect() };
+    let mut after = state.clone();
+    if after.apply(&transaction).is_ok() {
+        let changed = Sharing::of(&after);
+        let required = |sharing, slot| volumes::locate(sharing, &service.spec, slot).ok()?.required;
+        let unchanged = |&slot: &SlotKey| {
+            required(&sharing, slot).filter(|was| required(&changed, slot).as_ref() == Some(was))
+        };
+        if let Some((data, _)) =
+            unchanged(&away[0]).filter(|_| away.iter().all(|slot| unchanged(slot).is_some()))
+        {
+            return Err(ServiceError::DataStillNeeded {
+                task: format!("{name}.{}", away[0]),
+                data: volumes::describe(&data),
+            });
+        }
+    }
+    Ok(transaction)
 }
 
 #[cfg(test)]

@@ -30,5 +30,6 @@ mod route;
 pub mod service;
 pub mod stack;
 mod stack_kept;
+mod stack_kernel_options;
 mod stack_payloads;
 mod volume_passwords;

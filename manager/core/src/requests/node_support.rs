@@ -2,11 +2,14 @@
 //!
 //! An older worker cannot parse a task or a network table that has an extended name, a hostname with `_` or an escaped
 //! template, fails a task that clears its entrypoint, and silently drops tmpfs options.
+//!
+//! Also rejects the container options that the managers cannot store below level 13.
 
 use crate::state::State;
 use proto::model::{
     Alias, MountKind, Name, ServiceSpec, Template,
     affinity::{AffinityTo, TasksOf},
+    cluster::VOLUMES_LEVEL,
 };
 
 /// The feature level that added extended names, `_` in hostnames, cleared entrypoints and tmpfs options.
@@ -18,6 +21,9 @@ pub enum NeedsUpgrade {
     /// The cluster's feature level is too low.
     #[error("{0} needs feature level {COMPOSE_PARITY_LEVEL}: upgrade all managers first")]
     Managers(String),
+    /// The cluster's feature level is too low to store a container option.
+    #[error("{0} needs feature level {VOLUMES_LEVEL}: upgrade all managers first")]
+    ContainerOption(&'static str),
     /// A node runs an older version.
     #[error(
         "{feature} needs feature level {COMPOSE_PARITY_LEVEL} on every node: upgrade or remove node {node} first"
@@ -58,8 +64,22 @@ pub(super) fn check_service(
     previous: Option<&ServiceSpec>,
     spec: &ServiceSpec,
 ) -> Result<(), NeedsUpgrade> {
+    if state.cluster().is_some_and(|cluster| cluster.feature_level < VOLUMES_LEVEL)
+        && let Some(option) = level_13_option(spec)
+    {
+        return Err(NeedsUpgrade::ContainerOption(option));
+    }
     let used = previous.map(features).unwrap_or_default();
     require(state, features(spec).into_iter().find(|feature| !used.contains(feature)))
+}
+
+fn level_13_option(spec: &ServiceSpec) -> Option<&'static str> {
+    let container = &spec.task.container;
+    let mut kinds = container.mounts.iter().map(|mount| &mount.kind);
+    if kinds.any(|kind| matches!(kind, MountKind::Bind { options, .. } if options.anywhere)) {
+        return Some("mount option `bind-anywhere`");
+    }
+    container.kernel.is_some().then_some("a domain name or cgroup option")
 }
 
 fn extended<'a>(
@@ -106,7 +126,7 @@ mod tests {
         requests::{network, service::create},
         testing::{TestHarness, network_spec, node, service, stack},
     };
-    use proto::model::{Id, Mount, Timestamp, TmpfsMountOptions};
+    use proto::model::{BindOptions, Id, Mount, Timestamp, TmpfsMountOptions};
 
     fn cluster(managers: u32, worker: u32) -> TestHarness {
         let mut harness = TestHarness::new();
@@ -162,6 +182,18 @@ mod tests {
     fn a_service_keeps_its_features_when_an_older_node_joins() {
         for spec in specs() {
             assert_eq!(check_service(&cluster(8, 7).state, Some(&spec), &spec), Ok(()));
+        }
+    }
+
+    #[test]
+    fn container_options_of_level_13_wait_for_the_managers() {
+        let options = BindOptions { anywhere: true, ..Default::default() };
+        let bind = MountKind::Bind { source: "/logs".into(), options };
+        for spec in [service("web").mount(bind).build(), service("web").cpuset("0").build()] {
+            assert_eq!(
+                [12, 13].map(|level| check_service(&cluster(level, 13).state, None, &spec).is_ok()),
+                [false, true]
+            );
         }
     }
 }

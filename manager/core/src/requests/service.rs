@@ -239,6 +239,17 @@ pub enum ServiceError {
          drain), then run leave-data again"
     )]
     AtItsData(String),
+    /// `leave-data` would not change where a task must run.
+    #[error(
+        "{task} cannot leave {data}, which is in use or available on its node: stop the other services that use it, exclude that \
+         node with a constraint, or set x-anywhere on the mount"
+    )]
+    DataStillNeeded {
+        /// The service and slot.
+        task: String,
+        /// The volume or host path.
+        data: String,
+    },
     /// Nothing to go back to.
     #[error(transparent)]
     Rollback(#[from] RollbackError),

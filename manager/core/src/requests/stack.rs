@@ -4,7 +4,7 @@ use super::{
     autoscale, network, node_support,
     route::Claims,
     service::{self, ServiceError},
-    stack_kept, stack_payloads,
+    stack_kept, stack_kernel_options, stack_payloads,
 };
 use crate::{
     routes, stacks,
@@ -145,9 +145,12 @@ pub fn apply(
             .collect(),
     };
     let mut spec = spec;
+    let records_kernel_options = stack_kernel_options::drop_unsupported(state, &mut spec);
     for network in &spec.networks {
         work.network(&spec.name, network, ids);
     }
+    let missing = spec.networks.iter().filter(|network| work.scratch.network_named(&network.name).is_none());
+    let rejected: Vec<NetworkId> = missing.filter_map(|it| ids.networks.get(&it.name).copied()).collect();
     let renewed = work.payloads(&spec, contents, ids);
     for one in &mut spec.services {
         work.find_contents(&spec.name, &mut one.spec);
@@ -155,6 +158,10 @@ pub fn apply(
     stacks::check(&spec, &mut work.problems);
     let mut waiting: BTreeSet<ServiceId> = known.map(|stack| stack.waiting.clone()).unwrap_or_default();
     for one in &spec.services {
+        // The network's own error is the cause, and already fails the deployment.
+        if one.spec.task.attachments.iter().any(|attachment| rejected.contains(&attachment.network)) {
+            continue;
+        }
         let is_it = |former: &&StackService| former.spec.name == one.spec.name;
         let former = known.and_then(|stack| stack.spec.services.iter().find(is_it));
         let created = work.service(&spec.name, one, former, ids);
@@ -187,12 +194,14 @@ pub fn apply(
         leaving,
         removing: false,
         leaving_payloads,
+        records_kernel_options,
     };
     let same = |known: &Arc<Stack>| {
         known.spec == stack.spec
             && known.waiting == stack.waiting
             && known.leaving == stack.leaving
             && known.leaving_payloads == stack.leaving_payloads
+            && known.records_kernel_options == stack.records_kernel_options
     };
     if !known.is_some_and(same) {
         let expect = Expect { object: ObjectId::Stack(id), version: known.map_or(0, |stack| stack.version) };
@@ -398,6 +407,8 @@ impl Work {
             routes::with_label_routes(&self.scratch, stack_kept::kept(asked, former, &present.spec));
         // Tasks replaced by force are not to be replaced again.
         spec.task.force_update = present.spec.task.force_update;
+        let is_recorded = self.scratch.stack_named(stack).is_some_and(|it| it.records_kernel_options);
+        stack_kernel_options::defer(&mut spec, &present, former.filter(|_| is_recorded));
         // Docker has it that asking again resumes.
         let paused = [RolloutState::Paused, RolloutState::RollbackPaused];
         let is_paused = present.rollout.as_ref().is_some_and(|rollout| paused.contains(&rollout.state));

@@ -220,7 +220,8 @@ fn stacks_from_before_there_were_secrets_in_them_are_read() {
     }
     let mut harness = TestHarness::new();
     harness.deploy(stack("shop").network("shop_front").service(service("shop_web")), false).unwrap();
-    let known = Stack::clone(harness.state.stacks().next().unwrap());
+    let known =
+        Stack { records_kernel_options: false, ..Stack::clone(harness.state.stacks().next().unwrap()) };
     let StackSpec { name, services, networks, .. } = StackSpec::clone(&known.spec);
     let Stack { id, version, created_at, updated_at, waiting, leaving, removing, .. } = known.clone();
     let spec = Spec { name, services, networks };

@@ -262,3 +262,14 @@ fn started_is_less_than_healthy() {
     assert_eq!(report(&mut harness, TaskState::Running, health(2, false)), [true, false]);
     assert_eq!(report(&mut harness, TaskState::Running, health(3, true)), [true, true]);
 }
+
+#[test]
+fn a_rejected_network_adds_no_errors_for_its_services() {
+    let mut harness = TestHarness::new();
+    let network = NetworkSpec { encrypted: true, ..network_spec("shop_front") };
+    let shop = stack("shop").network_of(network).service(service("shop_web"));
+    let ids = harness.stack_ids(&shop);
+    let shop = shop.attached(ids.networks[&"shop_front".parse().unwrap()]);
+    let error = harness.deploy_as(shop, false, &ids).unwrap_err();
+    assert!(error.contains("shop_front") && !error.contains("shop_web"), "{error}");
+}

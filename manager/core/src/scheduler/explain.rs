@@ -6,7 +6,8 @@ use super::{
 };
 use crate::{
     amounts::{bytes, cpus},
-    orchestrator::{placement::pressure, taints, volume_binding},
+    orchestrator::{placement::pressure, taints},
+    volumes,
 };
 use proto::model::{DeviceChoice, Reservations, RolloutOrder, Task};
 use std::{
@@ -63,7 +64,7 @@ pub(super) fn reads_alike(
         | Unfit::Drained
         | Unfit::Paused
         | Unfit::Disconnected
-        | Unfit::Data(_)
+        | Unfit::Data
         | Unfit::Outdated
         | Unfit::NoTunnelKey
         | Unfit::Platform
@@ -84,15 +85,16 @@ pub(super) fn own_node_unfit(room: &NodeCapacity<'_>, need: &Need<'_>, unfit: &U
     format!("no capacity on its node {}: {}", name(room), describe(unfit, &[room], need))
 }
 
-/// Says why a task does not return to the node that has its data, and how it starts without.
+/// Explains why a task cannot run on the node that has its data.
 pub(super) fn away_from_data(room: &NodeCapacity<'_>, task: &Task, volume: &str, why: &str) -> String {
+    let volume = volumes::describe(volume);
+    with_leave_data(&format!("cannot return to its data ({volume} on node {}): {why}", name(room)), task)
+}
+
+/// Appends the command that starts a waiting task without its data.
+pub(super) fn with_leave_data(reason: &str, task: &Task) -> String {
     let (service, slot) = (&task.spec.name, task.slot);
-    let volume = volume_binding::shown(volume, service, slot);
-    format!(
-        "cannot return to its data (volume {volume} on node {}): {why}; to start it elsewhere without the data: shoal service \
-         leave-data {service}.{slot}",
-        name(room)
-    )
+    format!("{reason}; to start it elsewhere without the data: shoal service leave-data {service}.{slot}")
 }
 
 /// Says what a task waits for that has a node on which others end.
@@ -117,8 +119,9 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Drained => "drained".to_owned(),
         Unfit::Paused => "paused".to_owned(),
         Unfit::Disconnected => "disconnected".to_owned(),
-        Unfit::Data(volume) => {
-            format!("{} the task's data (volume {volume})", one_or_more("lacks", "lack"))
+        Unfit::Data => {
+            let volume = need.data.as_ref().map(|(name, _)| volumes::describe(name)).unwrap_or_default();
+            format!("{} the task's data ({volume})", one_or_more("lacks", "lack"))
         }
         Unfit::Pressure => {
             // What several nodes say does not fit into a few words.
@@ -145,6 +148,12 @@ pub(super) fn describe(unfit: &Unfit<'_>, rooms: &[&NodeCapacity<'_>], need: &Ne
         Unfit::Hidden(network) => {
             let (has, its) = (one_or_more("has an address", "have addresses"), one_or_more("its", "their"));
             format!("{has} in the subnet of network {network}: change {its} address, or the network's subnet")
+        }
+        Unfit::Outdated if need.spec.task.container.kernel.is_some() => {
+            format!("too old for a domain name or cgroup options: upgrade {}", one_or_more("it", "them"))
+        }
+        Unfit::Outdated if need.spec.task.container.has_project_files() => {
+            format!("too old for project files: upgrade {}", one_or_more("it", "them"))
         }
         Unfit::Outdated => format!("too old for routes: upgrade {}", one_or_more("it", "them")),
         Unfit::NoTunnelKey => format!("{} no WireGuard key registered", one_or_more("has", "have")),

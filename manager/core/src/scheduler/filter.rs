@@ -11,6 +11,7 @@ use crate::{
     networks::{hidden_by, ports::PortNumber},
     orchestrator::{placement, taints},
     state::{State, host_ports},
+    volumes::Nodes,
 };
 use proto::model::{
     Availability, Constraint, GenericResource, Network, NodeId, NodeState, ServiceId, ServiceSpec, Task,
@@ -39,8 +40,12 @@ pub(super) struct Need<'a> {
     pub avoid: BTreeSet<NodeId>,
     /// Whether others should rather make room elsewhere: tasks like it have run, so it is these nodes that are at fault.
     pub flees: bool,
-    /// The volumes that it has to find again, with the nodes that have them.
-    pub homes: Vec<(&'a str, NodeId)>,
+    /// The node that its slot is bound to.
+    pub home: Option<NodeId>,
+    /// A volume or host path that it needs, with the nodes that have it.
+    pub data: Option<(String, Nodes)>,
+    /// The fitting nodes that are best for its data, and for the services that share it.
+    pub shortlist: Option<Nodes>,
     pub rules: Rc<Rules<'a>>,
     /// What the soft rules may weigh together that a node breaks.
     pub cost_max: u32,
@@ -56,11 +61,11 @@ pub(super) enum Unfit<'a> {
     Drained,
     Paused,
     Disconnected,
-    /// It does not have a volume that the task has to find again.
-    Data(&'a str),
+    /// It lacks a volume or host path that the task needs.
+    Data,
     /// Its disks or its memory are nearly full.
     Pressure,
-    /// Its feature level is too low for routes.
+    /// Its feature level is too low for the service.
     Outdated,
     /// It cannot take part in encrypted overlay networks.
     NoTunnelKey,
@@ -100,7 +105,9 @@ impl<'a> Need<'a> {
             networks: networks.to_vec(),
             avoid: BTreeSet::new(),
             flees: false,
-            homes: Vec::new(),
+            home: None,
+            data: None,
+            shortlist: None,
             rules: Rc::default(),
             cost_max: 0,
             cost_next: Cell::new(u32::MAX),
@@ -220,11 +227,7 @@ fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
         (NodeState::Ready, Availability::Pause) => Some(Unfit::Paused),
         (NodeState::Ready, Availability::Active) if !room.is_connected => Some(Unfit::Disconnected),
         // What is to make room may be the program that has filled the disk.
-        (NodeState::Ready, Availability::Active)
-            if need.homes.iter().any(|(_, home)| *home == room.node.id) =>
-        {
-            None
-        }
+        (NodeState::Ready, Availability::Active) if need.home == Some(room.id) => None,
         (NodeState::Ready, Availability::Active) => {
             placement::pressure(room.node).is_some().then_some(Unfit::Pressure)
         }
@@ -232,7 +235,7 @@ fn state<'a>(room: &NodeCapacity<'_>, need: &Need<'_>) -> Option<Unfit<'a>> {
 }
 
 fn data<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {
-    need.homes.iter().find(|(_, node)| *node != room.node.id).map(|(volume, _)| Unfit::Data(volume))
+    need.data.as_ref().is_some_and(|(_, nodes)| !nodes.contains(&room.id)).then_some(Unfit::Data)
 }
 
 fn hidden<'a>(room: &NodeCapacity<'_>, need: &Need<'a>) -> Option<Unfit<'a>> {

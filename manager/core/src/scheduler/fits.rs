@@ -8,14 +8,15 @@ use super::{
     node_capacity::NodeCapacity,
     node_set::NodeSet,
     pools::Pools,
-    preemption,
+    preemption, returning,
 };
 use crate::{
     liveness::Liveness,
     networks::{lacks_vip, networks_of},
-    orchestrator::{slots::is_live, volume_binding},
+    orchestrator::slots::is_live,
     state::State,
     updater::canary,
+    volumes::{self, Sharing},
 };
 use proto::model::{NodeId, Service, ServiceMode, SlotKey, TaskState, Timestamp};
 use std::collections::BTreeSet;
@@ -61,10 +62,15 @@ pub fn fits(
     rooms.turn_to(state, service.id, true);
     let rules = AffinityPeers::new(state, [&**spec]).turn_to(service.id, spec);
     let mut need = Need::of_spec(service.id, spec, scarce, &networks).under(rules);
-    need.homes = state.homes_of(spec, slot).collect();
+    need.home = state.homes_of(spec, slot).next().map(|(_, node)| node);
     let is_global = service.spec.mode == ServiceMode::Global;
     if !is_global {
         need = need.avoiding_failures(state, task_version, now);
+    }
+    if !is_global && volumes::claims(spec).next().is_some() {
+        let location =
+            volumes::locate(&Sharing::of(state), spec, slot).map_err(|missing| missing.to_string())?;
+        returning::restrict(state, &rooms, &mut need, &location);
     }
     let mut fits: Vec<NodeFit> = rooms.iter().map(|room| fit(room, &need)).collect();
     if !is_global {
@@ -91,7 +97,7 @@ pub fn fits(
 /// The slot that one more task would be for. It matters only where slots have data of their own; otherwise it is one that
 /// nobody has yet, which gets what a new task gets.
 fn next_slot(state: &State, service: &Service) -> SlotKey {
-    let has_data = volume_binding::kept_volumes(&service.spec.task).next().is_some();
+    let has_data = volumes::claims(&service.spec).next().is_some();
     if !has_data || !matches!(service.spec.mode, ServiceMode::Replicated { .. }) {
         return SlotKey::Replica(u32::MAX);
     }

@@ -17,7 +17,7 @@
 //!
 //! Rules about where other tasks are, and about nodes that are only preferred, are in `rules`, `affinity_peers` and `choice`.
 //!
-//! A task whose slot has data in a volume of a node returns there, or waits (`returning`).
+//! A task with a volume or host path goes to a node that has its data, or waits (`returning`).
 //!
 //! The most important services come first (`--priority`), then those that have waited longest. Where a task finds no room, less
 //! important ones are stopped to make it (`preemption`).
@@ -49,6 +49,7 @@ use crate::{
     liveness::Liveness,
     networks::networks_of,
     state::{Change, State},
+    volumes::{self, Location, Sharing},
 };
 pub(crate) use affinity_peers::{is_followed, packs};
 pub(crate) use choice::regret;
@@ -161,6 +162,7 @@ fn place<'a>(
         addresses: Addresses::new(state),
         company: AffinityPeers::new(state, groups.iter().map(|group| &*group[0].spec)),
         preemption: Preemption::default(),
+        sharing: None,
         now,
         placed: Placed::default(),
         said: Vec::new(),
@@ -182,7 +184,10 @@ fn bound_to(state: &State, groups: &[Group<'_, '_>]) -> Option<BTreeSet<NodeId>>
     let mut nodes = BTreeSet::new();
     for task in groups.iter().copied().flatten() {
         let bonds = waiting::bonds(state, task);
-        if bonds.is_empty() || bonds.iter().any(|(_, node)| state.node(*node).is_none()) {
+        if bonds.is_empty()
+            || !volumes::is_settled(state, &task.spec, task.slot)
+            || bonds.iter().any(|(_, node)| state.node(*node).is_none())
+        {
             return None;
         }
         nodes.extend(bonds.into_iter().map(|(_, node)| node));
@@ -198,6 +203,8 @@ struct Placing<'a> {
     addresses: Addresses<'a>,
     company: AffinityPeers<'a>,
     preemption: Preemption,
+    /// Built when the first task with a volume or host path is placed.
+    sharing: Option<Sharing<'a>>,
     now: Timestamp,
     placed: Placed,
     /// What there is to tell of tasks that wait.
@@ -219,10 +226,21 @@ impl<'a> Placing<'a> {
         for task in preset {
             self.place_on_own_node(task, &networks);
         }
-        let free = self.return_to_data(free, &networks);
+        let free = self.return_to_data(free, &networks, has_others);
+        self.place_free(&free, &networks, has_others, None);
+    }
+
+    /// Chooses the best node for each of some alike tasks. `has_others` is whether their service has further tasks.
+    fn place_free(
+        &mut self,
+        free: &[&'a Task],
+        networks: &[&'a Network],
+        has_others: bool,
+        location: Option<&Location<'_>>,
+    ) {
         let mut chosen_from: Option<(Need<'a>, Source)> = None;
         for (nth, &task) in free.iter().enumerate() {
-            let scarce = match self.addresses.scarce(&task.spec.task, &networks) {
+            let scarce = match self.addresses.scarce(&task.spec.task, networks) {
                 Ok(scarce) => scarce,
                 Err(message) => return self.say_all(&free[nth..], &message),
             };
@@ -232,9 +250,12 @@ impl<'a> Placing<'a> {
             let (mut need, mut source) = match known {
                 Some(known) => known,
                 None => {
-                    let mut need = Need::of(task, scarce, &networks).under(self.company.rules());
+                    let mut need = Need::of(task, scarce, networks).under(self.company.rules());
                     if has_others {
                         need = need.avoiding_failures(self.state, task.task_version, self.now);
+                    }
+                    if let Some(location) = location {
+                        returning::restrict(self.state, &self.rooms, &mut need, location);
                     }
                     let source = self.pools.source(&self.rooms, &need);
                     (need, source)
@@ -262,7 +283,7 @@ impl<'a> Placing<'a> {
                 }
                 return;
             };
-            self.assign(task, chosen, &networks, generic);
+            self.assign(task, chosen, networks, generic);
             chosen_from = Some((need, source));
         }
     }
@@ -287,7 +308,7 @@ impl<'a> Placing<'a> {
             Err(message) => return self.say(task, &message),
         };
         let mut need = Need::of(task, scarce, networks).under(self.company.rules());
-        need.homes = self.state.homes_of(&task.spec, task.slot).collect();
+        need.home = self.state.homes_of(&task.spec, task.slot).next().map(|(_, node)| node);
         match filter::check(&self.rooms[own], &need) {
             Ok(()) => {
                 let generic = self.rooms.take(own, &need);
@@ -302,9 +323,12 @@ impl<'a> Placing<'a> {
         }
     }
 
-    fn assign(&mut self, task: &Task, place: usize, networks: &[&'a Network], generic: GenericResources) {
+    fn assign(&mut self, task: &'a Task, place: usize, networks: &[&'a Network], generic: GenericResources) {
         let room = &self.rooms[place];
         self.company.join(task.service, room);
+        if let Some(sharing) = &mut self.sharing {
+            sharing.assign(&task.spec, task.slot, room.id);
+        }
         let (addresses, mut leases) = self.addresses.lease(room.id, &task.spec.task, networks);
         let assigned = Change::AssignTask { task: task.id, node: room.id, at: self.now, addresses, generic };
         if leases.is_empty() {

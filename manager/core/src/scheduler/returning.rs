@@ -1,58 +1,129 @@
-//! Tasks that return to their data: each goes to the node that has its slot's volumes, or waits for it.
+//! Places tasks that have volumes or host paths: each goes to a node that has its data, or waits.
 
-use super::{Placing, explain};
-use crate::{
-    orchestrator::{
-        slots::{holds_node, is_live},
-        volume_binding,
-    },
-    state::State,
+use super::{
+    Placing, explain,
+    filter::{self, Need},
+    node_capacity::NodeCapacity,
 };
-use proto::model::{DesiredState, Network, NodeId, NodeState, Task};
+use crate::{
+    orchestrator::slots::{holds_node, is_live},
+    state::State,
+    volumes::{self, Location, Nodes, Sharing},
+};
+use proto::model::{DesiredState, Network, NodeId, NodeState, ServiceSpec, Task, Template};
 
 impl<'a> Placing<'a> {
-    /// Places those of some alike tasks whose slots have data on a node, or says why they wait. Gives the others.
-    pub(super) fn return_to_data(&mut self, tasks: Vec<&'a Task>, networks: &[&'a Network]) -> Vec<&'a Task> {
-        if tasks.first().is_none_or(|task| volume_binding::kept_volumes(&task.spec.task).next().is_none()) {
+    /// Places the tasks of a group whose data affects their node, or reports why they wait. Returns the others.
+    pub(super) fn return_to_data(
+        &mut self,
+        tasks: Vec<&'a Task>,
+        networks: &[&'a Network],
+        has_others: bool,
+    ) -> Vec<&'a Task> {
+        if tasks.first().is_none_or(|task| volumes::claims(&task.spec).next().is_none()) {
             return tasks;
         }
-        tasks.into_iter().filter(|task| !self.returns(task, networks)).collect()
+        // Tasks that only read host paths all have the same location.
+        let first = tasks[0];
+        if volumes::claims(&first.spec).all(|claim| !claim.binds && !Template::is_in(claim.source)) {
+            let sharing = self.sharing.get_or_insert_with(|| Sharing::of(self.state));
+            if let Ok(mut location) = volumes::locate(sharing, &first.spec, first.slot)
+                && location.group.is_empty()
+                && location.required.as_ref().is_some_and(|(_, nodes)| nodes.len() > 1)
+            {
+                location.preferred.clear();
+                self.place_free(&tasks, networks, has_others, Some(&location));
+                return Vec::new();
+            }
+        }
+        tasks.into_iter().filter(|task| !self.place_by_data(task, networks, has_others)).collect()
     }
 
-    /// Whether the task has data to return to; it is dealt with then.
-    fn returns(&mut self, task: &'a Task, networks: &[&'a Network]) -> bool {
-        let homes: Vec<(&str, NodeId)> = self.state.homes_of(&task.spec, task.slot).collect();
-        let Some(&(volume, home)) = homes.first() else { return false };
-        let Some(own) = self.rooms.place_of(home) else { return false };
-        let elsewhere = homes.iter().find(|(_, node)| *node != home);
-        if let Some(other) = elsewhere {
-            let why = format!(
-                "volume {} is on another node",
-                volume_binding::shown(other.0, &task.spec.name, task.slot)
-            );
-            let message = explain::away_from_data(&self.rooms[own], task, volume, &why);
-            self.say(task, &message);
-        } else if self.rooms[own].node.status.state == NodeState::Ready && is_in_use(self.state, task, home) {
-            let why = "the previous task has not stopped there";
-            let message = explain::away_from_data(&self.rooms[own], task, volume, why);
-            self.say(task, &message);
-        } else {
-            self.place_on(task, own, networks, |room, need, unfit| {
-                explain::away_from_data(room, task, volume, &explain::describe(unfit, &[room], need))
-            });
+    /// Returns false, having done nothing, if any node will do.
+    fn place_by_data(&mut self, task: &'a Task, networks: &[&'a Network], has_others: bool) -> bool {
+        let sharing = self.sharing.get_or_insert_with(|| Sharing::of(self.state));
+        let location = match volumes::locate(sharing, &task.spec, task.slot) {
+            Ok(location) => location,
+            Err(missing) => {
+                self.say(task, &explain::with_leave_data(&missing.to_string(), task));
+                return true;
+            }
+        };
+        match &location.required {
+            None if location.preferred.is_empty() && location.group.is_empty() => return false,
+            Some((name, nodes)) if nodes.len() == 1 => {
+                nodes.iter().for_each(|&home| self.place_at_home(task, name, home, networks));
+            }
+            _ => self.place_free(&[task], networks, has_others, Some(&location)),
         }
         true
     }
+
+    fn place_at_home(&mut self, task: &'a Task, name: &str, home: NodeId, networks: &[&'a Network]) {
+        let Some(own) = self.rooms.place_of(home) else { return };
+        if self.rooms[own].node.status.state == NodeState::Ready && is_in_use(self.state, task, home) {
+            let why = "the previous task has not stopped there";
+            let message = explain::away_from_data(&self.rooms[own], task, name, why);
+            return self.say(task, &message);
+        }
+        self.place_on(task, own, networks, |room, need, unfit| {
+            explain::away_from_data(room, task, name, &explain::describe(unfit, &[room], need))
+        });
+    }
 }
 
-/// Whether a task before it still has the data, and nobody waits for its end: a node that was away for a while comes back with
-/// what ran there, and a service that was removed ends while another one of its name begins. Two programs that write the same
-/// files may ruin them.
+/// Restricts a task to the nodes that have its data, and then to those that it prefers, as long as one of them fits.
+pub(super) fn restrict(
+    state: &State,
+    rooms: &[NodeCapacity<'_>],
+    need: &mut Need<'_>,
+    location: &Location<'_>,
+) {
+    need.data.clone_from(&location.required);
+    if location.group.is_empty() && location.preferred.is_empty() {
+        return;
+    }
+    let fits = |room: &&NodeCapacity<'_>| !need.avoid.contains(&room.id) && filter::check(room, need).is_ok();
+    let mut best: Vec<&NodeCapacity<'_>> = rooms.iter().filter(fits).collect();
+    let mut prefer = |is_better: &dyn Fn(&NodeCapacity<'_>) -> bool| {
+        if best.iter().any(|room| is_better(room)) {
+            best.retain(|room| is_better(room));
+        }
+    };
+    for member in &location.group {
+        let other = Need::of_spec(need.service, member, Vec::new(), &[]);
+        prefer(&|room| filter::check_node(room, &other).is_ok());
+        prefer(&|room| filter::check_room(room, &other).is_ok());
+    }
+    if !location.group.is_empty() {
+        let (cpus, memory) = reservations(state, location.group.iter().copied().chain([need.spec]));
+        prefer(&|room| room.free.nano_cpus >= cpus && room.free.memory_bytes >= memory);
+    }
+    for nodes in &location.preferred {
+        prefer(&|room| nodes.contains(&room.id));
+    }
+    let best: Nodes = best.iter().map(|room| room.id).collect();
+    need.shortlist = Some(best).filter(|nodes| !nodes.is_empty());
+}
+
+/// Sums the CPUs and the memory that all replicas of some services reserve.
+fn reservations<'s>(state: &State, specs: impl Iterator<Item = &'s ServiceSpec>) -> (u64, u64) {
+    specs.fold((0, 0), |(cpus, memory), spec| {
+        let replicas = state.service_named(&spec.name).and_then(|service| service.replicas()).unwrap_or(1);
+        let add = |sum: u64, each: u64| sum.saturating_add(each.saturating_mul(replicas.into()));
+        (add(cpus, spec.task.reservations.nano_cpus), add(memory, spec.task.reservations.memory_bytes))
+    })
+}
+
+/// Returns whether an earlier task of the slot may still write to the data, although nothing waits for it to stop: its node was
+/// down, or its service was removed and recreated.
 fn is_in_use(state: &State, task: &Task, home: NodeId) -> bool {
     let is_before = |other: &Task| {
         (other.slot, &other.spec.name) == (task.slot, &task.spec.name)
             && (other.service != task.service || !is_live(other))
             && holds_node(other)
     };
-    task.desired == DesiredState::Running && state.tasks_on(home).any(|other| is_before(other))
+    task.desired == DesiredState::Running
+        && state.homes_of(&task.spec, task.slot).next().is_some()
+        && state.tasks_on(home).any(|other| is_before(other))
 }

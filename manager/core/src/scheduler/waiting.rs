@@ -22,6 +22,7 @@ use crate::{
     },
     reconcile::PAUSE_MAX,
     state::State,
+    volumes,
 };
 use proto::model::{
     NetworkId, Node, NodeId, Preemption, Priority, Reservations, Service, ServiceId, Task, TaskState,
@@ -160,6 +161,13 @@ impl<'a> News<'a> {
         let [was, priority] = [before, now].map(|state| priority_of(state, task.service));
         let is_less = |lowest| priority.preemption == Preemption::Lower && lowest < priority.value;
         if self.kinds.contains(&kind(task)) || was != priority || self.lowest.is_some_and(is_less) {
+            return true;
+        }
+        if volumes::claims(&task.spec).next().is_some()
+            && !group.iter().all(|task| {
+                [before, now].iter().all(|state| volumes::is_settled(state, &task.spec, task.slot))
+            })
+        {
             return true;
         }
         // Those of global services have their nodes, and others may return to their data.

@@ -4,10 +4,11 @@ use super::{AuditEvent, ServiceUpdate};
 use crate::{
     certificates::{AcmeAccount, CertificateId, HostCertificate, InternalCa},
     images::CatalogChange,
+    volumes::{VolumeChange, project_paths::ProjectPaths},
 };
 use proto::model::{
     Alias, AttachedContainer, Autoscaling, Cluster, Content, Cron, DesiredState, Encryption,
-    GenericResources, HostPattern, ImageWatch, JobRun, Moved, Network, NetworkAddress, NetworkId, Node,
+    GenericResources, HostPattern, ImageWatch, JobRun, Moved, Name, Network, NetworkAddress, NetworkId, Node,
     NodeId, NodeLease, NodeStatus, NodeTunnel, Payload, PayloadId, Preemptor, RestartHistory, Roll, Rollout,
     RolloutCounts, RolloutState, Service, ServiceId, SlotKey, SlotProgress, Stack, StackId, TaskId,
     TaskStatus, Timestamp,
@@ -363,6 +364,15 @@ pub enum Change {
     PutAcmeAccount(Box<AcmeAccount>),
     /// Adds the internal CA; ignored if there is one, which clients may already trust.
     CreateInternalCa(Box<InternalCa>),
+    /// Changes volume records, in order.
+    ChangeVolumes(Vec<VolumeChange>),
+    /// Replaces the locations of a stack's project paths.
+    SetProjectPaths {
+        /// The stack, which need not exist.
+        stack: Name,
+        /// All of its locations.
+        paths: ProjectPaths,
+    },
 }
 
 /// A run of a job to begin.

@@ -57,6 +57,8 @@ impl Change {
             Change::DeleteCertificate(host) => ObjectId::Certificate(CertificateId::of(host)),
             // Managers create these when they need them. No request supplies their content.
             Change::PutAcmeAccount(_) | Change::CreateInternalCa(_) => return [None, None],
+            // Access to a volume is by its owner, which the RPC checks.
+            Change::ChangeVolumes(_) | Change::SetProjectPaths { .. } => return [None, None],
             // Access to the catalog is by repository: see `images::access`.
             Change::Audit(_) | Change::ChangeCatalog { .. } => return [None, None],
         };

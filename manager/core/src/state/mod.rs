@@ -47,6 +47,7 @@ mod tests;
 mod touched;
 mod tunnels;
 mod volume_binding;
+mod volumes;
 
 pub use apply::{Applied, Refusal};
 pub use audit::{AuditEvent, AuditRecord};
@@ -58,7 +59,10 @@ pub use snapshot::{StateSnapshot, StateSnapshotError};
 pub use spec_diff::changed_fields;
 pub(crate) use task_key::new_task_id;
 
-use crate::images::Catalog;
+use crate::{
+    images::Catalog,
+    volumes::{VolumeRecord, project_paths::ProjectPaths},
+};
 use audit::Audit;
 pub(crate) use btree::Map;
 use btree::Set;
@@ -139,6 +143,10 @@ pub struct State {
     failures: Set<Failure>,
     /// Where slots have the data of their volumes.
     homes: Map<VolumeBindingKey, VolumeBinding>,
+    /// The copies of volumes and host paths.
+    volumes: Map<(String, NodeId), Arc<VolumeRecord>>,
+    /// By stack name.
+    project_paths: Map<Name, Arc<ProjectPaths>>,
     /// What people did.
     audit: Audit,
     touched: Touched,
@@ -151,6 +159,11 @@ pub struct State {
 const VERSIONS_SKIPPED: u64 = 1 << 32;
 
 impl State {
+    /// Returns the recorded locations of a stack's project paths.
+    pub fn project_paths(&self, stack: &Name) -> Option<&ProjectPaths> {
+        self.project_paths.get(stack).map(Arc::as_ref)
+    }
+
     /// Returns the image catalog. The pointer changes whenever the catalog does.
     pub fn catalog(&self) -> &Arc<Catalog> {
         &self.catalog

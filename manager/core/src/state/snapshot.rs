@@ -6,9 +6,10 @@ use super::{
 use crate::{
     certificates::{AcmeAccount, HostCertificate, InternalCa},
     images::Catalog,
+    volumes::{VolumeRecord, project_paths::ProjectPaths},
 };
 use proto::model::{
-    Cluster, DesiredState, GenericResources, Moved, Network, NetworkAddress, Node, NodeId, Payload,
+    Cluster, DesiredState, GenericResources, Moved, Name, Network, NetworkAddress, Node, NodeId, Payload,
     Preemptor, Service, ServiceId, ServiceSpec, SlotKey, SparseBox, Stack, Task, TaskConnection, TaskExtras,
     TaskId, TaskStatus, Timestamp,
 };
@@ -51,6 +52,10 @@ struct Flat<T> {
     acme_account: Option<Arc<AcmeAccount>>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     internal_ca: Option<Arc<InternalCa>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    volumes: Vec<Arc<VolumeRecord>>,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    project_paths: Vec<(Name, Arc<ProjectPaths>)>,
 }
 
 /// A task whose spec is named by its place in [`Flat::specs`].
@@ -141,10 +146,16 @@ impl State {
             stacks: self.stacks().cloned().collect(),
             audit: self.audit(0).cloned().collect(),
             homes: self.homes.iter().map(|(key, home)| (key.clone(), *home)).collect(),
+            project_paths: self
+                .project_paths
+                .iter()
+                .map(|(stack, paths)| (stack.clone(), paths.clone()))
+                .collect(),
             catalog: self.catalog.clone(),
             certificates: self.certificates().cloned().collect(),
             acme_account: self.acme_account().cloned(),
             internal_ca: self.internal_ca().cloned(),
+            volumes: self.volumes.values().cloned().collect(),
         }
     }
 
@@ -187,6 +198,8 @@ impl State {
         }
         state.audit = Audit::of(image.audit);
         state.homes = image.homes.into_iter().collect();
+        state.volumes = image.volumes.into_iter().map(|it| ((it.name.clone(), it.node), it)).collect();
+        state.project_paths = image.project_paths.into_iter().collect();
         state.catalog = image.catalog;
         state.certificates = Certificates::of(image.certificates, image.acme_account, image.internal_ca);
         state.touch_all();

@@ -8,7 +8,7 @@ use proto::model::{
     Permission, PlacementRules, PlacementStrategy, Platform, PortProtocol, Preference, Priority, Probe,
     PublishedPort, Rebalance, RegistryLogin, Reservations, RestartHistory, RestartPolicy, RevisionMark, Role,
     Rollout, RolloutConfig, Route, Schedule, Service, ServiceMode, ServiceSpec, Signal, SlotKey, Sysctl,
-    Taint, TaskNetwork, TaskSpec, Timestamp, Ulimit, log::LogConfig,
+    Taint, TaskNetwork, TaskSpec, Timestamp, Ulimit, kernel_options::KernelOptions, log::LogConfig,
 };
 use serde::{Deserialize, Serialize};
 use std::{
@@ -215,6 +215,7 @@ difference! {
             init: bool,
             tty: bool,
             stdin_open: bool = "stdin",
+            kernel: Option<Box<KernelOptions>> = "kernel options",
         }
         parts {}
         rest {}

@@ -4,9 +4,13 @@
 //! A home outlives the service, as the volume does: who removes a service and creates it again finds its data again.
 
 use super::{Event, ObjectId, State, apply::put};
-use crate::orchestrator::{slots::is_live, volume_binding::kept_volumes};
+use crate::{
+    orchestrator::{slots::is_live, volume_binding::kept_volumes},
+    volumes::{Contents, Status, claims, is_available, is_host_path, mounted_name},
+};
 use proto::model::{
     Name, NodeId, REVISIONS_MAX, ServiceId, ServiceSpec, SlotKey, Task, TaskId, cluster::HOMES_LEVEL,
+    stack::stack_of,
 };
 use serde::{Deserialize, Serialize};
 use std::{collections::BTreeSet, sync::Arc};
@@ -27,6 +31,13 @@ pub(super) struct VolumeBindingKey {
     volume: String,
 }
 
+impl VolumeBindingKey {
+    /// Returns the name of the volume's records.
+    fn name(&self) -> Option<String> {
+        mounted_name(&self.volume, &self.service, self.slot)
+    }
+}
+
 /// Where it is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct VolumeBinding {
@@ -36,16 +47,49 @@ pub(super) struct VolumeBinding {
 }
 
 impl State {
-    /// The volumes that a new task of a slot has to find again, with the nodes that have them.
+    /// Returns the volumes and host paths that a slot is bound to, with their nodes, which may have been removed.
     pub fn homes_of<'a>(
         &self,
         spec: &'a ServiceSpec,
         slot: SlotKey,
     ) -> impl Iterator<Item = (&'a str, NodeId)> {
-        kept_volumes(&spec.task).filter_map(move |volume| {
-            let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: volume.to_owned() };
-            Some((volume, self.homes.get(&key)?.node))
+        claims(spec).filter(|claim| claim.binds).filter_map(move |claim| {
+            let key = VolumeBindingKey { service: spec.name.clone(), slot, volume: claim.source.to_owned() };
+            let node = self.homes.get(&key)?.node;
+            let is_local = || {
+                let copy = key.name().and_then(|name| self.volume(&name, node));
+                self.probes_paths(node) && copy.is_none_or(|copy| copy.contents != Contents::External)
+            };
+            (!is_host_path(claim.source) || is_local()).then_some((claim.source, node))
         })
+    }
+
+    /// Returns the slots that are bound to a copy, including those of removed services.
+    pub(crate) fn bound_to(&self, name: &str, node: NodeId) -> impl Iterator<Item = (&Name, SlotKey)> {
+        self.bindings_to(name, node).map(|key| (&key.service, key.slot))
+    }
+
+    fn bindings_to(&self, name: &str, node: NodeId) -> impl Iterator<Item = &VolumeBindingKey> {
+        let on_node = self.homes.iter().filter(move |(_, home)| home.node == node);
+        on_node.map(|(key, _)| key).filter(move |key| key.name().as_deref() == Some(name))
+    }
+
+    /// Returns the name and node of every copy that a slot is bound to.
+    pub(super) fn bound_copies(&self) -> BTreeSet<(String, NodeId)> {
+        self.homes.iter().filter_map(|(key, home)| Some((key.name()?, home.node))).collect()
+    }
+
+    /// Moves the bindings of a copy to another node, or removes them.
+    pub(super) fn rebind(&mut self, name: &str, from: NodeId, to: Option<NodeId>) {
+        for key in self.bindings_to(name, from).cloned().collect::<Vec<_>>() {
+            if let Some(&service) = self.service_names.get(&key.service) {
+                self.touch_service(service);
+            }
+            match to {
+                Some(node) => self.homes.insert_mut(key, VolumeBinding { node, since: self.version }),
+                None => _ = self.homes.remove_mut(&key),
+            }
+        }
     }
 
     /// The slots of a service that have data on a node, also of volumes that the service does not use now.
@@ -59,6 +103,7 @@ impl State {
         // Older programs would not.
         if self.cluster().is_some_and(|cluster| cluster.feature_level >= HOMES_LEVEL)
             && let Some(task) = self.task(task).filter(|task| is_live(task)).cloned()
+            && (self.records_volumes() || kept_volumes(&task.spec.task).next().is_some())
         {
             self.settle_down(&task);
         }
@@ -72,21 +117,65 @@ impl State {
     }
 
     fn settle_down(&mut self, task: &Task) {
+        for claim in claims(&task.spec).filter(|claim| claim.binds) {
+            if self.records_volumes() || !is_host_path(claim.source) {
+                self.bind(task, claim.source);
+            }
+        }
+        self.record_copies(task);
+        if task.node.is_some_and(|node| self.node(node).is_some()) {
+            self.trim_slot(task);
+        }
+    }
+
+    /// Binds a task's slot to its node's copy of a source.
+    pub(super) fn bind(&mut self, task: &Task, source: &str) {
         let (Some(node), SlotKey::Replica(_)) = (task.node, task.slot) else { return };
         if self.node(node).is_none() {
             return;
         }
-        for volume in kept_volumes(&task.spec.task) {
-            let (service, slot) = (task.spec.name.clone(), task.slot);
-            let key = VolumeBindingKey { service, slot, volume: volume.to_owned() };
-            self.homes.insert_mut(key, VolumeBinding { node, since: self.version });
+        let key =
+            VolumeBindingKey { service: task.spec.name.clone(), slot: task.slot, volume: source.to_owned() };
+        if let Some(name) = key.name().filter(|_| self.records_volumes()) {
+            for old in self.replaced_by(&key, &name, node) {
+                self.replace_volume(&name, old, node);
+            }
         }
-        self.trim_slot(task);
+        self.homes.insert_mut(key, VolumeBinding { node, since: self.version });
+    }
+
+    /// Returns the unavailable nodes whose copy a slot replaces by running on `node`, so that the services that share it follow:
+    /// the one that it was bound to, or for an unbound slot that is the first to use an import, the lost ones.
+    fn replaced_by(&self, key: &VolumeBindingKey, name: &str, node: NodeId) -> Vec<NodeId> {
+        let Some(copy) = self.volume(name, node) else { return Vec::new() };
+        match self.homes.get(key).map(|home| home.node) {
+            Some(old) if old == node || is_available(self, old) || copy.contents == Contents::External => {
+                Vec::new()
+            }
+            // Services of other stacks may keep their own data under the same host path.
+            Some(old) if is_host_path(name) && !self.is_of_one_stack(name, old) => Vec::new(),
+            Some(old) => vec![old],
+            None if copy.status == Status::Imported => {
+                self.volumes_named(name).filter(|it| it.is_lost(self)).map(|it| it.node).collect()
+            }
+            None => Vec::new(),
+        }
+    }
+
+    fn is_of_one_stack(&self, name: &str, node: NodeId) -> bool {
+        let services = self.bound_to(name, node).filter_map(|(service, _)| self.service_named(service));
+        let owners = services.map(|service| stack_of(&service.spec.labels).ok_or(service.id));
+        owners.collect::<BTreeSet<_>>().len() <= 1
     }
 
     /// Forgets the oldest homes of a task's slot, if there are too many.
     fn trim_slot(&mut self, task: &Task) {
-        let max = SLOT_MAX.max(kept_volumes(&task.spec.task).count());
+        let current = if self.records_volumes() {
+            claims(&task.spec).count()
+        } else {
+            kept_volumes(&task.spec.task).count()
+        };
+        let max = SLOT_MAX.max(current);
         let surplus = self.homes_in(&task.spec.name, task.slot).count().saturating_sub(max);
         if surplus == 0 {
             return;
@@ -100,16 +189,19 @@ impl State {
         }
     }
 
-    /// Lets go of what a slot has on its node.
+    /// Removes a slot's bindings, and abandons the copies that would attract its next task.
     pub(super) fn leave_data(&mut self, id: ServiceId, slot: SlotKey) -> Option<Event> {
-        let name = self.service(id)?.spec.name.clone();
-        let left: Vec<VolumeBindingKey> = self.homes_in(&name, slot).map(|(key, _)| key.clone()).collect();
-        if left.is_empty() {
+        let spec = self.service(id)?.spec.clone();
+        let left: Vec<VolumeBindingKey> =
+            self.homes_in(&spec.name, slot).map(|(key, _)| key.clone()).collect();
+        if left.is_empty() && !self.records_volumes() {
             return None;
         }
+        let homes: Vec<NodeId> = self.homes_of(&spec, slot).map(|(_, node)| node).collect();
         for key in &left {
             self.homes.remove_mut(key);
         }
+        self.abandon_copies(&spec, slot, &homes);
         Arc::make_mut(self.services.get_mut(&id)?).version = self.version;
         self.touch_service(id);
         Some(put(ObjectId::Service(id)))

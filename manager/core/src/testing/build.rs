@@ -178,6 +178,12 @@ pub fn route(address: &str, port: u16) -> Route {
 pub struct ServiceBuilder(ServiceSpec);
 
 impl ServiceBuilder {
+    /// Pins its containers to CPUs.
+    pub fn cpuset(mut self, cpus: &str) -> Self {
+        self.0.task.container.kernel.get_or_insert_default().cgroup.cpuset_cpus = cpus.into();
+        self
+    }
+
     /// Belongs to a stack.
     pub fn of_stack(mut self, stack: &str) -> Self {
         self.0.labels.insert(STACK_LABEL.to_owned(), stack.to_owned());

@@ -5,6 +5,7 @@ mod clusters;
 mod connections;
 mod events;
 mod explain;
+mod image_access;
 mod logs;
 mod moves;
 mod network_checks;
@@ -21,6 +22,7 @@ mod stack_payloads;
 mod stacks;
 mod tasks;
 mod validation;
+mod volume_records;
 mod watch;
 
 pub(super) use passwords::shown;

@@ -5,8 +5,9 @@ use crate::{
     api::event_log::EventLog,
     clock::Clock,
     consensus::{leadership::Leadership, store::Store},
-    dispatcher::{Hub, LogBroker, NetworkQuestions},
+    dispatcher::{Hub, LogBroker, NetworkQuestions, VolumeRefresh},
     images::Images,
+    leader::image_watch::LookUp,
     rpc::status::{author_of, of_propose},
 };
 use futures::{Stream, StreamExt};
@@ -16,7 +17,7 @@ use proto::{
     model::User,
     wire::{self, control_server},
 };
-use std::{collections::BTreeSet, ops::Deref, pin::Pin, sync::Arc};
+use std::{ops::Deref, pin::Pin, sync::Arc};
 use tonic::{Request, Response, Status};
 
 /// Answers people.
@@ -36,6 +37,10 @@ pub struct ControlDeps {
     pub hub: Hub,
     /// Image distribution.
     pub images: Images,
+    /// Updates the volume records.
+    pub volumes: VolumeRefresh,
+    /// Queries external registries.
+    pub registries: Arc<dyn LookUp>,
     /// The log streams.
     pub logs: LogBroker,
     /// What nodes are asked about networks.
@@ -87,14 +92,6 @@ impl ControlService {
     /// The person who makes a call; `None` for root and managers.
     pub(super) fn person(&self) -> Option<&User> {
         self.store.author()?.person.as_ref()
-    }
-
-    /// Publishes those images that are local to the manager that received the request.
-    pub(super) async fn publish_images(&self, images: BTreeSet<String>) -> Result<(), Status> {
-        match self.store.author() {
-            Some(author) => self.images.publish(author, images).await,
-            None => Ok(()),
-        }
     }
 
     /// The service in the name of whoever makes a call.

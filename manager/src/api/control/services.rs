@@ -1,13 +1,13 @@
 //! Services: what people ask for.
 
-use super::{ControlService, addresses, payload_uses, validation};
+use super::{ControlService, addresses, image_access::requested_image, payload_uses, validation};
 use crate::{
     clock::new_id,
     consensus::store::ProposeError,
     rpc::status::{of_find, of_problems, of_propose, of_service},
 };
 use manager_core::{
-    authz::note_volumes,
+    authz::{RequestedImage, note_volumes},
     cron,
     networks::ports,
     requests::{
@@ -39,19 +39,23 @@ impl ControlService {
         request: Request<CreateServiceRequest>,
     ) -> Result<wire::Service, Status> {
         let CreateServiceRequest { spec: wanted, registry_login } = request.into_inner();
-        let id = new_id();
+        let (id, mut is_refreshed) = (new_id(), false);
         loop {
             let state = self.state().await?;
             let mut spec = checked(&state, wanted.clone(), None)?;
+            if !is_refreshed && self.refresh_volumes(vec![&spec]).await?.is_some() {
+                is_refreshed = true;
+                continue;
+            }
             note_volumes(&mut spec, None, self.person());
             let login = login_of(&spec, registry_login.as_ref());
-            let image = spec.task.container.image.clone();
+            let image = requested_image(&spec, &login);
             let created = service::create(&state, id, spec, self.clock.now());
             let mut transaction = created.map_err(of_service)?;
             registry_login::give(&state, &mut transaction, &login);
             self.check_route_secrets(&state, &transaction)?;
             drop(state);
-            self.publish_images([image].into()).await?;
+            self.admit_images(vec![image]).await?;
             match self.store.propose(transaction).await {
                 Ok(_) => break,
                 // Something came first at the same moment: looked at again, it is named.
@@ -89,9 +93,12 @@ impl ControlService {
         request: Request<UpdateServiceRequest>,
     ) -> Result<wire::Service, Status> {
         let UpdateServiceRequest { service: name, version, spec, registry_login } = request.into_inner();
+        self.refresh_for_update(&name, spec.as_ref()).await?;
         let image =
             spec.as_ref().and_then(|spec| Some(spec.task.as_ref()?.container.as_ref()?.image.clone()));
-        self.publish_images(image.into_iter().collect()).await?;
+        let login = registry_login.clone().map(RegistryLogin::from);
+        let image = image.map(|image| RequestedImage { service: name.clone(), image, login });
+        self.admit_images(image.into_iter().collect()).await?;
         let id = self
             .change_service(&name, |state, found| {
                 let mut spec = checked(state, spec.clone(), Some(&*found.spec))?;
@@ -161,6 +168,8 @@ impl ControlService {
         request: Request<LeaveDataRequest>,
     ) -> Result<wire::Service, Status> {
         let LeaveDataRequest { service: name, slot } = request.into_inner();
+        let spec = find::service(&self.state().await?, &name).map_err(of_find)?.spec.clone();
+        self.refresh_volumes(vec![&*spec]).await?;
         let leave = |state: &State, found: &Service| data::leave(state, found, slot).map_err(of_service);
         let id = self.change_service(&name, leave).await?;
         info!(service = %id, ?slot, "volume binding released");
@@ -243,7 +252,7 @@ fn login_of(spec: &ServiceSpec, login: Option<&wire::RegistryLogin>) -> BTreeMap
 }
 
 /// Validates a user's spec, and resolves its networks, secrets and configs. Absent routes are those of the `present` spec.
-fn checked(
+pub(super) fn checked(
     state: &State,
     spec: Option<wire::ServiceSpec>,
     present: Option<&ServiceSpec>,
@@ -278,7 +287,9 @@ pub(super) fn view(state: &State, service: &Arc<Service>) -> wire::Service {
 /// Fills in what is not written down of a service.
 fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Service {
     let (mut running, mut wanted, mut completed) = (0, 0, 0);
+    let mut completed_replicas = 0;
     for task in state.tasks_of(service.id) {
+        completed_replicas += u32::from(service.is_completed_by(task));
         let is_of_run = task.task_version == service.task_version;
         completed += u32::from(is_of_run && task.status.state == TaskState::Complete);
         running += u32::from(task.is_runnable() && task.status.state == TaskState::Running);
@@ -302,5 +313,14 @@ fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Servi
     let next_at = cron::next_run(service).map(|at| at.0);
     let cron = told.cron.map(|cron| wire::CronStatus { next_at, ..cron });
     let job = told.job.map(|run| wire::JobStatus { completed_tasks: completed, total_tasks: total, ..run });
-    wire::Service { running_tasks: running, desired_tasks: wanted, vips, ports, job, cron, ..told }
+    wire::Service {
+        running_tasks: running,
+        desired_tasks: wanted,
+        completed_replicas,
+        vips,
+        ports,
+        job,
+        cron,
+        ..told
+    }
 }

@@ -1,13 +1,13 @@
 //! Stacks: everything of one asked for, and answered, at once.
 
-use super::{ControlService, addresses, services, stack_payloads, validation};
+use super::{ControlService, addresses, image_access::requested_image, services, stack_payloads, validation};
 use crate::{
     clock::RandomIds,
     consensus::store::ProposeError,
     rpc::status::{of_find, of_problems, of_propose},
 };
 use manager_core::{
-    authz::note_volumes,
+    authz::{check_implicit_volumes, note_volumes},
     liveness::Liveness,
     requests::{
         find, registry_login,
@@ -15,6 +15,10 @@ use manager_core::{
     },
     stacks,
     state::{ObjectId, Refusal, State},
+    volumes::{
+        declare_external,
+        project_paths::{self, ProjectPath},
+    },
 };
 use proto::{
     convert::stack_contents,
@@ -38,12 +42,22 @@ impl ControlService {
         &self,
         request: Request<ApplyStackRequest>,
     ) -> Result<ApplyStackResponse, Status> {
-        let ApplyStackRequest { spec, prune, dry_run, contents, registry_logins } = request.into_inner();
+        let ApplyStackRequest {
+            spec,
+            prune,
+            dry_run,
+            contents,
+            implicit_volumes,
+            external_volumes,
+            registry_logins,
+            project_paths,
+        } = request.into_inner();
         let logins =
             registry_logins.into_iter().filter_map(|(name, login)| Some((name.parse().ok()?, login.into())));
         let logins: BTreeMap<Name, RegistryLogin> = logins.collect();
         let wanted = spec.ok_or_else(|| Status::invalid_argument("the request has no stack"))?;
         let (networks, payloads) = (new_networks(&wanted), stack_payloads::new_ids(&wanted));
+        let mut unprobed = None;
         loop {
             let state = self.state().await?;
             let mut spec = checked(&state, wanted.clone(), &networks, &payloads)?;
@@ -55,13 +69,33 @@ impl ControlService {
             if self.store.author().is_some_and(|author| !author.has_stack(&spec.name)) {
                 return Err(Status::permission_denied(format!("stack {} is outside your stacks", spec.name)));
             }
+            let specs = spec.services.iter().map(|service| &service.spec).collect();
+            if unprobed.is_none()
+                && let Some(warnings) = self.refresh_volumes(specs).await?
+            {
+                unprobed = Some(warnings);
+                continue;
+            }
+            let declared = declare_external(&state, &spec, &external_volumes, &implicit_volumes);
+            check_implicit_volumes(&state, &spec, &implicit_volumes)
+                .map_err(|collision| Status::failed_precondition(collision.to_string()))?;
             let contents = stack_contents(&spec, contents.clone()).map_err(of_problems)?;
             let (networks, payloads) = (networks.clone(), payloads.clone());
             let ids = NewIds { networks, payloads, ..NewIds::draw(&spec, &mut RandomIds) };
             let names: Vec<Name> = spec.services.iter().map(|one| one.spec.name.clone()).collect();
-            let images = spec.services.iter().map(|one| one.spec.task.container.image.clone()).collect();
+            let images = spec.services.iter().map(|one| requested_image(&one.spec, &logins)).collect();
+            let name = spec.name.clone();
             let applied = stack::apply(&state, spec, contents, prune, &ids, self.clock.now());
             let mut applied = applied.map_err(of_refusals)?;
+            let paths = project_paths.iter().map(|(path, it)| {
+                (path.clone(), ProjectPath { source: it.source.clone(), is_file: it.is_file })
+            });
+            let recorded = project_paths::record(&applied.state, &name, paths.collect());
+            applied
+                .transaction
+                .changes
+                .extend(recorded.map_err(|error| Status::invalid_argument(error.to_string()))?);
+            applied.transaction.changes.extend(declared.changes);
             registry_login::give(&state, &mut applied.transaction, &logins);
             self.check_route_secrets(&state, &applied.transaction)?;
             let changes = applied.changes.iter().map(wire_change).collect();
@@ -70,9 +104,9 @@ impl ControlService {
                     author.sign(&state, vec![applied.transaction]).map_err(of_propose)?;
                 }
                 let changes = self.foreseen(&applied.state, changes).await?;
-                return answer(&applied.state, applied.stack, &names, changes);
+                return answer(&applied.state, applied.stack, &names, changes, unprobed.unwrap_or_default());
             }
-            self.publish_images(images).await?;
+            self.admit_images(images).await?;
             if !applied.transaction.changes.is_empty() {
                 match self.store.propose(applied.transaction).await {
                     Ok(_) => info!(stack = %applied.stack, "stack changed"),
@@ -81,7 +115,13 @@ impl ControlService {
                     Err(error) => return Err(of_propose(error)),
                 }
             }
-            return answer(&self.store.snapshot(), applied.stack, &names, changes);
+            return answer(
+                &self.store.snapshot(),
+                applied.stack,
+                &names,
+                changes,
+                unprobed.unwrap_or_default(),
+            );
         }
     }
 
@@ -257,12 +297,14 @@ fn answer(
     id: StackId,
     names: &[Name],
     changes: Vec<wire::StackChange>,
+    unprobed: Vec<String>,
 ) -> Result<ApplyStackResponse, Status> {
     let stack =
         state.stack(id).ok_or_else(|| Status::not_found("the stack was removed during the request"))?;
     let found = names.iter().filter_map(|name| state.service_named(name));
     Ok(ApplyStackResponse {
         stack: Some(view(state, stack)),
+        warnings: [unprobed, manager_core::volumes::warnings(state, names)].concat(),
         changes,
         services: found.map(|service| services::view(state, service)).collect(),
     })

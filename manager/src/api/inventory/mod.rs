@@ -1,28 +1,29 @@
-//! The Inventory service: read-only views across all nodes.
+//! The Inventory service: views across all nodes, and their volumes.
 
 mod fan_out;
+mod project;
 mod views;
+mod volumes;
 
 use crate::{
     consensus::store::Store,
-    dispatcher::{Containers, Hub},
+    dispatcher::VolumeRefresh,
     rpc::status::{author_of, of_find, of_propose},
 };
 use manager_core::{requests::find, state::State};
-use proto::wire::{self, NodeQuery, inventory_server};
+use proto::wire::{self, inventory_server};
 use tonic::{Request, Response, Status};
 
 /// Serves `shoal.v1.Inventory`.
 pub struct InventoryService {
     store: Store,
-    hub: Hub,
-    containers: Containers,
+    refresh: VolumeRefresh,
 }
 
 impl InventoryService {
     /// Returns the service for a listener.
-    pub fn server(store: Store, hub: Hub, containers: Containers) -> inventory_server::InventoryServer<Self> {
-        inventory_server::InventoryServer::new(Self { store, hub, containers })
+    pub fn server(store: Store, refresh: VolumeRefresh) -> inventory_server::InventoryServer<Self> {
+        inventory_server::InventoryServer::new(Self { store, refresh })
     }
 
     async fn state(&self) -> Result<State, Status> {
@@ -42,6 +43,14 @@ impl inventory_server::Inventory for InventoryService {
         Ok(Response::new(wire::GetCallerResponse { user: author.person.as_ref().map(Into::into) }))
     }
 
+    async fn inspect_project(
+        &self,
+        request: Request<wire::InspectProjectRequest>,
+    ) -> Result<Response<wire::InspectProjectResponse>, Status> {
+        let author = author_of(&request)?;
+        self.project(&author, request.into_inner()).await.map(Response::new)
+    }
+
     async fn list_allocations(
         &self,
         request: Request<wire::ListAllocationsRequest>,
@@ -56,12 +65,33 @@ impl inventory_server::Inventory for InventoryService {
         request: Request<wire::ListClusterVolumesRequest>,
     ) -> Result<Response<wire::ListClusterVolumesResponse>, Status> {
         let author = author_of(&request)?;
-        let state = self.state().await?;
-        let query = NodeQuery { volumes: true, ..Default::default() };
-        let queries = state.nodes().map(|node| (node.id, query.clone())).collect();
-        let (results, failures) = self.query_all(&state, queries).await;
-        let volumes = views::volumes(author.person.as_ref(), &state, results);
-        Ok(Response::new(wire::ListClusterVolumesResponse { volumes, failures }))
+        self.list_volumes(&author, request.into_inner()).await.map(Response::new)
+    }
+
+    async fn remove_cluster_volume(
+        &self,
+        request: Request<wire::RemoveClusterVolumeRequest>,
+    ) -> Result<Response<wire::RemoveClusterVolumeResponse>, Status> {
+        let author = author_of(&request)?;
+        self.remove_volume(&author, request.into_inner()).await?;
+        Ok(Response::new(wire::RemoveClusterVolumeResponse {}))
+    }
+
+    async fn adopt_volume(
+        &self,
+        request: Request<wire::AdoptVolumeRequest>,
+    ) -> Result<Response<wire::AdoptVolumeResponse>, Status> {
+        let author = author_of(&request)?;
+        self.adopt(&author, request.into_inner()).await?;
+        Ok(Response::new(wire::AdoptVolumeResponse {}))
+    }
+
+    async fn list_node_data(
+        &self,
+        request: Request<wire::ListNodeDataRequest>,
+    ) -> Result<Response<wire::ListNodeDataResponse>, Status> {
+        let data = self.node_data(&request.get_ref().node).await?;
+        Ok(Response::new(wire::ListNodeDataResponse { data }))
     }
 
     async fn get_service_counters(

@@ -1,15 +1,20 @@
 //! The rules of the Inventory service: which nodes are queried, and what a user sees of the results.
 
+use crate::api::volume_access::has_access;
 use manager_core::{
     authz,
     routes::edge_service,
     state::{ObjectId, State},
+    volumes::{Owner, Status, is_defined_by_stack, is_host_path, users},
 };
 use proto::{
     model::{NodeId, Service, ServiceId, TaskState, User},
-    wire::{ClusterVolume, NodeAllocation, NodeQuery, NodeQueryResult},
+    wire::{
+        ClusterVolume, NodeAllocation, NodeQuery, NodeQueryResult, VolumeSummary,
+        cluster_volume::Status as WireStatus,
+    },
 };
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// Returns a node's hostname, or its ID if it has never connected.
 pub(super) fn hostname(state: &State, node: NodeId) -> String {
@@ -51,46 +56,74 @@ pub(super) fn counter_queries(state: &State, service: &Service) -> BTreeMap<Node
     queries
 }
 
-/// Merges the nodes' volumes. A user who is limited to stacks sees only their volumes and services; `None` is root.
+/// Merges the volumes that nodes listed with the records of the other `nodes`. A user who is limited to stacks sees only their
+/// volumes and services; `None` is root.
 pub(super) fn volumes(
     user: Option<&User>,
     state: &State,
+    mut nodes: BTreeSet<NodeId>,
     results: Vec<(NodeId, NodeQueryResult)>,
 ) -> Vec<ClusterVolume> {
-    let limited = user.filter(|user| !user.stacks.is_empty());
-    let visible_name = |id: &String| {
-        let service = state.service(id.parse::<ServiceId>().ok()?)?;
-        let is_visible = limited.is_none_or(|user| authz::is_own(user, state, ObjectId::Service(service.id)));
-        is_visible.then(|| service.spec.name.to_string())
-    };
     let mut volumes = Vec::new();
     for (node, result) in results {
-        for mut volume in result.volumes {
-            if limited.is_some_and(|user| !authz::is_own_volume(user, state, &volume.name)) {
-                continue;
-            }
-            volume.service_ids.retain(|id| visible_name(id).is_some());
-            volumes.push(ClusterVolume {
-                node_id: node.to_string(),
-                hostname: hostname(state, node),
-                services: volume.service_ids.iter().filter_map(visible_name).collect(),
-                volume: Some(volume),
-            });
-        }
+        nodes.remove(&node);
+        volumes.extend(result.volumes.into_iter().map(|summary| volume(user, state, node, summary)));
     }
+    // A lost host path is listed so that it can be forgotten.
+    let records = state.volumes().filter(|copy| !is_host_path(&copy.name) || copy.is_lost(state));
+    for copy in records.filter(|copy| nodes.contains(&copy.node)) {
+        let summary = VolumeSummary { name: copy.name.clone(), ..Default::default() };
+        volumes.push(ClusterVolume { is_unreachable: true, ..volume(user, state, copy.node, summary) });
+    }
+    volumes.retain(|volume| has_access(user, state, volume.name()));
+    volumes.sort_by(|one, other| (one.name(), &one.hostname).cmp(&(other.name(), &other.hostname)));
     volumes
-        .sort_by_cached_key(|it| (it.volume.as_ref().map(|volume| volume.name.clone()), it.hostname.clone()));
-    volumes
+}
+
+/// Combines a node's summary of a volume with its record, if it has one.
+fn volume(user: Option<&User>, state: &State, node: NodeId, mut summary: VolumeSummary) -> ClusterVolume {
+    let visible_name = |service: &Service| {
+        let is_visible = user.is_none_or(|user| authz::is_own(user, state, ObjectId::Service(service.id)));
+        is_visible.then(|| service.spec.name.to_string())
+    };
+    let by_id = |id: &String| visible_name(state.service(id.parse::<ServiceId>().ok()?)?);
+    summary.service_ids.retain(|id| by_id(id).is_some());
+    let record = state.volume(&summary.name, node);
+    let listed = ClusterVolume {
+        node_id: node.to_string(),
+        hostname: hostname(state, node),
+        services: summary.service_ids.iter().filter_map(by_id).collect(),
+        volume: Some(summary),
+        ..Default::default()
+    };
+    let Some(record) = record else { return listed };
+    let status = match record.status {
+        _ if record.is_lost(state) => WireStatus::Lost,
+        Status::Unused => WireStatus::Unused,
+        Status::Imported => WireStatus::Imported,
+        Status::Used => WireStatus::Used,
+        Status::Abandoned => WireStatus::Abandoned,
+    };
+    let users = users(state, record);
+    // Records do not track the users of a name with a node or task template.
+    let is_untracked = users.is_empty() && status == WireStatus::Unused;
+    let services = users.iter().filter_map(|name| visible_name(state.service_named(name)?));
+    ClusterVolume {
+        hostname: record.hostname.clone(),
+        services: if is_untracked { listed.services } else { services.collect() },
+        status: status.into(),
+        stack: if let Owner::Stack(stack) = &record.owner { stack.clone() } else { String::new() },
+        is_owner_ambiguous: record.owner == Owner::Ambiguous,
+        is_defined_by_stack: is_defined_by_stack(state, record),
+        ..listed
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use manager_core::testing::{TestHarness, node, service};
-    use proto::{
-        model::{PersonId, Timestamp, TokenDigest, UserRole},
-        wire::VolumeSummary,
-    };
+    use proto::model::{PersonId, Timestamp, TokenDigest, UserRole};
 
     #[test]
     fn only_placed_tasks_count_towards_an_allocation() {
@@ -123,9 +156,11 @@ mod tests {
                 service_ids: vec![backup.to_string()],
                 ..Default::default()
             };
-            let result =
-                NodeQueryResult { volumes: vec![summary("shop_db"), summary("bank_db")], counters: None };
-            let all = volumes(user, &harness.state, vec![(node, result)]).into_iter();
+            let result = NodeQueryResult {
+                volumes: vec![summary("shop_db"), summary("bank_db")],
+                ..Default::default()
+            };
+            let all = volumes(user, &harness.state, [node].into(), vec![(node, result)]).into_iter();
             all.map(|it| format!("{}:{}", it.volume.unwrap().name, it.services.join(","))).collect()
         };
         assert_eq!(listed(None), ["bank_db:backup", "shop_db:backup"]);

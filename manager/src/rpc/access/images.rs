@@ -7,5 +7,6 @@ pub(super) const RULES: &[Rule] = &[
     rule("/shoal.v1.ClusterImages/RemoveClusterImage", Who::Operator, ServedBy::Leader).by_stack(),
     rule("/shoal.v1.ClusterImages/AuthorizeImageLoad", Who::Manager, ServedBy::Leader),
     stream("/shoal.v1.ManagerImages/LoadImage", Who::Operator, ServedBy::Here).by_stack(),
+    stream("/shoal.v1.ManagerImages/SendProjectFiles", Who::Operator, ServedBy::Here).by_stack(),
     read("/shoal.v1.ManagerImages/ResolveImage", Who::Viewer, ServedBy::Here).by_stack(),
 ];

@@ -1,6 +1,6 @@
 //! Requests to create and update standalone containers.
 
-mod options;
+pub(super) mod options;
 mod ports;
 #[cfg(test)]
 mod tests;
@@ -53,6 +53,9 @@ pub fn container_request(
     (spec.ports, spec.task.container.env) = (ports, env);
     check_conflicts(&spec, &options, &references, &mut problems);
     check_reservation(&spec, &mut problems);
+    if spec.task.container.kernel.is_some() {
+        problems.add(field::KERNEL, "applies only to services: set the container's options instead");
+    }
     if spec.task.network != TaskNetwork::Node && (!spec.ports.is_empty() || options.publish_all) {
         let mode = if spec.task.network == TaskNetwork::Host { "host" } else { "none" };
         warnings.push(format!("Published ports are discarded when using {mode} network mode"));

@@ -17,7 +17,7 @@ const CPU_SHARES: RangeInclusive<u64> = 2..=262_144;
 /// The kernel's range for the CFS period. Its start is also the smallest quota.
 const CPU_PERIOD_US: RangeInclusive<u64> = 1000..=1_000_000;
 /// The kernel's limit for a NIS domain name.
-const DOMAINNAME_BYTES_MAX: usize = 64;
+pub(in crate::convert) const DOMAINNAME_BYTES_MAX: usize = 64;
 
 /// The containers that a request names, each by its name, its ID or a prefix of the ID.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -175,7 +175,7 @@ pub(super) fn restart(wire: wire::ContainerRestartPolicy, problems: &mut Problem
     policy
 }
 
-pub(super) fn cgroup(wire: wire::CgroupOptions, problems: &mut Problems) -> CgroupOptions {
+pub(in crate::convert) fn cgroup(wire: wire::CgroupOptions, problems: &mut Problems) -> CgroupOptions {
     for (option, value, range) in [
         (field::CPU_SHARES, wire.cpu_shares, CPU_SHARES),
         (field::CPU_PERIOD, wire.cpu_period_us, CPU_PERIOD_US),

@@ -81,6 +81,7 @@ fields! {
         READINESS_PROBE: "task.container.readiness", "--readiness-probe";
         SECRET: "task.container.secrets", "--secret";
         CONFIG: "task.container.configs", "--config";
+        KERNEL: "task.container.kernel", "KernelOptions";
         INIT: "task.container.init", "--init";
         PRIVILEGED: "task.container.confinement.privileged", "--privileged";
         DEVICE: "task.container.confinement.devices", "--device";

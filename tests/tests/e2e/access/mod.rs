@@ -4,6 +4,7 @@ pub(crate) mod callers;
 mod hostile_worker;
 mod limits;
 pub mod people;
+mod project_files;
 mod root_rotation;
 mod table;
 

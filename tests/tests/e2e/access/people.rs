@@ -11,7 +11,7 @@ use std::{
 use tests::cluster::{SOON, TestCluster, program};
 
 /// Runs `shoal` on a machine that is no manager, with contexts of its own.
-fn shoal(cluster: &TestCluster, args: &str) -> Result<Output> {
+pub fn shoal(cluster: &TestCluster, args: &str) -> Result<Output> {
     let args: Vec<&str> = args.split_whitespace().collect();
     run(cluster, &args, |command| command.output())
 }
@@ -110,7 +110,8 @@ fn people_do_from_elsewhere_what_they_may_and_it_is_written_down() -> Result<()>
     ensure!(done(&cluster, "-c otto node ls --format {{.Hostname}}")?.lines().count() == 2);
     done(&cluster, "-c otto network create front")?;
     ensure!(done(&cluster, "-c otto network inspect --format {{.Name}} front")? == "front\n");
-    for command in ["image ls", "volume ls", "info", "ps", "swarm backup ls", "swarm backup create"] {
+    done(&cluster, "-c otto volume ls")?;
+    for command in ["image ls", "info", "ps", "swarm backup ls", "swarm backup create"] {
         refused(&cluster, &format!("-c otto {command}"), "--host ssh://NODE")?;
     }
 

@@ -103,6 +103,13 @@ fn each_caller_may_make_exactly_the_calls_that_the_table_says() -> Result<()> {
     })?;
     let row = |line: &str| {
         let row = line.split_whitespace().collect::<Vec<_>>().join(" ");
+        // The empty request names no volume of the last caller's stack. `volumes::` makes these calls for one that does.
+        if ["Inventory/RemoveClusterVolume ", "Inventory/AdoptVolume "]
+            .iter()
+            .any(|call| row.starts_with(call))
+        {
+            return format!("{}-", row.trim_end_matches("yes"));
+        }
         // These handlers also require a member of the Raft group, and this test's manager has only the certificate.
         if row.starts_with("BuildRelay/") { row.replace("yes", "-") } else { row }
     };

@@ -4,14 +4,14 @@ use super::{ADDR, INDEX, MANIFEST, client::Client, credentials, descriptor, mani
 use anyhow::{Context, Result, ensure};
 use proto::content_digest::{Algorithm, ContentDigest};
 use serde_json::{Value, json};
-use std::fs;
+use std::{fs, thread};
 use tests::cluster::TestCluster;
 
 const LAYER: &[u8] = b"0123456789";
 
 #[test]
 fn every_endpoint_and_error_code_follows_the_specification() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(2, 1, &["--registry-addr", ADDR])?;
+    let cluster = TestCluster::start_with(2, 1, &["--registry-addr", ADDR])?;
     let otto = credentials(&cluster, "otto", "operator", &[])?;
     // A follower, which must see its own writes.
     let client = Client { cluster: &cluster, node: "m2", credentials: &otto };
@@ -29,6 +29,7 @@ fn every_endpoint_and_error_code_follows_the_specification() -> Result<()> {
     referrers(client)?;
     access(client)?;
     deletion(client)?;
+    concurrent_large_manifests(client)?;
     let audit = cluster.shoal(&["swarm", "audit", "--format", "{{.User}} {{.Objects}}"])?;
     ensure!(audit.contains("otto image shoal.internal/app:v1@sha256:"), "{audit}");
     cluster.finish()
@@ -258,6 +259,25 @@ fn access(operator: Client<'_>) -> Result<()> {
     let limit = limit.context("failed logins are not limited")?.fails(429, "TOOMANYREQUESTS")?;
     ensure!(!limit.header("retry-after").is_empty());
     operator.call("GET /v2/")?.is(200)?;
+    Ok(())
+}
+
+/// Sixteen indexes of almost 4 MiB, with 340,000 annotations each, must fit into a daemon that is capped at 512 MiB.
+fn concurrent_large_manifests(client: Client<'_>) -> Result<()> {
+    let annotations = Vec::from_iter((0..340_000).map(|key| format!(r#""{key:06}":"""#))).join(",");
+    let index = format!(
+        r#"{{"schemaVersion":2,"mediaType":"{INDEX}","manifests":[],"annotations":{{{annotations}}}}}"#
+    );
+    let peak_mib = || client.cluster.memory_mib(client.node, "VmHWM");
+    let (before, body) = (peak_mib()?, index.as_bytes());
+    thread::scope(|scope| {
+        let push =
+            |tag| scope.spawn(move || client.send(&format!("PUT /v2/large/manifests/v{tag}"), &[], body));
+        let pushes: Vec<_> = (0..16).map(push).collect();
+        pushes.into_iter().try_for_each(|push| push.join().expect("a push does not panic")?.is(201).map(drop))
+    })?;
+    let after = peak_mib()?;
+    ensure!(after < before + 320, "the daemon's peak memory rose from {before} to {after} MiB");
     Ok(())
 }
 

@@ -8,7 +8,7 @@ use tests::cluster::{SOON, TestCluster};
 
 #[test]
 fn failed_uploads_leave_nothing_and_missing_copies_are_reported() -> Result<()> {
-    let cluster = TestCluster::start_with_separate_images(1, 1, &["--registry-addr", ADDR])?;
+    let cluster = TestCluster::start_with(1, 1, &["--registry-addr", ADDR])?;
     let root = replica_path(&cluster, "m1", "");
     fs::create_dir_all(&root)?;
     let _disk = SmallDisk::over(&root, 4)?;

@@ -55,7 +55,7 @@ fn skopeo_buildah_and_docker_push_and_pull_and_pushed_images_run() -> Result<()>
     let (cert, key) = (file("cert.pem"), file("key.pem"));
     write_certificate(tls.path(), Ipv4Addr::LOCALHOST)?;
     let args = ["--registry-addr", "0.0.0.0", "--registry-tls-cert", &cert, "--registry-tls-key", &key];
-    let cluster = TestCluster::start_with_separate_images(1, 1, &args)?;
+    let cluster = TestCluster::start_with(1, 1, &args)?;
     // The manager's address is known only now, and the files are read at startup.
     let m1 = cluster.node("m1");
     write_certificate(tls.path(), m1.addr())?;

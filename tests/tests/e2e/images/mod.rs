@@ -25,9 +25,9 @@ use std::{
 };
 use tests::{cluster::TestCluster, images};
 
-/// The folder of the images, which all nodes of a cluster share.
+/// Returns the directory of the first manager's image store.
 fn image_dir(cluster: &TestCluster) -> PathBuf {
-    cluster.dir().join("data/images")
+    cluster.node("m1").data_dir().join("images")
 }
 
 /// Everything that the images' folder holds: documents, layers, and work in progress.

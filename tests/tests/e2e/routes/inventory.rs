@@ -61,7 +61,7 @@ async fn check(mut inventory: InventoryClient<Channel>) -> Result<()> {
         "{nodes:?}"
     );
 
-    let listed = inventory.list_cluster_volumes(ListClusterVolumesRequest {}).await?.into_inner();
+    let listed = inventory.list_cluster_volumes(ListClusterVolumesRequest::default()).await?.into_inner();
     ensure!(
         matches!(&listed.volumes[..], [it] if it.hostname == "w1" && it.services == ["shop_web"]),
         "{listed:?}"

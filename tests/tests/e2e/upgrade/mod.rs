@@ -19,11 +19,11 @@ use std::{
     net::SocketAddr,
     os::unix::net::UnixStream,
     path::{Path, PathBuf},
-    process::Command,
 };
 use tests::{
     cluster::{ANY_DISK, Container, Load, SOON, TestCluster, namespace_of, program, program_before},
     history::{Call, ClientResponse, Clients, Operation, Registers, check},
+    images,
 };
 
 const MANAGERS: [&str; 3] = ["m1", "m2", "m3"];
@@ -71,9 +71,9 @@ fn restart(cluster: &TestCluster, name: &str, binary: &Path) -> Result<()> {
 
 /// Runs a command line against m1 with `binary` as the CLI, in the test's directory. Returns its standard output.
 fn cli(cluster: &TestCluster, binary: &Path, line: &str) -> Result<String> {
-    let output = Command::new(fs::canonicalize(binary)?)
+    let output = cluster
+        .client(fs::canonicalize(binary)?, &cluster.dir())
         .args(line.split_whitespace())
-        .current_dir(cluster.dir())
         .env("SHOAL_HOST", format!("unix://{}", cluster.node("m1").socket().display()))
         .env("NO_COLOR", "1")
         .output()?;
@@ -96,9 +96,10 @@ fn all_ready(cluster: &TestCluster) -> Result<()> {
 
 /// Deploys `web` with a `client` in its network, and `store`, which has a secret, a config and a volume with data on every node.
 fn deploy(cluster: &TestCluster, released: &Path) -> Result<()> {
-    // Version 3 first runs after the upgrade.
-    ["1", "2", "3"].into_iter().try_for_each(|version| cluster.load_example(version))?;
-    cluster.load_busybox()?;
+    // Version 3 first runs after the upgrade. Release 0.1 does not distribute images.
+    for archive in [images::example("1")?, images::example("2")?, images::example("3")?, cluster.busybox()?] {
+        cluster.load_on(&cluster.names(), &archive)?;
+    }
     for (name, content) in [("content", "a content"), ("password", SECRET), ("settings", CONFIG)] {
         fs::write(cluster.dir().join(name), content)?;
     }
@@ -332,6 +333,10 @@ fn restore(cluster: &TestCluster, current: &Path) -> Result<()> {
     }
     let start = |name: &str| cluster.on(cluster.node(name).with_program(current).start());
     MANAGERS.into_iter().try_for_each(start)?;
+    // The backup has no images.
+    for archive in [images::example("1")?, cluster.busybox()?] {
+        cluster.load_on(&["m1"], &archive)?;
+    }
     let addr = cluster.node("m1").addr();
     let line =
         format!("swarm backup restore --advertise-addr {addr} --key-file released.key released.backup");
@@ -412,7 +417,7 @@ fn a_released_node_runs_tasks_in_a_new_cluster_but_cannot_be_a_manager() -> Resu
     let Some(released) = program_before() else { return Ok(()) };
     let current = program()?;
     let cluster = TestCluster::start(1, 2)?;
-    cluster.load_busybox()?;
+    cluster.load_on(&cluster.names(), &cluster.busybox()?)?;
     for name in WORKERS {
         cluster.shoal_on(name, &["swarm", "leave"])?;
         cluster.shoal(&["node", "rm", name])?;

@@ -76,7 +76,7 @@ fn upgrade_node(cluster: &TestCluster, node: &str) -> Result<()> {
 fn a_built_stack_keeps_its_tasks_routes_certificates_and_encryption() -> Result<()> {
     let Some(released) = program_before() else { return Ok(()) };
     let current = program()?;
-    let cluster = TestCluster::start_as_with_separate_images(&released, 1, 2)?;
+    let cluster = TestCluster::start_as(&released, 1, 2, &ANY_DISK)?;
     let ca = Authority::new()?;
     deploy(&cluster, &released, &ca)?;
     cluster.wait_until("every node has a proxy", SOON, || Ok(cluster.running("shoal-edge")?.len() == 3))?;
@@ -115,6 +115,61 @@ fn a_built_stack_keeps_its_tasks_routes_certificates_and_encryption() -> Result<
         Ok(!cluster.shoal(&["network", "ls"])?.contains("shop_private"))
     })?;
     cli(&cluster, &current, "swarm update --encrypt=false")?;
+    cluster.finish()
+}
+
+#[test]
+fn a_stack_with_a_split_volume_and_binds_keeps_its_tasks_and_gets_a_warning() -> Result<()> {
+    const SERVICES: [&str; 2] = ["data_one", "data_two"];
+    let Some(released) = program_before() else { return Ok(()) };
+    let cluster = TestCluster::start_as(&released, 1, 1, &ANY_DISK)?;
+    cluster.load_busybox()?;
+    cli(&cluster, &released, "swarm update --dispatcher-heartbeat 30s")?;
+    // The released version needs the project on every node.
+    let project = cluster.shared_dir("data")?;
+    let file = project.join("compose.yaml").display().to_string();
+    fs::write(&file, include_str!("data.yaml"))?;
+    fs::write(project.join("site.conf"), "before\n")?;
+    cli(&cluster, &released, &format!("stack deploy -c {file} data"))?;
+    for service in SERVICES {
+        cli(&cluster, &released, &format!("exec {service} touch /uploads/{service} /state/{service}"))?;
+    }
+    let tasks = || -> Result<Vec<_>> {
+        SERVICES.iter().map(|name| Ok((cluster.running(name)?, cluster.processes("m1", name)?))).collect()
+    };
+    let before = tasks()?;
+    let nodes = Vec::from_iter(before.iter().flat_map(|(running, _)| running).map(|(_, node, _)| node));
+    ensure!(matches!(nodes[..], [one, two] if one != two), "the volume is not split: {before:?}");
+
+    for node in ["w1", "m1"] {
+        restart(&cluster, node, &program()?)?;
+    }
+    cluster.wait_until("the feature level has risen", SOON, || Ok(level(&cluster)? == FEATURE_LEVEL))?;
+    cluster.wait_until("both nodes have reconnected", SOON, || {
+        Ok(SERVICES.iter().all(|service| cluster.shoal(&["exec", service, "true"]).is_ok()))
+    })?;
+    let upgraded = tasks()?;
+    ensure!(upgraded == before, "the upgrade changed {before:?} to {upgraded:?}");
+
+    let output = cluster.run("m1", &["stack", "deploy", "-c", &file, "data"])?;
+    let stderr = String::from_utf8(output.stderr)?;
+    let warning = "volume data_uploads has a separate copy on each of the nodes";
+    ensure!(output.status.success() && stderr.contains(warning), "{stderr}");
+    let deployed = tasks()?;
+    ensure!(deployed == before, "the deployment changed {before:?} to {deployed:?}");
+
+    // Each replacement returns to its own copy of the volume, and the binds are still live.
+    fs::write(project.join("site.conf"), "after\n")?;
+    for service in SERVICES {
+        cluster.shoal(&["service", "update", "-q", "--force", service])?;
+        let found =
+            cluster.shoal(&["exec", service, "sh", "-c", "echo /uploads/* /state/*; cat /site.conf"])?;
+        ensure!(
+            found == format!("/uploads/{service} /state/data_one /state/data_two\nafter\n"),
+            "{service}: {found}"
+        );
+    }
+    cluster.shoal(&["stack", "rm", "data"])?;
     cluster.finish()
 }
 

@@ -15,6 +15,8 @@
 //! `PORT` is a number as the service publishes it or as it is in the container, or the registered name of one:
 //! `_8080._tcp.web`, `_http._tcp.web`. Targets are names of slots, so that an answer with many stays small.
 //!
+//! A task that is not ready can get its own address for the names of its service: see [`Requester`].
+//!
 //! Everything else is forwarded, also an unknown `NAME.NETWORK`: a network may have the name of an outside domain. Only
 //! a missing slot, task or port of an existing service is answered here with NXDOMAIN.
 
@@ -25,6 +27,7 @@ mod hostnames;
 mod names;
 mod nameserver;
 mod question;
+mod requester;
 mod reverse;
 mod service;
 mod size;
@@ -40,6 +43,7 @@ pub use forward_options::ForwardOptions;
 pub use names::Names;
 pub use nameserver::{Nameserver, NameserverError, Reach, is_on_node};
 pub use question::{Kind, Question};
+pub use requester::Requester;
 pub use size::{UDP_MAX, UDP_PLAIN, UDP_RELAYED, records_that_fit, udp_limit};
 pub use zone::Zone;
 pub use zones::Zones;

@@ -4,6 +4,7 @@ use std::{net::IpAddr, sync::Arc};
 
 use super::answer::{DnsResponse, Record, rotated};
 use super::question::{Kind, Question};
+use super::requester::Requester;
 use super::reverse;
 use super::service::Owner;
 use super::zone::{Zone, ZoneLookup};
@@ -17,18 +18,19 @@ pub struct Names {
     is_partial: bool,
     /// The container's own aliases for other containers.
     links: Vec<EndpointLink>,
+    requester: Option<Requester>,
 }
 
 impl Names {
     /// Makes the networks' names those of a container; where two networks know a name, the first is asked.
     pub fn new(zones: Vec<Arc<Zone>>) -> Self {
-        Self { zones, is_partial: false, links: Vec::new() }
+        Self { zones, is_partial: false, ..Self::default() }
     }
 
     /// The same for a container of whose networks some are still to be told. A name that is none of the others' might be
     /// theirs: asked outside, a stranger would say that there is no such name, and be believed.
     pub fn partial(zones: Vec<Arc<Zone>>) -> Self {
-        Self { zones, is_partial: true, links: Vec::new() }
+        Self { zones, is_partial: true, ..Self::default() }
     }
 
     /// Adds the container's links, whose aliases take precedence over all other names.
@@ -36,11 +38,17 @@ impl Names {
         Self { links, ..self }
     }
 
+    /// Sets the task that sends the queries.
+    pub fn with_requester(self, requester: Option<Requester>) -> Self {
+        Self { requester, ..self }
+    }
+
     /// Whether these are the very same names, without looking into them.
     pub fn are(&self, others: &Names) -> bool {
         let zones = self.zones.iter().zip(&others.zones);
         self.is_partial == others.is_partial
             && self.links == others.links
+            && self.requester == others.requester
             && self.zones.len() == others.zones.len()
             && zones.into_iter().all(|(zone, other)| Arc::ptr_eq(zone, other))
     }
@@ -54,6 +62,7 @@ impl Names {
         }
         match self.find_linked(&labels).or_else(|| self.find(&labels)) {
             Some((zone, ZoneLookup::Numbers(numbers))) => {
+                let numbers = self.find_requester(zone, &labels).map_or(numbers, |own| vec![own]);
                 let records = match question.kind {
                     Kind::Ipv4 => zone.addresses(&numbers, false),
                     Kind::Ipv6 => zone.addresses(&numbers, true),
@@ -69,6 +78,14 @@ impl Names {
             Some((_, ZoneLookup::Nobody)) => DnsResponse::NoSuchName,
             None => self.outside(),
         }
+    }
+
+    /// Returns the requester's own host index, if the name resolves to it because it is not ready.
+    fn find_requester(&self, zone: &Zone, labels: &[&str]) -> Option<u32> {
+        let (requester, name) = (self.requester.as_ref()?, labels.join("."));
+        let is_probing = requester.probes(&name);
+        let find = |name: &str| zone.find_unready(name, requester.task, is_probing);
+        find(&name).or_else(|| find(&without_network(zone, labels)?.join(".")))
     }
 
     fn outside(&self) -> DnsResponse {

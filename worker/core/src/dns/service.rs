@@ -102,6 +102,12 @@ impl Entry {
         self.shared_names.iter().any(|its| its == name).then(|| self.serving.clone())
     }
 
+    /// Returns the host index of a task of this service that gets no connections.
+    pub(super) fn unready(&self, task: TaskId) -> Option<u32> {
+        let (slot, number) = self.tasks.get(&task)?;
+        (!self.slots.get(slot)?.serving.contains(number)).then_some(*number)
+    }
+
     /// The task of a slot: one that serves, or, while none does, any. Members of a database have to find each
     /// other before they are healthy.
     pub(super) fn in_slot(&self, slot: SlotKey) -> &[u32] {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv6Addr};
 use std::sync::Arc;
 
-use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, ServiceId, SlotKey};
+use proto::model::{NetworkInfo, NetworkService, NetworkTable, PortProtocol, ServiceId, SlotKey, TaskId};
 use rpds::{RedBlackTreeMapSync as Map, RedBlackTreeSetSync as Set};
 
 use super::answer::Record;
@@ -206,6 +206,16 @@ impl Zone {
                 self.shared(of, &alias, |entry| entry.balanced(&alias))
             }
         }
+    }
+
+    /// Returns the host index of a task that is not ready, if the name is one of its service. Unless the task `is_probing`
+    /// the name, ready tasks take precedence.
+    pub(super) fn find_unready(&self, name: &str, task: TaskId, is_probing: bool) -> Option<u32> {
+        let owners = self.owners(Owner::Service, name)?;
+        let own =
+            owners.iter().find_map(|it| it.unready(task).filter(|_| it.serving_under(name).is_some()))?;
+        let mut ready = owners.iter().filter_map(|entry| entry.serving_under(name)).flatten();
+        (is_probing || ready.next().is_none()).then_some(own)
     }
 
     /// Looks up a host name. It resolves to the tasks that serve or, while none does, to all: members of a clustered

@@ -1,11 +1,11 @@
-//! The cgroup settings of standalone containers: validation against the kernel, and their place in the OCI spec.
+//! The cgroup options of containers: validation against the kernel, and their place in the OCI spec.
 
 use super::{
     CgroupVersion, NodeCgroups, OfNode, SpecError, built,
     resources::{self, PERIOD_MAX_US, PERIOD_US, QUOTA_MIN_US},
 };
 use oci_spec::runtime::{LinuxCpu, LinuxPidsBuilder, LinuxResources};
-use proto::model::{TaskSpec, standalone::CgroupOptions};
+use proto::model::{TaskSpec, kernel_options::parse_cpuset, standalone::CgroupOptions};
 use std::ops::RangeInclusive;
 
 const CPU_SHARES: RangeInclusive<u64> = 2..=262_144;
@@ -116,11 +116,11 @@ fn check_ranges(task: &TaskSpec, options: &CgroupOptions) -> Result<(), SpecErro
 }
 
 fn check_set(option: &'static str, requested: &str, available: &str) -> Result<(), SpecError> {
-    let Some(ranges) = parse_list(requested) else {
+    let Some(ranges) = parse_cpuset(requested) else {
         return invalid(option, &format!("{requested:?} is not a list such as 0-2,4"));
     };
     // The kernel's list has no adjacent ranges. If it is unreadable, the kernel decides at the start.
-    let Some(online) = parse_list(available) else { return Ok(()) };
+    let Some(online) = parse_cpuset(available) else { return Ok(()) };
     let is_online = |range: &RangeInclusive<u32>| {
         online.iter().any(|known| known.contains(range.start()) && known.contains(range.end()))
     };
@@ -130,22 +130,26 @@ fn check_set(option: &'static str, requested: &str, available: &str) -> Result<(
     }
 }
 
-/// Parses the list format of cpuset(7).
-fn parse_list(text: &str) -> Option<Vec<RangeInclusive<u32>>> {
-    let number = |text: &str| text.parse::<u32>().ok().filter(|_| !text.starts_with('+'));
-    let range = |part: &str| {
-        let (first, last) = part.split_once('-').unwrap_or((part, part));
-        Some(number(first)?..=number(last)?).filter(|range| !range.is_empty())
-    };
-    text.split(',').map(range).collect()
-}
-
 fn invalid<T>(option: &'static str, reason: &str) -> Result<T, SpecError> {
     Err(SpecError::InvalidOption { option, reason: reason.to_owned() })
 }
 
 /// Adds checked options and the memory reservation to a container's resources. A service's reservation is for scheduling only.
 pub fn apply(
+    resources: &mut LinuxResources,
+    task: &TaskSpec,
+    options: &CgroupOptions,
+    version: CgroupVersion,
+) {
+    apply_options(resources, task, options, version);
+    if task.reservations.memory_bytes > 0 {
+        let bytes = resources::at_most_i64(task.reservations.memory_bytes);
+        resources.memory_mut().get_or_insert_default().set_reservation(Some(bytes));
+    }
+}
+
+/// Adds checked options to a container's resources.
+pub fn apply_options(
     resources: &mut LinuxResources,
     task: &TaskSpec,
     options: &CgroupOptions,
@@ -162,10 +166,6 @@ pub fn apply(
     cpu.set_cpus(Some(options.cpuset_cpus.clone()).filter(|list| !list.is_empty()));
     cpu.set_mems(Some(options.cpuset_mems.clone()).filter(|list| !list.is_empty()));
     resources.set_cpu(Some(cpu).filter(|cpu| *cpu != LinuxCpu::default()));
-    if task.reservations.memory_bytes > 0 {
-        let bytes = resources::at_most_i64(task.reservations.memory_bytes);
-        resources.memory_mut().get_or_insert_default().set_reservation(Some(bytes));
-    }
     if options.oom_kill_disable && version == CgroupVersion::V1 {
         resources.memory_mut().get_or_insert_default().set_disable_oom_killer(Some(true));
     }
@@ -267,13 +267,13 @@ mod tests {
         fn a_list_is_parsed_as_it_was_written(bounds in prop::collection::vec((0u32..999, 0u32..9), 1..5)) {
             let ranges: Vec<_> = bounds.into_iter().map(|(first, more)| first..=first + more).collect();
             let parts: Vec<_> = ranges.iter().map(|range| format!("{}-{}", range.start(), range.end())).collect();
-            prop_assert_eq!(parse_list(&parts.join(",")), Some(ranges));
+            prop_assert_eq!(parse_cpuset(&parts.join(",")), Some(ranges));
         }
 
         #[test]
         fn a_valid_list_has_only_digits_commas_and_hyphens(text in "[0-9,+ a-]{0,12}") {
             let is_plain = text.chars().all(|c| c.is_ascii_digit() || c == ',' || c == '-');
-            prop_assert!(parse_list(&text).is_none() || is_plain);
+            prop_assert!(parse_cpuset(&text).is_none() || is_plain);
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The parts of an OCI spec that only standalone containers have. Cgroup settings are in [`super::cgroup_options`].
+//! The parts of an OCI spec that come from the options of a standalone container. Cgroup settings are in [`super::cgroup_options`].
 
 use super::{HOSTNAME_MAX, ImageConfig, SpecError, built, mounts::CGROUP_MOUNT, process};
 use oci_spec::runtime::{LinuxNamespaceBuilder, LinuxNamespaceType, Spec};
@@ -94,14 +94,8 @@ pub fn apply(
     options: &ContainerOptions,
     joined: &JoinedNamespaces,
 ) {
-    let confinement = &container.confinement;
-    let domain = Some(options.domainname.clone()).filter(|name| !name.is_empty() && !confinement.host_uts);
-    spec.set_domainname(domain.clone());
+    set_domainname(spec, container, &options.domainname);
     let Some(linux) = spec.linux_mut() else { return };
-    if let Some(domain) = domain.filter(|_| confinement.runtime.is_some()) {
-        // runc before 1.2 ignores the spec's field.
-        linux.sysctl_mut().get_or_insert_default().entry("kernel.domainname".to_owned()).or_insert(domain);
-    }
     for (kind, path) in [(LinuxNamespaceType::Pid, &joined.pid), (LinuxNamespaceType::Ipc, &joined.ipc)] {
         let Some(path) = path else { continue };
         let namespaces = linux.namespaces_mut().get_or_insert_default();
@@ -116,6 +110,18 @@ pub fn apply(
         let read_only = linux.readonly_paths_mut().get_or_insert_default();
         read_only.retain(|path| Path::new(path).starts_with(CGROUP_MOUNT));
         read_only.extend(paths.iter().cloned());
+    }
+}
+
+/// Sets the domain name, unless it is empty or the container has the node's UTS namespace.
+pub fn set_domainname(spec: &mut Spec, container: &ContainerSpec, name: &str) {
+    let confinement = &container.confinement;
+    let domain = Some(name.to_owned()).filter(|name| !name.is_empty() && !confinement.host_uts);
+    spec.set_domainname(domain.clone());
+    let Some(linux) = spec.linux_mut() else { return };
+    if let Some(domain) = domain.filter(|_| confinement.runtime.is_some()) {
+        // runc before 1.2 ignores the spec's field.
+        linux.sysctl_mut().get_or_insert_default().entry("kernel.domainname".to_owned()).or_insert(domain);
     }
 }
 

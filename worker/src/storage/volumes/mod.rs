@@ -3,9 +3,11 @@
 //! ```text
 //! <data>/volumes/<name>/_data          a named volume; empty if it shows something else than its folder, or is a plugin's
 //! <data>/volumes/<name>/volume.json    its labels, and what it shows then
+//! <data>/volumes/<name>/import.json    the time and owner of the import that filled it
 //! <data>/volumes/<name>/.making        an incomplete copy of the image's content; becomes `_data` or `.moving`
 //! <data>/volumes/<name>/.moving        a complete copy whose entries are being moved into an existing `_data`
 //! <data>/volumes/<name>/.importing     an incomplete import; becomes `_data`
+//! <data>/volumes/<name>/.project       the versions of the project files that it was filled from
 //! <data>/volumes/<name>/.removing      its content on the way out; with a `volume.json` somebody may need it yet
 //! <data>/volumes/<name>/.standalone    present until a service task mounts the volume
 //! <data>/task-volumes/<task>/<n>/_data an anonymous volume of a service task, removed with the task
@@ -18,15 +20,19 @@ mod device;
 mod events;
 mod filling;
 mod image_root;
+mod import_mark;
 mod local;
 mod named;
+mod project_files;
 mod record;
+mod report;
 mod shared;
 mod standalone_mark;
 mod transfer;
 
 pub use anonymous::KeepError;
 pub use named::{NamedVolume, NamedVolumeError, NamedVolumes};
+pub(crate) use project_files::Seed;
 pub(crate) use transfer::TransferError;
 
 use crate::{
@@ -37,6 +43,7 @@ use copy::CopyError;
 use device::AddressError;
 use filling::{Unfilled, fill, fill_existing, fill_shared};
 use image_root::ImageRootError;
+use import_mark::ImportMark;
 use proto::model::{TaskId, VolumeDevice, VolumeOptions, VolumePlugin};
 use record::Record;
 use shared::Destination;
@@ -53,6 +60,7 @@ use worker_runtime::{Beneath, DeviceError};
 const DATA: &str = "_data";
 const MAKING: &str = ".making";
 const MOVING: &str = ".moving";
+const PROJECT: &str = ".project";
 const LOCK: &str = ".lock";
 const REMOVING: &str = ".removing";
 
@@ -305,7 +313,7 @@ fn make(
     remove_tree(&folder.join(REMOVING)).and_then(|()| remove_copies(folder)).map_err(failed)?;
     fs::create_dir(&making).map_err(failed)?;
     fs::set_permissions(&making, fs::Permissions::from_mode(0o755)).map_err(failed)?;
-    record.write(folder).map_err(failed)?;
+    ImportMark::remove(folder).and_then(|()| record.write(folder)).map_err(failed)?;
     if consumer == Consumer::Standalone {
         standalone_mark::set(folder).map_err(failed)?;
     }
@@ -323,9 +331,9 @@ fn make(
     Ok((Volume { data, device, plugin: record.plugin.map(|plugin| plugin.name) }, true))
 }
 
-/// Removes the copies of an image's content that a crash left next to a volume.
+/// Removes the copies of an image's content that a crash left next to a volume, and its versions of project files.
 fn remove_copies(dir: &Path) -> io::Result<()> {
-    [MAKING, MOVING].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
+    [MAKING, MOVING, PROJECT].into_iter().try_for_each(|name| remove_tree(&dir.join(name)))
 }
 
 /// Locks a volume, and keeps what its file says: see [`abandoned`].

@@ -1,7 +1,8 @@
 //! The named volumes of a node, as people see, make and remove them.
 
 use super::{
-    DATA, Origin, REMOVING, Volumes, locked, put_back, record::Record, remove_copies, standalone_mark,
+    DATA, Origin, REMOVING, Volumes, import_mark::ImportMark, locked, put_back, record::Record,
+    remove_copies, standalone_mark,
 };
 use crate::OwnEvents;
 use proto::model::{
@@ -101,6 +102,15 @@ impl Volumes {
     /// Calls [`NamedVolumes::list`]. Blocking.
     pub(crate) fn list_named(&self) -> Result<Vec<NamedVolume>, NamedVolumeError> {
         NamedVolumes(self.clone()).list()
+    }
+
+    /// Calls [`NamedVolumes::remove`]. Blocking.
+    pub(crate) fn remove_named(
+        &self,
+        name: &str,
+        why_not: &dyn Fn() -> Option<String>,
+    ) -> Result<u64, NamedVolumeError> {
+        NamedVolumes(self.clone()).remove(name, why_not)
     }
 }
 
@@ -217,7 +227,9 @@ impl NamedVolumes {
             restored.map_err(failed("restore", &data))?;
             return Err(NamedVolumeError::Make(Box::new(error)));
         }
-        remove_copies(&folder).map_err(failed("remove", &folder))?;
+        remove_copies(&folder)
+            .and_then(|()| ImportMark::remove(&folder))
+            .map_err(failed("remove", &folder))?;
         // The directory stays with its lock, on which a task may be waiting. The names of anonymous volumes are not
         // reused, so theirs would accumulate.
         let rest = if record.labels.contains_key(ANONYMOUS_LABEL) { &folder } else { &removing };

@@ -1,6 +1,6 @@
 //! What was said of a volume when it was made, in a file beside its content.
 
-use proto::model::{VolumeDevice, VolumeOptions, VolumePlugin};
+use proto::model::{VolumeDevice, VolumeOptions, VolumePlugin, project_files::DIGEST_LABEL};
 use serde::{Deserialize, Serialize};
 use std::{
     collections::BTreeMap,
@@ -26,11 +26,10 @@ pub(super) struct Record {
 
 impl Record {
     pub fn of(options: &VolumeOptions) -> Self {
-        Self {
-            labels: options.labels.clone(),
-            device: options.device.clone(),
-            plugin: options.plugin.clone(),
-        }
+        let mut labels = options.labels.clone();
+        // It would be stale after the next deployment.
+        labels.remove(DIGEST_LABEL);
+        Self { labels, device: options.device.clone(), plugin: options.plugin.clone() }
     }
 
     /// Reads the record of a volume; one without a record is a plain folder.

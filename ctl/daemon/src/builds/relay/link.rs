@@ -266,6 +266,14 @@ impl Cluster for Link {
 
     fn compare(&self, _: &Reference, _: ImageId) {}
 
+    fn project_files<'a>(
+        &'a self,
+        stack: &'a str,
+        digest: &'a proto::content_digest::ContentDigest,
+    ) -> BoxFuture<'a, Result<std::fs::File, ClusterError>> {
+        self.0.distribution.project_files(stack, digest)
+    }
+
     fn lock_blob(&self, digest: Digest) -> BoxFuture<'_, (OwnedMutexGuard<()>, Option<PathBuf>)> {
         self.0.distribution.lock_blob(digest)
     }

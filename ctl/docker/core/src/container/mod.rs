@@ -13,6 +13,7 @@ pub mod file;
 mod filter;
 pub mod host;
 pub mod inspect;
+mod kernel_options;
 pub mod list;
 pub mod log_details;
 pub mod mount_point;
@@ -88,6 +89,8 @@ pub struct ContainerSpec {
     capability_add: Vec<String>,
     #[serde(skip_serializing_if = "Vec::is_empty")]
     capability_drop: Vec<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    kernel_options: Option<kernel_options::KernelOptions>,
     #[serde(flatten)]
     confinement: Confinement,
 }
@@ -176,6 +179,7 @@ impl From<wire::ContainerSpec> for ContainerSpec {
             oom_score_adj: container.oom_score_adj,
             capability_add: capabilities(&container.cap_add),
             capability_drop: capabilities(&container.cap_drop),
+            kernel_options: container.kernel.map(Into::into),
             confinement: container.confinement.unwrap_or_default().into(),
         }
     }

@@ -42,6 +42,7 @@ impl ContainerSpec {
             init: self.init,
             tty: self.tty,
             stdin_open: self.open_stdin,
+            kernel: self.kernel_options.map(Into::into),
         }
     }
 }

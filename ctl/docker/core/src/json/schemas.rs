@@ -112,12 +112,14 @@ pub(super) const CLUSTER_FIELDS: &str = "\
 
 /// The fields inside Shoal's extensions of a service.
 const EXTENSION_FIELDS: &str = "\
-    Address Allow BackoffLimit BasicAuth CatchUp CgroupPermissions ConcurrencyPerTask ConnectionsPerTask \
-    Counts CpuPercent Cron Deadline Down Duration ExactPath History Host Idle KeySecret Login Max \
-    MaxBodyBytes MaxRequests MemoryPercent Min Overlap Path PathInContainer PathOnHost Percent Period Port \
+    Address Allow BackoffLimit BasicAuth BlkioWeightDevice CatchUp CgroupPermissions ConcurrencyPerTask \
+    ConnectionsPerTask Counts CpuPercent CpuPeriod CpuQuota CpuRealtimePeriod CpuRealtimeRuntime CpusetCpus \
+    CpusetMems CpuShares Cron Deadline Domainname Down Duration ExactPath History Host Idle KeySecret Login Max \
+    MaxBodyBytes MaxRequests MemoryPercent Min OomKillDisable Overlap \
+    Path PathInContainer PathOnHost Percent Period Port \
     Prometheus Query Rate RateLimit Redirect RequestHeaders RequestsPerTask ResponseHeaders Schedules \
     Secret StartDeadline Status Steps StickyCookie StripPath Suspended Tasks TimeZone TLS To \
-    TolerancePercent TraefikRouter TTL Up Users ValuePerTask";
+    TolerancePercent TraefikRouter TTL Up Users ValuePerTask Weight";
 
 fn find(fields: &'static str, name: &str) -> Option<&'static str> {
     fields.split_ascii_whitespace().find(|field| field.eq_ignore_ascii_case(name))

@@ -35,6 +35,7 @@ impl From<BindOptions> for wire::mount::BindOptions {
             propagation: options.propagation,
             recursive: recursive.to_owned(),
             create_source: options.create_mountpoint,
+            anywhere: options.anywhere,
         }
     }
 }

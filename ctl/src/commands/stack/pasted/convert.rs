@@ -3,7 +3,7 @@
 use super::Read;
 use crate::{
     error::{CliError, ComposeErrors},
-    stack::{contents, stack_spec},
+    stack::{contents, external_volumes, implicit_volumes, stack_spec},
 };
 use compose::{
     At, Files, KeyPath, Node, Report, Source, SourceLocation,
@@ -68,9 +68,17 @@ pub(super) fn convert(pasted: &PastedStack) -> Result<(Read, ApplyStackRequest),
     let spec = stack_spec(project, &stack, &report);
     let contents = contents(project, &spec.payloads, &loaded.values, &reject_file, &report);
     check(&report)?;
-    let request = ApplyStackRequest { spec: Some(spec), prune: pasted.prune, contents, ..Default::default() };
+    let implicit_volumes = implicit_volumes(project, &stack);
+    let request = ApplyStackRequest {
+        spec: Some(spec),
+        prune: pasted.prune,
+        contents,
+        implicit_volumes,
+        external_volumes: external_volumes(project, &stack),
+        ..Default::default()
+    };
     check_stack_size(&request)?;
-    Ok((Read { loaded, stack, report }, request))
+    Ok((Read { loaded, stack, report, checkout: Default::default() }, request))
 }
 
 fn check(report: &Report) -> Result<(), ComposeErrors> {

@@ -251,6 +251,26 @@ mod tests {
     }
 
     #[test]
+    fn a_completed_replica_outlasts_its_node_and_runs_again_only_in_an_update() {
+        let (mut harness, id) =
+            harness(service("migrate").restart(|it| it.condition = RestartCondition::OnFailure));
+        let completed = |harness: &TestHarness| {
+            harness.tasks(id).iter().filter(|task| harness.service(id).is_completed_by(task)).count()
+        };
+        let task = harness.live(id)[0].clone();
+        harness.report(&task, TaskState::Complete);
+        assert_eq!(completed(&harness), 1);
+        for disturb in [TestHarness::drain, TestHarness::remove_node] {
+            disturb(&mut harness, task.node.unwrap());
+            harness.settle();
+            assert_eq!((completed(&harness), harness.tasks(id).len()), (1, 1));
+        }
+        harness.update_image(id, "migrate:2");
+        harness.settle();
+        assert_eq!((completed(&harness), harness.live(id).len()), (0, 1));
+    }
+
+    #[test]
     fn the_number_of_attempts_is_bounded() {
         let (mut harness, web) = harness(service("web").restart(|policy| policy.max_attempts = 2));
         for _ in 0..3 {

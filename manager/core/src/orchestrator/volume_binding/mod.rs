@@ -35,7 +35,8 @@ pub(crate) fn shown(volume: &str, service: &Name, slot: SlotKey) -> String {
     volume.parse::<Template>().map_or_else(|_| volume.to_owned(), |template| template.fill(value))
 }
 
-fn kept(mount: &Mount) -> Option<&str> {
+/// Returns the name of a mount's volume, if it binds a slot to a node.
+pub(crate) fn kept(mount: &Mount) -> Option<&str> {
     let MountKind::Volume { name: Some(name), options } = &mount.kind else { return None };
     (!options.is_elsewhere() && !options.says(ANYWHERE_LABEL) && !is_of_one_task(name)).then_some(name)
 }

@@ -191,11 +191,14 @@ fn a_node_that_comes_back_with_the_old_task_gets_the_new_one_when_that_has_ended
 }
 
 #[test]
-fn a_node_that_is_removed_lets_the_data_go() {
+fn after_node_rm_a_task_waits_until_it_leaves_its_data() {
     let (mut harness, db, home) = harness(service("db").volume("data"));
     lose(&mut harness, home);
     assert!(waiting(&harness, db).is_some());
     harness.remove_node(home);
+    harness.settle();
+    assert!(waiting(&harness, db).unwrap().contains("the node was removed"));
+    harness.apply(&crate::requests::data::leave(&harness.state, &harness.service(db), None).unwrap());
     harness.settle();
     assert_eq!(waiting(&harness, db), None);
     assert_ne!(place(&harness, db), home);
@@ -210,7 +213,7 @@ fn a_service_that_is_removed_and_created_again_finds_its_data() {
     let again = harness.create(service("db").volume("data"));
     harness.settle();
     assert_eq!(place(&harness, again), home);
-    assert_ne!(place(&harness, other), home, "a service of another name has nothing to do with it");
+    assert_eq!(place(&harness, other), home);
 }
 
 #[test]

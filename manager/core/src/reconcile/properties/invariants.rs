@@ -42,14 +42,14 @@ impl Watch {
         self.check_history(state)
     }
 
-    /// A task with data does not run elsewhere as long as the node is there that has it.
+    /// A task with data never runs on another node, even after its node is removed.
     fn check_homes(&mut self, state: &State) -> Result<(), TestCaseError> {
         let has_data = |task: &&Arc<Task>| volume_binding::kept_volumes(&task.spec.task).next().is_some();
         let is_running = |task: &&Arc<Task>| is_live(task) && task.status.state == TaskState::Running;
         for task in state.tasks().filter(is_running).filter(has_data) {
             let Some(node) = task.node else { continue };
             let before = self.homes.insert((task.service, task.slot), node);
-            let has_moved = before.is_some_and(|before| before != node && state.node(before).is_some());
+            let has_moved = before.is_some_and(|before| before != node);
             prop_assert!(!has_moved, "task {} of {} left its data", task.id, task.spec.name);
         }
         Ok(())
@@ -132,7 +132,8 @@ pub(super) fn check_converged(state: &State) -> Result<(), TestCaseError> {
                             "no suitable node",
                             "no capacity",
                             "has no free address",
-                            "cannot return to its data"
+                            "cannot return to its data",
+                            "cannot choose its data"
                         ]
                         .iter()
                         .any(|it| said.contains(it))

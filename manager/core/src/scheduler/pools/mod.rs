@@ -42,7 +42,7 @@ pub(super) enum Source {
 /// Whether a pool has all that matters to the choice. Whatever `filter` and `spread` look at has to be among [`Wishes`], be found out by
 /// `filter::check_room`, or be named here.
 fn is_plain(need: &Need<'_>) -> bool {
-    need.scarce.is_empty() && need.homes.is_empty() && !need.rules.packs
+    need.scarce.is_empty() && need.data.is_none() && !need.rules.packs
 }
 
 impl Default for Pools<'_> {
@@ -60,6 +60,9 @@ impl<'a> Pools<'a> {
     /// What to choose from for tasks of the service whose turn it is.
     pub fn source(&mut self, rooms: &NodeSet<'_>, need: &Need<'a>) -> Source {
         let among = match need.rules.confining(need.cost_max) {
+            _ if need.shortlist.is_some() => {
+                Some(need.shortlist.iter().flatten().filter_map(|&node| rooms.place_of(node)).collect())
+            }
             _ if self.most == 0 => None,
             Some((nodes, weight)) => {
                 // All other nodes break that rule.

@@ -23,6 +23,7 @@ pub(super) struct Wishes<'a> {
     devices: &'a DeviceChoices,
     ports: Vec<PortNumber>,
     is_routed: bool,
+    has_kernel_options: bool,
     is_edge: bool,
     pub traits: Vec<Trait<'a>>,
 }
@@ -45,6 +46,7 @@ impl<'a> Wishes<'a> {
             devices: &spec.rules.devices,
             ports: host_ports(need.spec).collect(),
             is_routed: need.spec.is_routed(),
+            has_kernel_options: need.spec.task.container.kernel.is_some(),
             is_edge: spec.edge,
             traits,
         }

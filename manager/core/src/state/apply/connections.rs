@@ -2,10 +2,10 @@
 
 use super::Refusal;
 use crate::{
-    orchestrator::volume_binding::kept_volumes,
     state::{Event, IpamOwner, ObjectId, State},
+    volumes,
 };
-use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskStatus};
+use proto::model::{Alias, NetworkAddress, NetworkId, Task, TaskConnection, TaskId, TaskState, TaskStatus};
 use std::collections::BTreeSet;
 
 impl State {
@@ -80,7 +80,7 @@ impl State {
             let (had_begun, connections) = (task.status.running_at.is_some(), task.connections.len());
             super::tasks::advance(task, status);
             has_begun = !had_begun && task.status.running_at.is_some();
-            has_data = kept_volumes(&task.spec.task).next().is_some();
+            has_data = volumes::has_data(&task.spec);
             note_carried_out(task, status.connections_version, &mut left);
             // How far its container is the node knows, and not what comes of its end, or of a network that it has left.
             is_told = task.status.state.is_terminal() || task.connections.len() != connections;
@@ -89,6 +89,8 @@ impl State {
         self.give_all_up(id, left);
         if has_begun && has_data {
             self.note_home(id);
+        } else if has_data && status.state == TaskState::Rejected {
+            self.record_rejection(id);
         }
         event.map(|event| Event { node: event.node.filter(|_| is_told), ..event })
     }

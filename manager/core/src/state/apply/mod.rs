@@ -181,7 +181,9 @@ impl State {
             Change::CreateTask(new) => self.create_task(new).map(Some),
             Change::SetPending { task, message, at } => Ok(self.set_pending(*task, message, *at)),
             Change::AssignTask { task, node, at, addresses, generic } => {
-                self.assign_task(*task, *node, *at, addresses, generic)
+                let event = self.assign_task(*task, *node, *at, addresses, generic)?;
+                self.record_assignment(*task);
+                Ok(event)
             }
             Change::SetDesired { task, desired } => Ok(self.set_desired(*task, *desired)),
             Change::PreemptTask { task, preemptor } => Ok(self.preempt_task(*task, preemptor)),
@@ -227,6 +229,18 @@ impl State {
                 Ok(self.detach_edition(*network, *container, *edition))
             }
             Change::LeaveData { service, slot } => Ok(self.leave_data(*service, *slot)),
+            Change::SetProjectPaths { stack, paths } => {
+                if paths.is_empty() {
+                    self.project_paths.remove_mut(stack);
+                } else {
+                    self.project_paths.insert_mut(stack.clone(), Arc::new(paths.clone()));
+                }
+                Ok(None)
+            }
+            Change::ChangeVolumes(changes) => {
+                changes.iter().for_each(|change| self.change_volume(change));
+                Ok(None)
+            }
             Change::ChangeCatalog { changes, at } => {
                 let mut catalog = self.catalog.as_ref().clone();
                 changes.iter().try_for_each(|change| catalog.apply(change, *at, self))?;
@@ -253,6 +267,7 @@ impl State {
         let last_vni = self.cluster.as_ref().map_or(cluster.last_vni, |known| known.last_vni);
         let knows_homes = |known: &Arc<Cluster>| known.feature_level >= HOMES_LEVEL;
         let knew_homes = self.cluster.as_ref().is_some_and(knows_homes);
+        let recorded_volumes = self.records_volumes();
         let has_same_sites = |known: &Arc<Cluster>| {
             known.spec.edge == cluster.spec.edge && known.feature_level == cluster.feature_level
         };
@@ -262,6 +277,9 @@ impl State {
         self.cluster = Some(Arc::new(Cluster { version: self.version, last_vni, ..cluster.clone() }));
         if !knew_homes && self.cluster.as_ref().is_some_and(knows_homes) {
             self.note_all_homes();
+        }
+        if !recorded_volumes && self.records_volumes() {
+            self.record_existing_volumes();
         }
         put(ObjectId::Cluster)
     }
@@ -317,7 +335,11 @@ impl State {
             return Err(Refusal::InUse(ObjectId::Node(id)));
         }
         self.give_up_leases_of(id);
-        self.forget_homes_on(id);
+        if self.records_volumes() {
+            self.lose_volumes_on(id);
+        } else {
+            self.forget_homes_on(id);
+        }
         if self.catalog.stores.contains(&id) {
             Arc::make_mut(&mut self.catalog).remove_node(id);
         }

@@ -3,10 +3,10 @@
 use std::num::NonZeroU16;
 use std::sync::Arc;
 
-use proto::model::{EndpointState, NodeId, PortProtocol, PublishedPort, SlotKey};
+use proto::model::{ContainerSpec, EndpointState, NodeId, PortProtocol, ProbeKind, PublishedPort, SlotKey};
 
 use super::world::{NODE, addresses, ask, front, names, network, question, service, task, with};
-use crate::dns::{DnsResponse, Kind, Names, Question, Record, Zone};
+use crate::dns::{DnsResponse, Kind, Names, Question, Record, Requester, Zone};
 
 #[test]
 fn every_name_of_a_service_is_answered() {
@@ -322,5 +322,30 @@ fn services_and_networks_with_dots_in_their_names_have_all_their_names() {
     assert_eq!(ask(&names, "_http._tcp.stack_shop.api", Kind::Service), targets);
     for name in ["api", "www.stack_shop.api", "3.stack_shop.api", "shop.api.net"] {
         assert_eq!(ask(&names, name, Kind::Ipv4), DnsResponse::Forward, "{name}");
+    }
+}
+
+#[test]
+fn a_task_resolves_its_service_to_itself_until_it_is_ready() {
+    use EndpointState::{Draining, Idle, Serving};
+    let (own, vip) = ("10.0.1.20", "10.0.1.100");
+    for (state, peer, probe, name, expected) in [
+        (Idle, Idle, "check", "web", own),
+        (Draining, Idle, "check", "www.front", own),
+        (Idle, Serving, "curl http://WWW:80/", "www", own),
+        (Idle, Serving, "curl localhost", "www", vip),
+        (Serving, Idle, "curl www", "www", vip),
+        (Idle, Serving, "curl tasks.web", "tasks.web", "10.0.1.21"),
+        (Idle, Idle, "curl db", "db", "10.0.1.101"),
+    ] {
+        let mut web = service(1, "web", Some(100), &[20, 21]);
+        web.aliases.insert("www".parse().unwrap());
+        web.endpoints.get_mut(&task(20)).unwrap().state = state;
+        web.endpoints.get_mut(&task(21)).unwrap().state = peer;
+        let mut container = ContainerSpec::default();
+        container.health.kind = ProbeKind::Shell(probe.into());
+        let table = with(network(1, "front", false), vec![web, service(2, "db", Some(101), &[])]);
+        let names = names(&[table]).with_requester(Some(Requester::new(task(20), &container)));
+        assert_eq!(ask(&names, name, Kind::Ipv4), addresses(&[expected]), "{state:?} {peer:?} {probe}");
     }
 }

@@ -76,6 +76,6 @@ impl From<UnpackError> for TransferError {
     }
 }
 
-pub(super) fn disk_error(path: &Path) -> impl Fn(io::Error) -> TransferError + Copy {
+pub(crate) fn disk_error(path: &Path) -> impl Fn(io::Error) -> TransferError + Copy {
     move |source| TransferError::Disk { path: path.to_owned(), source }
 }

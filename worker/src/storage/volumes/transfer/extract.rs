@@ -32,7 +32,7 @@ const DEFAULT_ACL: &str = "system.posix_acl_default";
 const IMPLIED_MODE: u32 = 0o755;
 
 /// Extracts a plain or compressed archive, and fails unless it is complete.
-pub(super) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<(), TransferError> {
+pub(crate) fn extract(from: impl Read, to: &Path, unprivileged: bool) -> Result<(), TransferError> {
     let mut archive = ArchiveReader::unlimited(decompress(from).map_err(TransferError::Stream)?, to);
     let root = File::open(to).map_err(disk_error(to))?;
     let (mut root_entry, mut is_empty) = (None, true);

@@ -9,12 +9,13 @@ mod extract;
 mod tests;
 
 pub(crate) use error::TransferError;
+pub(super) use error::disk_error;
+pub(super) use extract::extract;
 
 use super::{
-    DATA, MOVING, REMOVING, Volumes, local, locked, named, put_back, record::Record, remove_copies,
-    standalone_mark, sync,
+    DATA, MOVING, REMOVING, Volumes, import_mark::ImportMark, local, locked, named, put_back, record::Record,
+    remove_copies, standalone_mark, sync,
 };
-use error::disk_error;
 use nix::{
     errno::Errno,
     fcntl::{Flock, FlockArg},
@@ -51,12 +52,13 @@ impl Volumes {
     }
 
     /// Atomically creates a volume from an archive, or fills an empty one. `unprivileged` rejects device files and
-    /// privileged extended attributes.
+    /// privileged extended attributes. `stack` becomes the owner.
     pub(crate) fn import(
         &self,
         name: &str,
         from: impl Read,
         unprivileged: bool,
+        stack: Option<&str>,
         users: Users,
     ) -> Result<(), TransferError> {
         let dir = self.local_dir(name)?;
@@ -66,9 +68,9 @@ impl Volumes {
         let staging = Staging::claim(&dir)?;
         remove_tree(&staging.path).map_err(failed)?;
         DirBuilder::new().mode(0o700).create(&staging.path).map_err(failed)?;
-        extract::extract(from, &staging.path, unprivileged)?;
+        extract(from, &staging.path, unprivileged)?;
         sync(&staging.path).map_err(failed)?;
-        if commit(&dir, &staging.path, users)? {
+        if commit(&dir, &staging.path, stack, users)? {
             self.emit("create", name, None, Vec::new());
         }
         Ok(())
@@ -121,7 +123,7 @@ impl Drop for Staging {
 }
 
 /// Makes `staged` the content of the volume in `dir`, and returns whether the volume is new.
-fn commit(dir: &Path, staged: &Path, users: Users) -> Result<bool, TransferError> {
+fn commit(dir: &Path, staged: &Path, stack: Option<&str>, users: Users) -> Result<bool, TransferError> {
     let failed = disk_error(dir);
     let (data, removing) = (dir.join(DATA), dir.join(REMOVING));
     let _lock = locked(dir).map_err(failed)?;
@@ -131,7 +133,7 @@ fn commit(dir: &Path, staged: &Path, users: Users) -> Result<bool, TransferError
     let is_new = !data.is_dir();
     if is_new {
         Record::default().replace(dir).and_then(|()| standalone_mark::set(dir)).map_err(failed)?;
-        fs::rename(staged, &data).map_err(failed)?;
+        ImportMark::write(dir, stack).and_then(|()| fs::rename(staged, &data)).map_err(failed)?;
     } else {
         check_local(dir)?;
         // Containers mount an existing `_data` without the lock. With it moved aside, a later one waits for the lock, and
@@ -143,7 +145,8 @@ fn commit(dir: &Path, staged: &Path, users: Users) -> Result<bool, TransferError
             fs::rename(&removing, &data).map_err(failed)?;
             return Err(error);
         }
-        fs::remove_dir(&removing).map_err(failed)?;
+        // After the rename, so that a crash never leaves an empty volume that is marked as imported.
+        ImportMark::write(dir, stack).and_then(|()| fs::remove_dir(&removing)).map_err(failed)?;
     }
     sync(dir).map_err(failed)?;
     Ok(is_new)

@@ -37,7 +37,7 @@ impl TestNode {
     }
 
     fn import(&self, name: &str, archive: &[u8]) -> Result<(), String> {
-        let imported = self.volumes.import(name, archive, true, &|| Ok(Vec::new()));
+        let imported = self.volumes.import(name, archive, true, None, &|| Ok(Vec::new()));
         imported.map_err(|error| full_chain(&error))
     }
 
@@ -177,6 +177,24 @@ fn an_import_needs_an_empty_local_volume_and_keeps_its_labels() {
 }
 
 #[test]
+fn an_import_is_reported_with_its_owner_until_the_volume_is_removed() {
+    let node = TestNode::new();
+    let named = NamedVolumes::new(node.dir.path());
+    for name in ["source", "new"] {
+        let mark = || {
+            let report = node.volumes.report().unwrap().into_iter().find(|it| it.name == name);
+            report.map(|it| (it.imported_at.is_some(), it.stack))
+        };
+        node.volumes.import(name, one_file().as_slice(), true, Some("shop"), &|| Ok(Vec::new())).unwrap();
+        assert_eq!(mark(), Some((true, "shop".to_owned())));
+        named.remove(name, &|| None).unwrap();
+        assert_eq!(mark(), None);
+        named.create(name, &VolumeOptions::default()).unwrap();
+        assert_eq!(mark(), Some((false, String::new())));
+    }
+}
+
+#[test]
 fn a_container_that_starts_during_an_import_keeps_its_directory() {
     let node = TestNode::new();
     let inode = || fs::metadata(node.data("source")).unwrap().ino();
@@ -187,7 +205,7 @@ fn a_container_that_starts_during_an_import_keeps_its_directory() {
             let has_started = checks.replace(checks.get() + 1) >= starts_at;
             Ok(if has_started { vec!["container db".to_owned()] } else { Vec::new() })
         };
-        let imported = node.volumes.import("source", one_file().as_slice(), false, &users);
+        let imported = node.volumes.import("source", one_file().as_slice(), false, None, &users);
         assert!(matches!(imported, Err(TransferError::InUse(_))), "{imported:?}");
         assert_eq!(inode(), before);
     }

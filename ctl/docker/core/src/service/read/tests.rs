@@ -181,3 +181,17 @@ fn a_forced_update_of_the_proxies_keeps_their_kind_of_task() {
     let task = read(sent, Some(present), ApiVersion::NEWEST).unwrap().task.unwrap();
     assert_eq!((task.edge, task.force_update), (true, 1));
 }
+
+#[test]
+fn bind_and_kernel_extensions_survive_a_docker_client_that_adds_a_mount() {
+    let bind = json!({"Type": "bind", "Source": "/a", "Target": "/a", "BindOptions": {"Anywhere": true}});
+    let kernel = json!({"Domainname": "lan", "CpusetCpus": "0"});
+    let container = json!({"Image": "app", "Mounts": [bind], "KernelOptions": kernel});
+    let present = read_new(json!({"Name": "web", "TaskTemplate": {"ContainerSpec": container}})).unwrap();
+    let mut sent = as_go_client(shown(present.clone()).unwrap(), ApiVersion::NEWEST);
+    let mounts = sent["TaskTemplate"]["ContainerSpec"]["Mounts"].as_array_mut().unwrap();
+    mounts.push(json!({"Type": "tmpfs", "Target": "/b"}));
+    let updated = shown(read(SERVICE.normalize(sent), Some(present), ApiVersion::NEWEST).unwrap()).unwrap();
+    let container = &updated["TaskTemplate"]["ContainerSpec"];
+    assert_eq!((&container["Mounts"][0], &container["KernelOptions"]), (&bind, &kernel));
+}

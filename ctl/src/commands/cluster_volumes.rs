@@ -1,0 +1,101 @@
+//! The `shoal volume` commands that go through the managers, for the volumes of any node.
+
+use super::{Session, cluster_support, inspection, several::Refusals, volume::FILTERS};
+use crate::{
+    args::volume::{AdoptArgs, LsArgs, RmArgs, VolumeInspectArgs},
+    client::Client,
+    error::CliError,
+    output::{
+        cluster_volumes::{Inspected, LISTING, row},
+        listing,
+    },
+    parse::filters,
+};
+use docker_core::volume::matches;
+use proto::{
+    model::cluster::VOLUMES_LEVEL,
+    wire::{
+        AdoptVolumeRequest, ListClusterVolumesRequest, ListClusterVolumesResponse, LocalVolume,
+        RemoveClusterVolumeRequest,
+    },
+};
+use tonic::Status;
+
+/// Lists the volumes of all nodes.
+pub async fn ls(session: &Session, args: LsArgs) -> Result<(), CliError> {
+    let filters = filters::checked(&args.list.filters, FILTERS, |_, _| {})?;
+    let request = ListClusterVolumesRequest { sizes: !args.list.quiet, ..Default::default() };
+    let mut copies = list(session, &session.client().await?, request).await?.volumes;
+    copies.retain(|copy| {
+        let volume = copy.volume.clone().unwrap_or_default();
+        let mut users = copy.services.clone();
+        users.extend((volume.containers > 0).then(|| "containers".to_owned()));
+        let (name, driver, labels) = (volume.name, volume.driver, volume.labels);
+        matches(&LocalVolume { name, driver, labels, users, ..Default::default() }, &filters)
+    });
+    let format = listing::Format::choose(&LISTING, args.list.format.as_deref(), args.list.quiet);
+    Ok(session.printer.data(listing::render(&LISTING, &format, copies.iter().map(row).collect())?)?)
+}
+
+/// Describes one copy of each volume.
+pub async fn inspect(session: &Session, args: VolumeInspectArgs) -> Result<(), CliError> {
+    let request = ListClusterVolumesRequest { sizes: true, node: args.node.unwrap_or_default() };
+    let listed = list(session, &session.client().await?, request).await?;
+    let (mut found, mut refusals) = (Vec::new(), Refusals::default());
+    for name in &args.names {
+        found.extend(refusals.take(listed.only_copy(name).map(Inspected::from).map_err(CliError::cluster))?);
+    }
+    inspection::print(session, &found, args.format.as_deref())?;
+    refusals.finish()
+}
+
+/// Removes one copy of each volume.
+pub async fn rm(session: &Session, args: RmArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    require_records(&client).await?;
+    let (node, mut refusals) = (args.node.unwrap_or_default(), Refusals::default());
+    for name in args.names {
+        let request =
+            RemoveClusterVolumeRequest { name: name.clone(), node: node.clone(), force: args.force };
+        let response = client.inventory().remove_cluster_volume(request).await;
+        if refusals.take(response.map_err(CliError::cluster))?.is_some() {
+            session.printer.line(&name)?;
+        }
+    }
+    refusals.finish()
+}
+
+/// Selects the copy that services use.
+pub async fn adopt(session: &Session, args: AdoptArgs) -> Result<(), CliError> {
+    let client = session.client().await?;
+    require_records(&client).await?;
+    let stack = args.stack.map(|stack| stack.to_string()).unwrap_or_default();
+    let request = AdoptVolumeRequest { name: args.name.clone(), node: args.node, stack };
+    client.inventory().adopt_volume(request).await.map_err(CliError::cluster)?;
+    Ok(session.printer.line(&args.name)?)
+}
+
+/// Fetches volumes, and warns about the nodes that did not respond.
+pub async fn list(
+    session: &Session,
+    client: &Client,
+    request: ListClusterVolumesRequest,
+) -> Result<ListClusterVolumesResponse, CliError> {
+    require_records(client).await?;
+    let listed =
+        client.inventory().list_cluster_volumes(request).await.map_err(CliError::cluster)?.into_inner();
+    for failure in &listed.failures {
+        let (node, error) = (&failure.hostname, &failure.error);
+        session.printer.warning(&format!("only the recorded volumes of node {node} are known: {error}"));
+    }
+    Ok(listed)
+}
+
+/// Fails until the cluster records volumes. An older leader would ignore parts of the requests.
+async fn require_records(client: &Client) -> Result<(), CliError> {
+    if cluster_support::cluster(client).await.map_err(CliError::cluster)?.feature_level < VOLUMES_LEVEL {
+        let message = "the cluster does not record volumes yet: upgrade all managers";
+        return Err(CliError::cluster(Status::failed_precondition(message)));
+    }
+    Ok(())
+}

@@ -1,0 +1,78 @@
+//! Warns about the data that stays on a node when it is drained or removed.
+
+use super::own_name;
+use crate::{client::Client, error::CliError};
+use proto::wire::{ListNodeDataRequest, NodeData};
+use tonic::Code;
+
+/// What happens to a node.
+#[derive(Debug, Clone, Copy)]
+pub enum Departure {
+    /// It is drained, and can return.
+    Drain,
+    /// It is removed from the cluster.
+    Removal,
+}
+
+/// Returns the warning for a node with data. Call it before the change: a removal drops records, and a drained leader steps down.
+pub async fn warning(client: &Client, node: &str, departure: Departure) -> Result<Option<String>, CliError> {
+    let request = ListNodeDataRequest { node: own_name::resolve(client, node).await? };
+    match client.inventory().list_node_data(request).await {
+        Ok(response) => Ok(describe(node, &response.into_inner().data, departure)),
+        Err(status) if matches!(status.code(), Code::Unavailable | Code::DeadlineExceeded) => {
+            Err(CliError::cluster(status))
+        }
+        // An older leader lacks the RPC, and the change itself reports an unknown node or a missing permission.
+        Err(_) => Ok(None),
+    }
+}
+
+fn describe(node: &str, data: &[NodeData], departure: Departure) -> Option<String> {
+    if data.is_empty() {
+        return None;
+    }
+    let mut lines = vec![match departure {
+        Departure::Drain => format!("node {node} has data that does not move with its tasks:"),
+        Departure::Removal => format!("node {node} has data that the cluster can no longer reach:"),
+    }];
+    for NodeData { name, services } in data {
+        let kind = if name.starts_with('/') { "host path" } else { "volume" };
+        let waiting = if services.is_empty() { "no service".to_owned() } else { services.join(", ") };
+        lines.push(format!("  {kind} {name}: {waiting} will wait for it"));
+    }
+    if data.iter().any(|data| !data.services.is_empty()) {
+        lines.push(match departure {
+            Departure::Drain => {
+                format!("To resume on this node: shoal node update --availability active {node}")
+            }
+            Departure::Removal => {
+                "To restore a volume: shoal volume import --node NODE -i FILE NAME".to_owned()
+            }
+        });
+        lines.push("To use a copy on another node: shoal volume adopt --node NODE NAME".to_owned());
+        lines.push("To start without the data: shoal service leave-data SERVICE".to_owned());
+    }
+    Some(lines.join("\n"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_warning_names_the_data_the_waiting_services_and_the_next_steps() {
+        let data = [
+            NodeData { name: "/srv/uploads".into(), services: vec!["web".into(), "worker".into()] },
+            NodeData { name: "old".into(), services: Vec::new() },
+        ];
+        let expected = "\
+node w1 has data that does not move with its tasks:
+  host path /srv/uploads: web, worker will wait for it
+  volume old: no service will wait for it
+To resume on this node: shoal node update --availability active w1
+To use a copy on another node: shoal volume adopt --node NODE NAME
+To start without the data: shoal service leave-data SERVICE";
+        assert_eq!(describe("w1", &data, Departure::Drain).unwrap(), expected);
+        assert_eq!(describe("w1", &[], Departure::Removal), None);
+    }
+}

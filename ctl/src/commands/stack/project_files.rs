@@ -1,0 +1,84 @@
+//! Plans the project files of a deployment, and sends them.
+
+use super::{
+    Session,
+    project::{self, Read},
+};
+use crate::{
+    client::Client,
+    error::{CliError, ComposeErrors},
+    output::quote,
+    stack::{
+        NAMESPACE,
+        project_files::{Archive, Plan, Survey, find},
+    },
+};
+use proto::{
+    byte_size,
+    wire::{
+        ApplyStackRequest, ListServicesRequest, SendProjectFilesRequest, inventory_client::InventoryClient,
+        manager_images_client::ManagerImagesClient,
+    },
+};
+use tonic::Code;
+
+/// The size of one message.
+const CHUNK_BYTES: usize = 256 << 10;
+
+/// Rewrites the mounts of project paths, and prints the new decisions. Returns the archives to [`send`].
+pub async fn plan(
+    session: &Session,
+    client: &Client,
+    read: &Read,
+    request: &mut ApplyStackRequest,
+    bytes_max: u64,
+) -> Result<Vec<(String, Archive)>, CliError> {
+    let spec = request.spec.get_or_insert_default();
+    let mounts = find(spec, &read.loaded.project, &read.checkout.directory);
+    if mounts.is_empty() {
+        return Ok(Vec::new());
+    }
+    let listed = client.control().list_services(ListServicesRequest {}).await.map_err(CliError::cluster)?;
+    let services = listed.into_inner().services.into_iter().filter_map(|service| service.spec);
+    let deployed = services.filter(|it| it.labels.get(NAMESPACE) == Some(&read.stack)).collect();
+    let (stack, checkout) = (read.stack.clone(), read.checkout.clone());
+    let mut survey = Survey { stack, checkout, mounts, deployed, cluster: Default::default() };
+    match InventoryClient::new(client.channel()).inspect_project(survey.request()).await {
+        Ok(response) => survey.cluster = response.into_inner(),
+        // With older managers, all paths stay bind mounts.
+        Err(status) if status.code() == Code::Unimplemented => {}
+        Err(status) => return Err(CliError::cluster(status)),
+    }
+    let plan = Plan::new(&survey, spec, bytes_max);
+    project::print_warnings(session, &plan.report);
+    if plan.report.has_errors() {
+        return Err(ComposeErrors(plan.report.errors()).into());
+    }
+    for decision in &plan.decisions {
+        session.printer.note(&format!("shoal: note: {}", quote::one_line(decision)));
+    }
+    request.project_paths = plan.records.into_iter().collect();
+    Ok(plan.archives)
+}
+
+/// Stores archives in the cluster.
+pub async fn send(
+    session: &Session,
+    client: &Client,
+    stack: &str,
+    archives: Vec<(String, Archive)>,
+) -> Result<(), CliError> {
+    for (path, Archive { digest, bytes, .. }) in archives {
+        let size = byte_size::docker_binary(bytes.len() as u64);
+        session.printer.note(&format!("Sending {} ({size})", quote::one_line(&path)));
+        let first =
+            SendProjectFilesRequest { stack: stack.to_owned(), digest: digest.into(), data: Vec::new() };
+        let chunks = bytes
+            .chunks(CHUNK_BYTES)
+            .map(|data| SendProjectFilesRequest { data: data.to_vec(), ..Default::default() });
+        let messages: Vec<_> = [first].into_iter().chain(chunks).collect();
+        let mut images = ManagerImagesClient::new(client.channel());
+        images.send_project_files(tokio_stream::iter(messages)).await.map_err(CliError::cluster)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,107 @@
+//! Packs a project path as a tar archive. It has no owners or times, so equal checkouts give equal digests.
+
+use proto::{
+    content_digest::{Algorithm, ContentDigest},
+    model::project_files::FILE_NAME,
+};
+use std::{
+    collections::{BTreeMap, BTreeSet},
+    fs, io,
+    os::unix::fs::MetadataExt,
+    path::{Path, PathBuf},
+};
+use tar::{Builder, EntryType, Header};
+
+/// The contents of a project path.
+pub struct Archive {
+    /// The digest of `bytes`.
+    pub digest: ContentDigest,
+    /// The tar archive.
+    pub bytes: Vec<u8>,
+    /// The sockets, pipes and devices that it omits.
+    pub(super) skipped: Vec<PathBuf>,
+}
+
+/// Adjustments to a directory's archive, by relative path.
+#[derive(Default)]
+pub(super) struct Layout {
+    /// Entries that are left out.
+    pub excluded: BTreeSet<PathBuf>,
+    /// Entries that are added, empty, if they are missing; `true` for a file.
+    pub required: BTreeMap<PathBuf, bool>,
+}
+
+/// A failure to pack a path.
+#[derive(Debug, thiserror::Error)]
+pub(super) enum PackError {
+    #[error("cannot read {}: {cause}; make it readable, or mount a named volume", path.display())]
+    Read { path: PathBuf, cause: io::Error },
+    #[error(
+        "the stack's project files exceed the size limit: raise --project-files-limit, put code into the image with \
+         build:, or copy data into a named volume with `shoal volume import`"
+    )]
+    TooLarge,
+}
+
+/// Packs a file or directory, or only the required entries if there is no `source`. Links below it stay links.
+pub(super) fn pack(source: Option<&Path>, layout: &Layout, bytes_max: u64) -> Result<Archive, PackError> {
+    let (mut tar, mut skipped, mut missing) = (Builder::new(Vec::new()), Vec::new(), layout.required.clone());
+    let mut pending = Vec::new();
+    if let Some(source) = source {
+        let name = if source.is_file() { FILE_NAME } else { "" };
+        pending.push((fs::canonicalize(source).map_err(unreadable(source))?, PathBuf::from(name)));
+    }
+    while let Some((path, name)) = pending.pop() {
+        let failed = unreadable(&path);
+        let metadata = fs::symlink_metadata(&path).map_err(failed)?;
+        let size = if metadata.is_file() { metadata.len() } else { 0 };
+        if (tar.get_ref().len() as u64).saturating_add(size) > bytes_max {
+            return Err(PackError::TooLarge);
+        }
+        missing.retain(
+            |required, _| if metadata.is_dir() { *required != name } else { !required.starts_with(&name) },
+        );
+        if metadata.is_dir() {
+            append(&mut tar, &name, metadata.mode(), None).map_err(failed)?;
+            let entries = fs::read_dir(&path).map_err(failed)?.map(|entry| entry.map(|it| it.file_name()));
+            let entries = entries.collect::<io::Result<BTreeSet<_>>>().map_err(failed)?;
+            let children = entries.iter().rev().map(|entry| (path.join(entry), name.join(entry)));
+            pending.extend(children.filter(|(_, name)| !layout.excluded.contains(name)));
+        } else if metadata.is_file() {
+            let data = fs::read(&path).map_err(failed)?;
+            append(&mut tar, &name, metadata.mode(), Some(&data)).map_err(failed)?;
+        } else if metadata.is_symlink() {
+            let target = fs::read_link(&path).map_err(failed)?;
+            tar.append_link(&mut header(EntryType::Symlink, 0o777, 0), &name, target).map_err(failed)?;
+        } else {
+            skipped.push(path.clone());
+        }
+    }
+    for (name, is_file) in &missing {
+        append(&mut tar, name, 0o755, is_file.then_some(b"".as_slice())).map_err(unreadable(name))?;
+    }
+    let bytes = tar.into_inner().expect("writing to memory succeeds");
+    Ok(Archive { digest: ContentDigest::of(Algorithm::Sha256, &bytes), bytes, skipped })
+}
+
+/// Appends a file, or without `data` a directory.
+fn append(tar: &mut Builder<Vec<u8>>, name: &Path, mode: u32, data: Option<&[u8]>) -> io::Result<()> {
+    let kind = if data.is_some() { EntryType::Regular } else { EntryType::Directory };
+    let name = if name.as_os_str().is_empty() { Path::new(".") } else { name };
+    let data = data.unwrap_or_default();
+    tar.append_data(&mut header(kind, mode, data.len() as u64), name, data)
+}
+
+fn header(kind: EntryType, mode: u32, size: u64) -> Header {
+    let mut header = Header::new_gnu();
+    header.set_entry_type(kind);
+    header.set_mode(mode & 0o1777);
+    header.set_size(size);
+    header.set_uid(0);
+    header.set_gid(0);
+    header
+}
+
+fn unreadable(path: &Path) -> impl Fn(io::Error) -> PackError + Copy {
+    move |cause| PackError::Read { path: path.to_owned(), cause }
+}

@@ -1,0 +1,107 @@
+//! Turns the bind mounts of paths in the project directory into mounts that work on any node.
+//!
+//! `location` decides where each path lives, `archive` packs contents, and `plan` rewrites the spec.
+
+mod archive;
+mod location;
+mod plan;
+#[cfg(test)]
+mod tests;
+
+pub use archive::Archive;
+pub use location::{Checkout, Survey};
+pub use plan::Plan;
+
+use super::scoped;
+use compose::{At, model::Project};
+use proto::{
+    model::Template,
+    wire::{Mount, ServiceSpec, StackSpec, mount::Kind},
+};
+use std::{fs, io, path::Path};
+
+/// A bind mount whose source is in the project directory.
+#[derive(Debug, Clone)]
+pub struct ProjectMount {
+    /// The relative path, `.` or `./PATH`, with its position in the Compose files.
+    pub path: At<String>,
+    /// The service, as the Compose files define it.
+    pub service: ServiceSpec,
+    /// The bind mount.
+    pub mount: Mount,
+    local: Local,
+}
+
+/// What the client has at a path.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Local {
+    Missing,
+    Empty,
+    Directory,
+    File,
+    /// A socket, a device, or a link out of the project.
+    Unportable,
+}
+
+impl Local {
+    fn of(directory: &str, path: &str) -> Self {
+        let is_inside = |real: &Path| fs::canonicalize(directory).is_ok_and(|root| real.starts_with(root));
+        let path = compose::join(directory, path);
+        match fs::canonicalize(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound && !Path::new(&path).is_symlink() => {
+                Self::Missing
+            }
+            Ok(real) if is_inside(&real) && real.is_file() => Self::File,
+            Ok(real) if is_inside(&real) && real.is_dir() => {
+                let is_empty = fs::read_dir(real).is_ok_and(|mut entries| entries.next().is_none());
+                if is_empty { Self::Empty } else { Self::Directory }
+            }
+            _ => Self::Unportable,
+        }
+    }
+
+    fn has_contents(self) -> bool {
+        matches!(self, Self::Directory | Self::File)
+    }
+}
+
+/// Returns the mounts of project paths. A project in `/` has none, since every host path would be one. Nor has one
+/// that was read from `/dev/stdin`.
+pub fn find(spec: &StackSpec, project: &Project, directory: &str) -> Vec<ProjectMount> {
+    let mut found = Vec::new();
+    for defined in project.services.values().filter(|_| !matches!(directory, "/" | "/dev")) {
+        let name = scoped(&spec.name, &defined.key);
+        let mut services = spec.services.iter().filter_map(|it| it.spec.as_ref());
+        let Some(service) = services.find(|it| it.name == name) else { continue };
+        // The spec has one mount for each mount of the service, in the same order.
+        for (mount, entry) in mounts_of(service).iter().zip(&defined.mounts) {
+            if mount.kind() == Kind::Bind
+                && !Template::is_in(&mount.source)
+                && mount.bind.as_ref().is_none_or(|bind| bind.propagation.is_empty())
+                && let (Some(rest), Some(source)) = (below(&mount.source, directory), &entry.source)
+            {
+                let path = source.with(child(".", rest));
+                let local = Local::of(directory, &path);
+                found.push(ProjectMount { path, service: service.clone(), mount: mount.clone(), local });
+            }
+        }
+    }
+    found
+}
+
+fn mounts_of(service: &ServiceSpec) -> &[Mount] {
+    service.task.as_ref().and_then(|task| task.container.as_ref()).map_or(&[], |it| it.mounts.as_slice())
+}
+
+fn label<'a>(mount: &'a Mount, name: &str) -> Option<&'a str> {
+    mount.volume.as_ref()?.labels.get(name).map(String::as_str)
+}
+
+/// Returns `path` relative to `parent`, which is empty if they are equal.
+fn below<'a>(path: &'a str, parent: &str) -> Option<&'a str> {
+    Path::new(path).strip_prefix(parent).ok()?.to_str()
+}
+
+fn child(parent: &str, rest: &str) -> String {
+    if rest.is_empty() { parent.to_owned() } else { format!("{}/{rest}", parent.trim_end_matches('/')) }
+}

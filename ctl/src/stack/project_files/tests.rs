@@ -1,0 +1,202 @@
+//! Decisions about project paths, from a Compose file to the rewritten mounts.
+
+use super::*;
+use crate::stack::stack_spec;
+use compose::{Files, Report, Source};
+use proto::{
+    model::project_files::volume_name,
+    wire::{InspectProjectResponse, ProjectNode, ProjectQueryResult, ProjectVolume},
+};
+use std::os::unix::fs::{PermissionsExt, symlink};
+use tempfile::TempDir;
+
+struct Disk;
+
+impl Files for Disk {
+    fn read(&self, path: &str) -> io::Result<Vec<u8>> {
+        fs::read(path)
+    }
+}
+
+/// A client and a cluster of two nodes.
+struct Fixture {
+    dir: TempDir,
+    cluster: InspectProjectResponse,
+    deployed: Vec<ServiceSpec>,
+}
+
+fn checkout() -> TempDir {
+    let dir = TempDir::new().unwrap();
+    fs::create_dir(dir.path().join("site")).unwrap();
+    fs::write(dir.path().join("site/page"), "one").unwrap();
+    dir
+}
+
+impl Fixture {
+    fn new() -> Self {
+        let node = |name: &str| ProjectNode {
+            hostname: name.into(),
+            services: vec!["shop_web".into()],
+            found: None,
+        };
+        let nodes = vec![node("a"), node("b")];
+        let cluster =
+            InspectProjectResponse { is_supported: true, has_host_access: true, nodes, ..Default::default() };
+        Self { dir: checkout(), cluster, deployed: Vec::new() }
+    }
+
+    fn path(&self, path: &str) -> String {
+        compose::join(self.dir.path().to_str().unwrap(), path)
+    }
+
+    fn node(&mut self) -> &mut ProjectQueryResult {
+        self.cluster.nodes[0].found.get_or_insert_default()
+    }
+
+    /// Puts a project path with contents on the first node, and returns its host path.
+    fn provide(&mut self, path: &str) -> String {
+        let path = self.path(path);
+        self.node().host_paths.insert(path.clone(), true);
+        path
+    }
+
+    /// Deploys a service with these keys, and returns its mounts.
+    fn deploy(&mut self, keys: &str) -> (Vec<Mount>, Plan) {
+        let (file, report) = (self.path("compose.yaml"), Report::default());
+        fs::write(&file, format!("services: {{web: {{image: app, {keys}}}}}")).unwrap();
+        let checkout =
+            Checkout { directory: self.path("."), compose_files: [(file.clone(), "same".into())].into() };
+        let source = Source {
+            paths: &[file],
+            directory: None,
+            env_files: &[],
+            files: &Disk,
+            variable: &|_| None,
+            keeps_variables: false,
+        };
+        let project = compose::read(&source, &[], &report).unwrap().project;
+        let mut spec = stack_spec(&project, "shop", &report);
+        let mounts = find(&spec, &project, &checkout.directory);
+        let (deployed, cluster) = (self.deployed.clone(), self.cluster.clone());
+        let plan = Plan::new(
+            &Survey { stack: "shop".into(), checkout, mounts, deployed, cluster },
+            &mut spec,
+            10_000,
+        );
+        self.cluster.paths.extend(plan.records.clone());
+        self.cluster.stored_digests.extend(plan.archives.iter().map(|(_, it)| it.digest.to_string()));
+        self.deployed = spec.services.into_iter().filter_map(|it| it.spec).collect();
+        (mounts_of(&self.deployed[0]).to_vec(), plan)
+    }
+
+    fn source(&mut self, keys: &str) -> String {
+        self.deploy(keys).0.remove(0).source
+    }
+}
+
+const READ_ONLY: &str = "volumes: ['./site:/site:ro']";
+const WRITABLE: &str = "volumes: ['./site:/site']";
+
+fn warns(plan: &Plan, text: &str) -> bool {
+    plan.report.warnings().iter().any(|warning| warning.to_string().contains(text))
+}
+
+#[test]
+fn only_changed_contents_or_modes_change_a_sent_file() {
+    let (mut fixture, keys) = (Fixture::new(), "volumes: ['./site/page:/page:ro']");
+    let (first, plan) = fixture.deploy(keys);
+    assert_eq!((first[0].source.as_str(), plan.archives.len(), plan.decisions.len()), ("", 1, 1));
+    assert!(proto::model::Mount::try_from(first[0].clone()).unwrap().project_digest().is_some());
+    fixture.dir = checkout();
+    let page = fixture.provide("site/page");
+    let (second, plan) = fixture.deploy(keys);
+    assert_eq!((&second, plan.archives.len(), plan.decisions.len()), (&first, 0, 0));
+    fs::set_permissions(page, fs::Permissions::from_mode(0o755)).unwrap();
+    assert_ne!(fixture.deploy(keys).0, first);
+}
+
+#[test]
+fn a_source_on_a_node_is_bound_unless_the_service_must_also_run_elsewhere() {
+    let mut fixture = Fixture::new();
+    let site = fixture.provide("site");
+    assert_eq!(fixture.source(READ_ONLY), site);
+    fixture.deployed.clear();
+    assert_eq!(fixture.source(&format!("{READ_ONLY}, deploy: {{mode: global}}")), "");
+}
+
+#[test]
+fn a_missing_source_is_bound_only_on_a_node_with_the_same_project() {
+    for (digest, kind) in [("same", Kind::Bind), ("other", Kind::Volume)] {
+        let mut fixture = Fixture::new();
+        let file = format!("{}/compose.yaml", fixture.provide("."));
+        fixture.node().compose_files.insert(file, digest.into());
+        assert_eq!(fixture.deploy("volumes: ['./data:/data']").0[0].kind(), kind);
+    }
+}
+
+#[test]
+fn data_keeps_its_location_after_a_removal_from_another_checkout_and_read_only() {
+    for is_on_node in [true, false] {
+        let mut fixture = Fixture::new();
+        let expected = if is_on_node { fixture.provide("site") } else { volume_name("shop", "./site") };
+        assert_eq!(fixture.source(WRITABLE), expected);
+        (fixture.dir, fixture.deployed) = (checkout(), Vec::new());
+        fixture.provide("site");
+        assert_eq!(fixture.source(READ_ONLY), expected);
+    }
+}
+
+#[test]
+fn a_bind_from_before_the_upgrade_stays() {
+    for keys in [READ_ONLY, WRITABLE] {
+        let mut fixture = Fixture::new();
+        fixture.cluster.is_supported = false;
+        let before = fixture.deploy(keys).0;
+        (fixture.cluster.is_supported, fixture.cluster.paths) = (true, Default::default());
+        let (after, plan) = fixture.deploy(keys);
+        assert_eq!((&after, after[0].kind()), (&before, Kind::Bind));
+        assert!(warns(&plan, "missing or empty on every node"));
+    }
+}
+
+#[test]
+fn a_change_to_a_path_that_holds_data_only_warns() {
+    let mut fixture = Fixture::new();
+    let (before, plan) = fixture.deploy(WRITABLE);
+    let copy = ProjectVolume { digest: plan.archives[0].1.digest.to_string(), has_data: true };
+    fixture.node().volumes.insert(before[0].source.clone(), copy);
+    assert!(fixture.deploy(WRITABLE).1.report.warnings().is_empty());
+    fs::write(fixture.path("site/page"), "two").unwrap();
+    let (after, plan) = fixture.deploy(WRITABLE);
+    assert!(after == before && warns(&plan, "./site is not updated on node a"));
+}
+
+#[test]
+fn nested_paths_share_their_data() {
+    let (mounts, _) = Fixture::new().deploy("volumes: ['./site:/site:ro', './site/up:/up']");
+    assert_eq!(
+        (mounts[2].target.as_str(), mounts[2].read_only, &mounts[2].source),
+        ("/site/up", true, &mounts[1].source)
+    );
+    let (mounts, _) = Fixture::new().deploy("volumes: ['./site:/site', './site/up:/up']");
+    assert_eq!((mounts.len(), &mounts[0].source), (2, &mounts[1].source));
+    assert_eq!(mounts[1].volume.as_ref().unwrap().subpath, "up");
+}
+
+#[test]
+fn no_link_is_followed_out_of_the_project() {
+    let (mut fixture, outside) = (Fixture::new(), checkout());
+    fs::write(outside.path().join("key"), "private").unwrap();
+    symlink(outside.path(), fixture.path("site/link")).unwrap();
+    let (mounts, plan) = fixture.deploy("volumes: ['./site:/site:ro', './site/link/key:/key:ro']");
+    assert_eq!((mounts[1].kind(), plan.archives.len()), (Kind::Bind, 1));
+    assert!(!String::from_utf8_lossy(&plan.archives[0].1.bytes).contains("private"));
+}
+
+#[test]
+fn missing_and_oversized_sources_are_reported() {
+    let mut fixture = Fixture::new();
+    assert!(warns(&fixture.deploy("volumes: ['./typo:/conf:ro']").1, "./typo does not exist"));
+    fs::write(fixture.path("site/page"), [0; 10_001]).unwrap();
+    assert!(fixture.deploy(READ_ONLY).1.report.errors()[0].to_string().contains("--project-files-limit"));
+}

@@ -1,0 +1,318 @@
+//! Finds the nodes on which a task has its data.
+//!
+//! A slot that has run returns to the copies that it is bound to. Any other task looks for an existing copy of each claim, and
+//! for the services that it shares one with. The user's view of these rules is in `docs/guides/volumes.md`.
+
+use super::{
+    Contents, Owner, Sharing, Status, VolumeRecord,
+    claim::{Claim, first_slot, replicas},
+    claims, describe, is_host_path, mounted_name,
+    record::hostname,
+    sharing::must_spread,
+};
+use crate::{
+    orchestrator::{
+        placement,
+        volume_binding::{is_of_one_slot, shown},
+    },
+    state::State,
+};
+use proto::model::{Availability, NodeId, NodeState, ServiceSpec, SlotKey, stack::stack_of};
+use std::collections::BTreeSet;
+
+pub(crate) type Nodes = BTreeSet<NodeId>;
+
+/// Where a task may run, as far as its data is concerned.
+#[derive(Debug, Default)]
+pub(crate) struct Location<'a> {
+    /// The only nodes that it may run on, with the volume or host path that they have.
+    pub required: Option<(String, Nodes)>,
+    /// Nodes to choose from if one of them fits, in order of importance.
+    pub preferred: Vec<Nodes>,
+    /// The other services that must fit on the same node.
+    pub group: Vec<&'a ServiceSpec>,
+}
+
+/// Why no node has a task's data.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Missing {
+    #[error("cannot return to its data ({} on node {node}): the node was removed; {}", describe(.name), recovery(.name))]
+    Lost { name: String, node: String },
+    #[error(
+        "cannot choose its data: {} has copies on nodes {nodes}; to pick one: shoal volume adopt --node NODE {name}",
+        describe(.name)
+    )]
+    Ambiguous { name: String, nodes: String },
+    #[error("cannot return to its data ({} on node {nodes}): {} is on another node", describe(.name), describe(.other))]
+    Apart { name: String, nodes: String, other: String },
+}
+
+fn recovery(name: &str) -> String {
+    let adopt = format!("to use a copy on another node: shoal volume adopt --node NODE {name}");
+    if is_host_path(name) {
+        adopt
+    } else {
+        format!("to restore it: shoal volume import --node NODE {name}; {adopt}")
+    }
+}
+
+/// Returns where the next task of a slot finds its data.
+pub(crate) fn locate<'a>(
+    sharing: &Sharing<'a>,
+    spec: &ServiceSpec,
+    slot: SlotKey,
+) -> Result<Location<'a>, Missing> {
+    let (state, mut location) = (sharing.state, Location::default());
+    let mut moves = false;
+    for (source, home) in state.homes_of(spec, slot) {
+        let name = mounted_name(source, &spec.name, slot).unwrap_or_else(|| shown(source, &spec.name, slot));
+        let search = Search { sharing, spec, name: &name };
+        let nodes = search.reachable(&[home].into())?;
+        moves |= !nodes.contains(&home);
+        location.require(state, &name, nodes)?;
+    }
+    for claim in claims(spec).filter(|claim| moves && !claim.binds) {
+        let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
+        let search = Search { sharing, spec, name: &name };
+        location.require(state, &name, search.sources(|copy| copy.contents != Contents::Empty))?;
+    }
+    // A binding wins over the claims that were added since: waiting would stop a service that has its data.
+    if location.required.is_some() || !state.records_volumes() {
+        return Ok(location);
+    }
+    let mut abandoned = Nodes::new();
+    for claim in claims(spec) {
+        let Some(name) = mounted_name(claim.source, &spec.name, slot) else { continue };
+        let search = Search { sharing, spec, name: &name };
+        location.require(state, &name, search.required(claim)?)?;
+        location.preferred.extend(search.preferred(claim));
+        abandoned
+            .extend(state.volumes_named(&name).filter(|it| it.status == Status::Abandoned).map(|it| it.node));
+    }
+    location.group = sharing.group(spec);
+    for member in location.group.clone() {
+        for claim in claims(member) {
+            let Some(name) = mounted_name(claim.source, &member.name, first_slot(member)) else { continue };
+            let mut nodes = Search { sharing, spec: member, name: &name }.required(claim).unwrap_or_default();
+            nodes.retain(|node| is_eligible(state, spec, *node) && !abandoned.contains(node));
+            // If the member's data is elsewhere, it is the member that reports the conflict.
+            _ = location.require(state, &name, nodes);
+        }
+    }
+    Ok(location)
+}
+
+impl Location<'_> {
+    /// Restricts the task to the nodes that have a name. An empty set is no restriction.
+    fn require(&mut self, state: &State, name: &str, nodes: Nodes) -> Result<(), Missing> {
+        match &mut self.required {
+            _ if nodes.is_empty() => {}
+            None => self.required = Some((name.to_owned(), nodes)),
+            Some((first, known)) if known.is_disjoint(&nodes) => {
+                let nodes = hostnames(state, first, known);
+                return Err(Missing::Apart { name: first.clone(), nodes, other: name.to_owned() });
+            }
+            Some((_, known)) if known.is_subset(&nodes) => {}
+            Some(required) => *required = (name.to_owned(), &required.1 & &nodes),
+        }
+        Ok(())
+    }
+}
+
+/// The search for one volume or host path of a service.
+struct Search<'s, 'a> {
+    sharing: &'s Sharing<'a>,
+    spec: &'s ServiceSpec,
+    name: &'s str,
+}
+
+impl Search<'_, '_> {
+    /// Returns the nodes that an unbound task must choose from; none if any node will do.
+    fn required(&self, claim: Claim<'_>) -> Result<Nodes, Missing> {
+        let Self { sharing, spec, name } = *self;
+        let (sharers, partners) = (sharing.sharers(spec, name), sharing.partners(spec, name));
+        let is_own = is_of_one_slot(claim.source);
+        if sharing.is_external(name) {
+            let mounted = self.sources(|copy| copy.contents == Contents::External);
+            if !mounted.is_empty() {
+                return Ok(mounted);
+            }
+        }
+        if must_spread(spec) && !is_own {
+            return Ok(Nodes::new());
+        }
+        if !claim.binds && partners.is_empty() {
+            return Ok(self.sources(|copy| copy.contents != Contents::Empty));
+        }
+        if replicas(spec) > Some(1) && !is_own && partners.is_empty() {
+            return Ok(self.sources(|copy| {
+                copy.contents == Contents::External || copy.is_provided && copy.contents == Contents::Data
+            }));
+        }
+        // A service that excludes this one has the copy.
+        if partners.is_empty() && sharers.iter().any(|other| !must_spread(other)) {
+            return Ok(Nodes::new());
+        }
+        let in_use = self.in_use();
+        if !in_use.is_empty() {
+            return self.reachable(&in_use);
+        }
+        let best = self.best_copies();
+        let are_interchangeable = sharers.len() > partners.len()
+            || best.is_subset(&self.copies(|copy| copy.is_provided || copy.contents != Contents::Data));
+        if best.len() > 1 && !are_interchangeable {
+            return Err(self.ambiguous(&best));
+        }
+        self.reachable(&best)
+    }
+
+    /// Returns the nodes that are better than others: first those with data that no replica uses, then those with the source.
+    fn preferred(&self, claim: Claim<'_>) -> impl Iterator<Item = Nodes> + use<> {
+        let taken = self.sharing.nodes_of(self.spec, self.name);
+        let vacant =
+            self.copies(|copy| claim.binds && copy.contents == Contents::Data && !taken.contains(&copy.node));
+        let present = self.sources(|copy| !claim.creates || !claim.binds && copy.contents != Contents::Empty);
+        [vacant, present].into_iter().filter(|nodes| !nodes.is_empty())
+    }
+
+    /// Returns the nodes on which the service or its partners use the name.
+    fn in_use(&self) -> Nodes {
+        let Self { sharing, spec, name } = *self;
+        let mut nodes = sharing.nodes_of(spec, name);
+        nodes.extend(
+            sharing.partners(spec, name).into_iter().flat_map(|partner| sharing.nodes_of(partner, name)),
+        );
+        let is_abandoned =
+            |node| sharing.state.volume(name, node).is_some_and(|it| it.status == Status::Abandoned);
+        nodes.retain(|&node| is_eligible(sharing.state, spec, node) && !is_abandoned(node));
+        nodes
+    }
+
+    /// Returns the copies that are most likely to be the current data, when no service uses any.
+    fn best_copies(&self) -> Nodes {
+        let state = self.sharing.state;
+        let owner = stack_of(&self.spec.labels).map(|stack| Owner::Stack(stack.to_owned()));
+        // Unrelated services bind paths such as /var/log, and should not follow each other.
+        let was_used = |copy: &VolumeRecord| {
+            copy.status == Status::Used && (!copy.is_provided || Some(&copy.owner) == owner.as_ref())
+        };
+        // An unavailable node may have written to a copy since it was last seen empty.
+        let may_have_data =
+            |copy: &VolumeRecord| copy.contents != Contents::Empty || !is_available(state, copy.node);
+        let tiers = [
+            self.copies(|copy| copy.status == Status::Imported && !copy.is_lost(state)),
+            self.copies(|copy| was_used(copy) && may_have_data(copy)),
+            self.copies(|copy| copy.contents != Contents::Empty),
+            self.copies(was_used),
+            self.copies(|copy| copy.is_provided),
+        ];
+        tiers.into_iter().find(|nodes| !nodes.is_empty()).unwrap_or_default()
+    }
+
+    /// Returns the nodes of some copies, or if all are unavailable, those of the copies that may replace them.
+    fn reachable(&self, nodes: &Nodes) -> Result<Nodes, Missing> {
+        let (spec, name, state) = (self.spec, self.name, self.sharing.state);
+        let Some(&first) = nodes.first() else { return Ok(Nodes::new()) };
+        let is_usable = |&id: &NodeId| {
+            is_available(state, id)
+                && state.node(id).is_some_and(|node| placement::may_keep(node, &spec.task))
+        };
+        if !nodes.iter().any(is_usable) {
+            let others = stand_ins(state, spec, name, first);
+            let joined = &others & &self.in_use();
+            if !joined.is_empty() && !self.sharing.partners(spec, name).is_empty() {
+                return Ok(joined);
+            }
+            if !others.is_empty() {
+                return Ok(others);
+            }
+        }
+        let members: Nodes = nodes.iter().copied().filter(|&node| state.node(node).is_some()).collect();
+        if !members.is_empty() {
+            return Ok(members);
+        }
+        let mut imported = self.copies(|copy| copy.status == Status::Imported && !copy.is_lost(state));
+        // Replicas that had a copy per node each need an import of their own.
+        let taken = self.sharing.nodes_of(spec, name);
+        let is_per_node = replicas(spec) > Some(1) && self.sharing.partners(spec, name).is_empty();
+        imported.retain(|node| !is_per_node || !taken.contains(node));
+        match imported.len() {
+            0 => Err(Missing::Lost { name: name.to_owned(), node: hostnames(state, name, nodes) }),
+            count if count == 1 || is_per_node => Ok(imported),
+            _ => Err(self.ambiguous(&imported)),
+        }
+    }
+
+    /// Returns the nodes that were seen to have a source, and if there are any, those that are too old to be probed.
+    fn sources(&self, keep: impl Fn(&VolumeRecord) -> bool) -> Nodes {
+        let state = self.sharing.state;
+        let mut nodes = self.copies(|copy| copy.is_observed && !copy.is_lost(state) && keep(copy));
+        if !nodes.is_empty() {
+            nodes.extend(state.nodes().map(|node| node.id).filter(|&node| !state.probes_paths(node)));
+        }
+        nodes
+    }
+
+    /// Returns the nodes of the matching copies that the service may use.
+    fn copies(&self, keep: impl Fn(&VolumeRecord) -> bool) -> Nodes {
+        let state = self.sharing.state;
+        let copies =
+            state.volumes_named(self.name).filter(|copy| copy.status != Status::Abandoned && keep(copy));
+        copies.map(|copy| copy.node).filter(|&node| is_eligible(state, self.spec, node)).collect()
+    }
+
+    fn ambiguous(&self, nodes: &Nodes) -> Missing {
+        Missing::Ambiguous {
+            name: self.name.to_owned(),
+            nodes: hostnames(self.sharing.state, self.name, nodes),
+        }
+    }
+}
+
+/// Returns the nodes to which a task may fail over from a host path on `home`: those where the user provided it, with contents.
+pub(crate) fn stand_ins(state: &State, spec: &ServiceSpec, name: &str, home: NodeId) -> Nodes {
+    let provided = state
+        .volumes_named(name)
+        .filter(|it| it.is_observed && is_host_path(name))
+        .filter(|it| it.contents == Contents::External || it.is_provided && it.contents == Contents::Data);
+    let is_usable =
+        |&node: &NodeId| node != home && is_available(state, node) && is_eligible(state, spec, node);
+    provided.map(|copy| copy.node).filter(is_usable).collect()
+}
+
+/// Returns whether a node is a member that is neither down nor drained.
+pub(crate) fn is_available(state: &State, node: NodeId) -> bool {
+    state
+        .node(node)
+        .is_some_and(|it| it.status.state == NodeState::Ready && it.spec.availability != Availability::Drain)
+}
+
+/// Returns whether a service's constraints allow a node. Those of a removed node cannot be evaluated, so its data counts.
+pub(super) fn is_eligible(state: &State, spec: &ServiceSpec, node: NodeId) -> bool {
+    state.node(node).is_none_or(|node| placement::first_unmet(node, &spec.task.constraints).is_none())
+}
+
+/// Returns whether a slot's location depends on its bindings alone, and not on records or other services.
+pub(crate) fn is_settled(state: &State, spec: &ServiceSpec, slot: SlotKey) -> bool {
+    if matches!(slot, SlotKey::Node(_)) || claims(spec).next().is_none() {
+        return true;
+    }
+    let mut homes = state.homes_of(spec, slot).peekable();
+    homes.peek().is_some() && homes.all(|(source, node)| !is_host_path(source) && state.node(node).is_some())
+}
+
+/// Lists the first few nodes with a copy by hostname.
+pub(super) fn hostnames(state: &State, name: &str, nodes: &Nodes) -> String {
+    const LISTED_MAX: usize = 5;
+    let of = |&node: &NodeId| {
+        let recorded =
+            || state.volume(name, node).map_or_else(|| node.to_string(), |copy| copy.hostname.clone());
+        state.node(node).map_or_else(recorded, |node| hostname(node))
+    };
+    let mut names: Vec<String> = nodes.iter().map(of).collect();
+    names.sort();
+    match names.split_at_checked(LISTED_MAX) {
+        Some((first, rest)) if !rest.is_empty() => format!("{} and {} more", first.join(", "), rest.len()),
+        _ => names.join(", "),
+    }
+}

@@ -1,0 +1,140 @@
+//! Which services share a volume or host path, and where their tasks are.
+
+use super::{
+    Contents, Nodes, Status,
+    claim::{first_slot, replicas},
+    claims, is_host_path, mounted_name,
+};
+use crate::{
+    orchestrator::{
+        slots::{holds_node, is_live},
+        volume_binding::is_of_one_slot,
+    },
+    state::{State, host_ports},
+};
+use proto::model::{AffinityTo, Name, NodeId, ServiceSpec, SlotKey, TasksOf, stack::stack_of};
+use std::collections::{BTreeMap, BTreeSet};
+
+/// An index of the services' claims, for one scheduling round.
+pub(crate) struct Sharing<'a> {
+    pub(super) state: &'a State,
+    /// The services that claim each name in all of their slots, and whether the claim binds.
+    claimants: BTreeMap<String, Vec<(&'a ServiceSpec, bool)>>,
+    /// For each name, the nodes to which each service is bound or has a task assigned.
+    occupied: BTreeMap<String, BTreeMap<&'a Name, Nodes>>,
+}
+
+impl<'a> Sharing<'a> {
+    pub fn of(state: &'a State) -> Self {
+        let mut sharing = Self { state, claimants: BTreeMap::new(), occupied: BTreeMap::new() };
+        for service in state.services().filter(|it| !it.removing && claims(&it.spec).next().is_some()) {
+            let spec = &*service.spec;
+            for claim in claims(spec).filter(|claim| !is_of_one_slot(claim.source)) {
+                if let Some(name) = mounted_name(claim.source, &spec.name, first_slot(spec)) {
+                    sharing.claimants.entry(name).or_default().push((spec, claim.binds));
+                }
+            }
+            for slot in state.slots_with_data(&spec.name) {
+                state
+                    .homes_of(spec, slot)
+                    .for_each(|(source, node)| sharing.occupy(source, spec, slot, node));
+            }
+            for task in state.tasks_of(service.id).filter(|task| is_live(task) && holds_node(task)) {
+                task.node.into_iter().for_each(|node| sharing.assign(&task.spec, task.slot, node));
+            }
+        }
+        sharing
+    }
+
+    /// Adds a task that is assigned to a node.
+    pub fn assign(&mut self, spec: &'a ServiceSpec, slot: SlotKey, node: NodeId) {
+        claims(spec).for_each(|claim| self.occupy(claim.source, spec, slot, node));
+    }
+
+    fn occupy(&mut self, source: &str, spec: &'a ServiceSpec, slot: SlotKey, node: NodeId) {
+        if let Some(name) = mounted_name(source, &spec.name, slot) {
+            self.occupied.entry(name).or_default().entry(&spec.name).or_default().insert(node);
+        }
+    }
+
+    /// Returns the nodes on which a service uses a name.
+    pub(super) fn nodes_of(&self, spec: &ServiceSpec, name: &str) -> Nodes {
+        self.occupied.get(name).and_then(|services| services.get(&spec.name)).cloned().unwrap_or_default()
+    }
+
+    /// Returns the other services that expect the same files under a name. A host path is shared only within a stack, and only if
+    /// one of its services writes to it.
+    pub(super) fn sharers(&self, spec: &ServiceSpec, name: &str) -> Vec<&'a ServiceSpec> {
+        let stack = stack_of(&spec.labels);
+        let in_scope =
+            |other: &ServiceSpec| !is_host_path(name) || stack.is_some() && stack_of(&other.labels) == stack;
+        let all = self.claimants.get(name).into_iter().flatten().filter(|(other, _)| in_scope(other));
+        let mut others: Vec<_> =
+            all.clone().map(|(other, _)| *other).filter(|it| it.name != spec.name).collect();
+        if others.is_empty() || !all.clone().any(|(_, binds)| *binds) || self.is_external(name) {
+            return Vec::new();
+        }
+        others.dedup_by(|one, other| one.name == other.name);
+        others
+    }
+
+    /// Returns the sharers whose tasks can all run on one node with those of `spec`.
+    pub(super) fn partners(&self, spec: &ServiceSpec, name: &str) -> Vec<&'a ServiceSpec> {
+        let mut sharers = self.sharers(spec, name);
+        sharers.retain(|other| !must_spread(spec) && !must_spread(other) && !exclude_each_other(spec, other));
+        sharers
+    }
+
+    /// Returns the partners of a service, transitively.
+    pub(super) fn group(&self, spec: &ServiceSpec) -> Vec<&'a ServiceSpec> {
+        let (mut group, mut names, mut members) = (Vec::new(), BTreeSet::new(), BTreeSet::from([&spec.name]));
+        let mut queue = vec![spec];
+        while let Some(member) = queue.pop() {
+            let own = claims(member)
+                .filter_map(|claim| mounted_name(claim.source, &member.name, first_slot(member)));
+            for name in own.filter(|name| names.insert(name.clone())) {
+                for partner in self.partners(member, &name) {
+                    if members.insert(&partner.name) {
+                        group.push(partner);
+                        queue.push(partner);
+                    }
+                }
+            }
+        }
+        group
+    }
+
+    /// Returns whether a name refers to storage outside the nodes, and no task has used local data under it. Other local files
+    /// are taken for strays in a bare mount point.
+    pub(super) fn is_external(&self, name: &str) -> bool {
+        let copies = || self.state.volumes_named(name);
+        copies().any(|copy| copy.contents == Contents::External && copy.is_observed)
+            && !copies().any(|copy| {
+                copy.contents == Contents::Data && matches!(copy.status, Status::Used | Status::Imported)
+            })
+    }
+}
+
+/// Returns whether a service's own settings keep its tasks from all running on one node.
+pub(super) fn must_spread(spec: &ServiceSpec) -> bool {
+    replicas(spec).is_none_or(|replicas| {
+        spec.task.max_replicas_per_node.is_some_and(|max| max < replicas)
+            || replicas > 1
+                && (!spec.task.rules.max_replicas_per.is_empty() || exclude_each_other(spec, spec))
+    })
+}
+
+/// Returns whether a host port or a required anti-affinity keeps the tasks of two services apart.
+fn exclude_each_other(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    host_ports(one).any(|port| host_ports(other).any(|taken| taken == port))
+        || avoids(one, other)
+        || avoids(other, one)
+}
+
+fn avoids(one: &ServiceSpec, other: &ServiceSpec) -> bool {
+    one.task.rules.anti_affinities.iter().filter(|rule| rule.weight.is_none()).any(|rule| match &rule.to {
+        AffinityTo::Tasks(TasksOf::Service(name)) => other.name == *name,
+        AffinityTo::Tasks(TasksOf::Label(key, value)) => other.labels.get(key) == Some(value),
+        AffinityTo::Nodes(_) => false,
+    })
+}

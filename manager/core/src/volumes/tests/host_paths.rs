@@ -1,0 +1,106 @@
+//! Bind mounts.
+
+use super::*;
+
+#[test]
+fn tasks_go_to_the_node_that_has_the_source() {
+    for (read_only, replicas) in [(false, 1), (false, 2), (true, 2)] {
+        let mut harness = cluster();
+        harness.observe(2, [found(PATH, Contents::Empty)]);
+        harness.observe(3, [found(PATH, Contents::Data)]);
+        let web = harness.create(service("web").mount(directory()).replicas(replicas));
+        harness.update(web, |spec| spec.task.container.mounts[0].read_only = read_only);
+        harness.settle();
+        assert_eq!(harness.nodes_of(web), vec![3; replicas as usize]);
+    }
+}
+
+#[test]
+fn a_task_waits_for_a_directory_that_was_created_for_it() {
+    let mut harness = cluster();
+    let db = harness.start(service("db").mount(directory()));
+    harness.observe(2, [found(PATH, Contents::Data)]);
+    harness.evacuate(1);
+    assert!(harness.reason(db).starts_with("cannot return to its data (host path /srv/data on node node-1)"));
+    harness.leave(db);
+    assert_ne!(harness.nodes_of(db), [0]);
+}
+
+#[test]
+fn a_stack_fails_over_together_to_a_provided_directory_with_contents() {
+    let mut harness = cluster();
+    harness.observe(1, [found(PATH, Contents::Data)]);
+    harness.observe(2, [found(PATH, Contents::Empty)]);
+    let [web, worker] =
+        ["web", "worker"].map(|name| harness.start(service(name).of_stack("shop").mount(directory())));
+    harness.scale(worker, 0);
+    harness.evacuate(1);
+    assert_eq!(harness.nodes_of(web), [0]);
+    harness.observe(3, [found(PATH, Contents::Data)]);
+    harness.edit_node(id(1), |node| node.spec.availability = Availability::Active);
+    harness.scale(worker, 1);
+    harness.settle();
+    assert_eq!([harness.nodes_of(web), harness.nodes_of(worker)].concat(), [3, 3]);
+    assert!(harness.warnings().starts_with("host path /srv/data exists on several nodes"));
+}
+
+#[test]
+fn a_network_file_system_holds_no_task_but_a_bare_mount_point_gets_none() {
+    let mut harness = cluster();
+    for (node, contents) in [(1, Contents::External), (2, Contents::Empty), (3, Contents::External)] {
+        harness.observe(node, [found(PATH, contents)]);
+    }
+    let db = harness.start(service("db").mount(directory()));
+    assert_eq!(waiting_without(&harness.state, id(1)), []);
+    harness.retire(1);
+    assert_eq!((harness.nodes_of(db), harness.warnings()), (vec![3], String::new()));
+}
+
+#[test]
+fn opted_out_and_system_paths_hold_no_task() {
+    for (source, anywhere) in [(PATH, true), ("/etc/localtime", false), ("/dev/shm", false)] {
+        let mut harness = cluster();
+        let options = BindOptions { anywhere, ..Default::default() };
+        let web = harness.start(service("web").mount(MountKind::Bind { source: source.into(), options }));
+        harness.evacuate(1);
+        assert_eq!(harness.nodes_of(web), [2], "{source}");
+    }
+}
+
+#[test]
+fn unrelated_services_do_not_follow_each_other_to_a_provided_path() {
+    let mut harness = cluster();
+    (1..=3).for_each(|node| harness.observe(node, [found(PATH, Contents::Data)]));
+    let services = ["a", "b"].map(|name| harness.start(service(name).of_stack(name).mount(directory())));
+    assert_eq!(services.map(|service| harness.nodes_of(service)).concat(), [1, 2]);
+}
+
+#[test]
+fn spread_replicas_avoid_a_mount_point_with_stray_files() {
+    let mut harness = cluster();
+    for (node, contents) in [(1, Contents::Data), (2, Contents::External), (3, Contents::External)] {
+        harness.observe(node, [found(PATH, contents)]);
+    }
+    let web = harness.start(service("web").mount(directory()).replicas(2).max_per_node(1));
+    assert_eq!(harness.nodes_of(web), [2, 3]);
+}
+
+#[test]
+fn no_task_fails_over_to_a_directory_that_was_replaced() {
+    let mut harness = cluster();
+    (1..=2).for_each(|node| harness.observe(node, [found(PATH, Contents::Data)]));
+    harness.apply(&adopt(&harness.state, PATH, id(2), None).unwrap());
+    let db = harness.start(service("db").mount(directory()));
+    harness.evacuate(2);
+    assert_eq!(harness.nodes_of(db), [0]);
+}
+
+#[test]
+fn a_silent_node_is_named_only_for_a_path_that_no_other_has() {
+    let mut harness = cluster();
+    harness.observe(1, [found(PATH, Contents::Data)]);
+    let warnings =
+        unprobed_warnings(&harness.state, &[PATH, "/new"].map(String::from).into(), &[id(2)].into());
+    assert_eq!(warnings.len(), 1);
+    assert!(warnings[0].starts_with("host path /new was not found, but node node-2 did not respond"));
+}

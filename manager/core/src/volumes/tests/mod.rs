@@ -1,0 +1,90 @@
+//! Placement by data, on a cluster of three nodes.
+
+mod host_paths;
+mod named;
+mod records;
+mod removal;
+
+use super::*;
+use crate::{
+    requests::data,
+    testing::{ServiceBuilder, TestHarness, node, service},
+};
+use proto::model::{Availability, BindOptions, MountKind, NodeId, ServiceId, Timestamp};
+
+const PATH: &str = "/srv/data";
+
+fn cluster() -> TestHarness {
+    let mut harness = TestHarness::new();
+    (1..=3).for_each(|number| _ = harness.add(node(number)));
+    harness
+}
+
+fn id(node: u128) -> NodeId {
+    NodeId::from_bits(node)
+}
+
+fn found(name: &str, contents: Contents) -> Observation {
+    Observation { name: name.into(), contents, stack: None, imported_at: None }
+}
+
+fn imported(name: &str) -> Observation {
+    Observation { imported_at: Some(Timestamp(1)), ..found(name, Contents::Data) }
+}
+
+/// Returns a writable bind mount as Compose's short syntax makes it.
+fn directory() -> MountKind {
+    MountKind::Bind {
+        source: PATH.into(),
+        options: BindOptions { create_source: true, ..Default::default() },
+    }
+}
+
+impl TestHarness {
+    fn observe(&mut self, node: u128, found: impl Into<Vec<Observation>>) {
+        self.apply(&observe(
+            &self.state,
+            id(node),
+            self.state.version(),
+            &[PATH.to_owned()].into(),
+            found.into(),
+        ));
+        self.settle();
+    }
+
+    fn start(&mut self, service: ServiceBuilder) -> ServiceId {
+        let service = self.create(service);
+        self.settle();
+        service
+    }
+
+    /// Returns the node of each live task, or 0 if it waits.
+    fn nodes_of(&self, service: ServiceId) -> Vec<u128> {
+        self.live(service).iter().map(|task| task.node.map_or(0, NodeId::bits)).collect()
+    }
+
+    fn reason(&self, service: ServiceId) -> String {
+        self.live(service)[0].status.message.to_string()
+    }
+
+    fn evacuate(&mut self, node: u128) {
+        self.drain(id(node));
+        self.settle();
+    }
+
+    fn retire(&mut self, node: u128) {
+        self.evacuate(node);
+        self.remove_node(id(node));
+        self.settle();
+    }
+
+    fn leave(&mut self, service: ServiceId) {
+        self.apply(&data::leave(&self.state, &self.service(service), None).unwrap());
+        self.settle();
+    }
+
+    fn warnings(&self) -> String {
+        let names: Vec<_> = self.state.services().map(|service| service.spec.name.clone()).collect();
+        warnings(&self.state, &names).join("\n")
+    }
+}

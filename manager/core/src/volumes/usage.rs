@@ -1,0 +1,145 @@
+//! Who uses and owns a copy, and the requests that adopt or forget one.
+
+use super::{
+    Contents, Owner, Status, VolumeChange, VolumeRecord, claim::first_slot, describe, is_host_path,
+    mounted_name, named_sources, record::hostname, stand_ins,
+};
+use crate::{
+    orchestrator::{runs, slots::holds_node},
+    state::{Change, State, Transaction},
+};
+use proto::model::{Name, NodeId, ServiceSpec, SlotKey, Task, stack::stack_of};
+use std::collections::BTreeSet;
+
+/// Why a copy cannot be adopted.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub enum VolumeError {
+    /// The cluster's feature level is too low.
+    #[error("the cluster does not record volumes yet: upgrade all managers")]
+    Unsupported,
+    /// The node has no such copy.
+    #[error("{} not found on node {node}: list the copies with `shoal volume ls --cluster`", describe(.name))]
+    NotFound {
+        /// The volume or host path.
+        name: String,
+        /// The node's hostname.
+        node: String,
+    },
+    /// Tasks are running on the copy that would be replaced.
+    #[error("{} is in use on node {node}: scale the services that mount it there to 0, and retry", describe(.name))]
+    InUse {
+        /// The volume or host path.
+        name: String,
+        /// The hostname of the node where it is in use.
+        node: String,
+    },
+}
+
+fn mounts(spec: &ServiceSpec, slot: SlotKey, name: &str) -> bool {
+    named_sources(spec).any(|(source, _)| mounted_name(source, &spec.name, slot).as_deref() == Some(name))
+}
+
+/// Returns the tasks that were assigned to a copy, in any state.
+pub(crate) fn tasks_on_copy<'a>(
+    state: &'a State,
+    name: &'a str,
+    node: NodeId,
+) -> impl Iterator<Item = &'a Task> {
+    state.tasks_on(node).map(AsRef::as_ref).filter(move |task| mounts(&task.spec, task.slot, name))
+}
+
+/// Returns whether a task is running on a copy.
+pub(crate) fn is_mounted(state: &State, copy: &VolumeRecord) -> bool {
+    tasks_on_copy(state, &copy.name, copy.node).any(|task| runs(state, task))
+}
+
+/// Returns the services that have a task on a copy, or whose next task must return to it.
+pub fn users(state: &State, copy: &VolumeRecord) -> BTreeSet<Name> {
+    let tasks = tasks_on_copy(state, &copy.name, copy.node).filter(|task| holds_node(task));
+    let specs = tasks.map(|task| &*task.spec).chain(bound_specs(state, copy));
+    specs.map(|spec| spec.name.clone()).collect()
+}
+
+fn bound_specs<'a>(state: &'a State, copy: &'a VolumeRecord) -> impl Iterator<Item = &'a ServiceSpec> {
+    state.bound_to(&copy.name, copy.node).filter_map(move |(service, slot)| {
+        let spec = &*state.service_named(service)?.spec;
+        let is_it = |(source, _)| mounted_name(source, service, slot).as_ref() == Some(&copy.name);
+        state.homes_of(spec, slot).any(is_it).then_some(spec)
+    })
+}
+
+/// Returns the data on a node, each with the services that wait while the node is unavailable.
+pub fn waiting_without(state: &State, node: NodeId) -> Vec<(&VolumeRecord, BTreeSet<Name>)> {
+    let mut data = Vec::new();
+    for copy in state.volumes().filter(|copy| copy.node == node) {
+        let waiting =
+            bound_specs(state, copy).filter(|spec| stand_ins(state, spec, &copy.name, node).is_empty());
+        let waiting: BTreeSet<Name> = waiting.map(|spec| spec.name.clone()).collect();
+        let is_data =
+            copy.contents == Contents::Data && (!is_host_path(&copy.name) || copy.status == Status::Used);
+        if is_data || !waiting.is_empty() {
+            data.push((copy, waiting));
+        }
+    }
+    data
+}
+
+/// Returns the owner of the other copies of a volume, or else that of the services that mount it, including `mounter`.
+pub(crate) fn owner_of_new_copy(state: &State, name: &str, mounter: Option<&ServiceSpec>) -> Owner {
+    if let Some(copy) = state.volumes_named(name).find(|copy| copy.owner != Owner::None) {
+        return copy.owner.clone();
+    }
+    let specs =
+        state.services().map(|service| &*service.spec).filter(|spec| mounts(spec, first_slot(spec), name));
+    let stacks: BTreeSet<Option<&str>> = specs.chain(mounter).map(|spec| stack_of(&spec.labels)).collect();
+    match stacks.first() {
+        _ if stacks.len() > 1 => Owner::Ambiguous,
+        Some(Some(stack)) => Owner::Stack((*stack).to_owned()),
+        _ => Owner::None,
+    }
+}
+
+/// Makes a node's copy replace the others on which no task is running. With `stack`, it sets the owner of all copies; if tasks
+/// have already used this one, that is the only change.
+pub fn adopt(
+    state: &State,
+    name: &str,
+    node: NodeId,
+    stack: Option<String>,
+) -> Result<Transaction, VolumeError> {
+    if !state.records_volumes() {
+        return Err(VolumeError::Unsupported);
+    }
+    let chosen = state.volume(name, node).filter(|copy| !copy.is_lost(state)).ok_or_else(|| {
+        let node = state.node(node).map_or_else(|| node.to_string(), |node| hostname(node));
+        VolumeError::NotFound { name: name.to_owned(), node }
+    })?;
+    let only_sets_owner = stack.is_some() && chosen.status == Status::Used;
+    let others = state.volumes_named(name).filter(|copy| copy.node != node && !only_sets_owner);
+    let (busy, idle): (Vec<_>, Vec<_>) = others.partition(|copy| is_mounted(state, copy));
+    if let Some(busy) = busy.first().filter(|_| idle.iter().all(|copy| users(state, copy).is_empty())) {
+        return Err(VolumeError::InUse { name: name.to_owned(), node: busy.hostname.clone() });
+    }
+    let puts = state.volumes_named(name).filter(|copy| copy.node == node || stack.is_some()).map(|copy| {
+        VolumeChange::Put(VolumeRecord {
+            owner: stack.clone().map_or_else(|| copy.owner.clone(), Owner::Stack),
+            status: if copy.node == node { Status::Used } else { copy.status },
+            // The user's choice overrides a concurrent observation.
+            version: u64::MAX,
+            ..copy.clone()
+        })
+    });
+    let replaced =
+        idle.iter().map(|copy| VolumeChange::Replace { name: name.to_owned(), from: copy.node, to: node });
+    Ok(transaction(puts.chain(replaced).collect()))
+}
+
+/// Removes the record of a copy, and the bindings to it.
+pub fn forget(state: &State, name: &str, node: NodeId) -> Transaction {
+    let remove = |_| VolumeChange::Remove { name: name.to_owned(), node, as_of: state.version() };
+    transaction(state.volume(name, node).map(remove).into_iter().collect())
+}
+
+pub(super) fn transaction(changes: Vec<VolumeChange>) -> Transaction {
+    Transaction::of(if changes.is_empty() { Vec::new() } else { vec![Change::ChangeVolumes(changes)] })
+}

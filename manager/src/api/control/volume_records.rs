@@ -1,0 +1,57 @@
+//! Refreshes the volume records before a request is authorized and its tasks are placed.
+
+use super::{ControlService, services::checked};
+use crate::rpc::status::of_propose;
+use manager_core::{
+    authz::note_volumes,
+    requests::find,
+    volumes::{has_data, host_paths, unprobed_warnings},
+};
+use proto::{
+    model::{ServiceSpec, UserRole},
+    wire,
+};
+use std::collections::BTreeSet;
+use tonic::Status;
+
+impl ControlService {
+    /// Refreshes the records if a spec has data. If it did, returns the warnings about nodes that did not respond.
+    pub(super) async fn refresh_volumes(
+        &self,
+        specs: Vec<&ServiceSpec>,
+    ) -> Result<Option<Vec<String>>, Status> {
+        if !specs.iter().copied().any(has_data) {
+            return Ok(None);
+        }
+        let mut paths: BTreeSet<String> = specs.into_iter().flat_map(host_paths).collect();
+        // Only admins may add bind mounts, so others must not learn which paths exist.
+        if self.person().is_some_and(|user| user.level < UserRole::Admin) {
+            paths = &self.volumes.mounted_paths() & &paths;
+        }
+        let silent = self.volumes.all(&paths).await.map_err(of_propose)?.failures.into_keys().collect();
+        Ok(Some(unprobed_warnings(&self.volumes.store.latest(), &paths, &silent)))
+    }
+
+    /// Refreshes the records if an update changes a service's mounts. The update itself reports an invalid request.
+    pub(super) async fn refresh_for_update(
+        &self,
+        service: &str,
+        spec: Option<&wire::ServiceSpec>,
+    ) -> Result<(), Status> {
+        let container = spec.and_then(|spec| spec.task.as_ref()?.container.as_ref());
+        if container.is_none_or(|container| container.mounts.is_empty()) {
+            return Ok(());
+        }
+        let state = self.recent_state().await?;
+        let Ok(old) = find::service(&state, service).map(|service| &*service.spec) else { return Ok(()) };
+        let Ok(mut new) = checked(&state, spec.cloned(), Some(old)) else { return Ok(()) };
+        note_volumes(&mut new, Some(old), self.person());
+        // A template makes a source depend on the labels or the slots.
+        let is_templated =
+            container.is_some_and(|it| it.mounts.iter().any(|mount| mount.source.contains("{{")));
+        if is_templated || new.task.container.mounts != old.task.container.mounts {
+            self.refresh_volumes(vec![&new]).await?;
+        }
+        Ok(())
+    }
+}

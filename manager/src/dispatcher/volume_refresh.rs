@@ -1,0 +1,135 @@
+//! Updates the volume records from the nodes' reports.
+
+use super::{NodeQueries, QUERY_TIMEOUT, QueryError};
+use crate::consensus::store::{ProposeError, Store};
+use manager_core::volumes::{self, Contents, Observation, is_host_path};
+use proto::{
+    model::{NodeId, Timestamp},
+    wire::{DataContents, DataQuery, DataReport, NodeQuery},
+};
+use std::collections::{BTreeMap, BTreeSet};
+use tracing::debug;
+
+/// Queries nodes for their data, and commits what has changed.
+#[derive(Clone)]
+pub struct VolumeRefresh {
+    /// Has no author: an observation is the cluster's own change, whichever request prompts it.
+    pub store: Store,
+    /// The client for the nodes.
+    pub queries: NodeQueries,
+}
+
+/// The outcome of a refresh.
+#[derive(Debug, Default)]
+pub struct Refreshed {
+    /// The nodes that did not respond. Their records are unchanged, like those of nodes that are too old to report.
+    pub failures: BTreeMap<NodeId, QueryError>,
+}
+
+impl VolumeRefresh {
+    /// Refreshes the volumes and the given host paths on all nodes.
+    pub async fn all(&self, paths: &BTreeSet<String>) -> Result<Refreshed, ProposeError> {
+        let nodes = self.store.latest().nodes().map(|node| node.id).collect();
+        self.nodes(nodes, paths).await
+    }
+
+    /// Refreshes the volumes and the given host paths on some nodes. Does nothing until the cluster records volumes.
+    pub async fn nodes(
+        &self,
+        nodes: Vec<NodeId>,
+        paths: &BTreeSet<String>,
+    ) -> Result<Refreshed, ProposeError> {
+        let mut refreshed = Refreshed::default();
+        self.store.settle().await?;
+        if !self.store.latest().records_volumes() {
+            return Ok(refreshed);
+        }
+        let as_of = self.store.latest().version();
+        let data = Some(DataQuery { host_paths: paths.iter().cloned().collect() });
+        let query = NodeQuery { data, ..Default::default() };
+        let queries = nodes.into_iter().map(|node| (node, query.clone())).collect();
+        let mut batch = Vec::new();
+        for (node, outcome) in self.queries.query_all(queries, QUERY_TIMEOUT).await {
+            match outcome {
+                Ok(result) => batch.extend(result.data.map(|report| {
+                    let (probed, found) = observations(report, paths);
+                    volumes::observe(&self.store.latest(), node, as_of, &probed, found)
+                })),
+                Err(error) => {
+                    debug!(%node, %error, "node did not report its volumes");
+                    refreshed.failures.insert(node, error);
+                }
+            }
+        }
+        batch.retain(|transaction| !transaction.changes.is_empty());
+        if !batch.is_empty() {
+            self.store.propose_all(batch).await?;
+        }
+        Ok(refreshed)
+    }
+
+    /// Returns the host paths of all services.
+    pub fn mounted_paths(&self) -> BTreeSet<String> {
+        self.store.latest().services().flat_map(|service| volumes::host_paths(&service.spec)).collect()
+    }
+}
+
+/// Returns the requested paths whose probe succeeded, and everything that exists.
+fn observations(report: DataReport, requested: &BTreeSet<String>) -> (BTreeSet<String>, Vec<Observation>) {
+    let (mut probed, mut found) = (BTreeSet::new(), Vec::new());
+    for volume in report.volumes.into_iter().filter(|volume| !is_host_path(&volume.name)) {
+        found.push(Observation {
+            contents: contents(volume.contents()).unwrap_or(Contents::Data),
+            name: volume.name,
+            stack: Some(volume.stack).filter(|stack| !stack.is_empty()),
+            imported_at: volume.imported_at.map(Timestamp),
+        });
+    }
+    for (name, reported) in report.host_paths {
+        let reported = DataContents::try_from(reported).unwrap_or_default();
+        if reported != DataContents::Unspecified && requested.contains(&name) {
+            probed.insert(name.clone());
+            found.extend(contents(reported).map(|contents| Observation {
+                name,
+                contents,
+                stack: None,
+                imported_at: None,
+            }));
+        }
+    }
+    (probed, found)
+}
+
+fn contents(reported: DataContents) -> Option<Contents> {
+    match reported {
+        DataContents::Unspecified | DataContents::Missing => None,
+        DataContents::Empty => Some(Contents::Empty),
+        DataContents::Data => Some(Contents::Data),
+        DataContents::External => Some(Contents::External),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use proto::wire::VolumeReport;
+
+    #[test]
+    fn an_unknown_result_is_neither_missing_nor_empty() {
+        let paths = [
+            ("/empty", DataContents::Empty),
+            ("/missing", DataContents::Missing),
+            ("/hung", DataContents::Unspecified),
+            ("/unrequested", DataContents::Data),
+        ];
+        let report = DataReport {
+            volumes: vec![VolumeReport { name: "db".into(), contents: 99, ..Default::default() }],
+            host_paths: paths.map(|(path, contents)| (path.to_owned(), i32::from(contents))).into(),
+        };
+        let requested = ["/empty", "/missing", "/hung", "/omitted"].map(String::from).into();
+        let (probed, found) = observations(report, &requested);
+        assert_eq!(Vec::from_iter(probed), ["/empty", "/missing"]);
+        let found: Vec<_> = found.iter().map(|it| (it.name.as_str(), it.contents)).collect();
+        assert_eq!(found, [("db", Contents::Data), ("/empty", Contents::Empty)]);
+    }
+}

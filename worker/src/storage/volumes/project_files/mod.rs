@@ -1,0 +1,186 @@
+//! Fills volumes with project files, unless they hold data. All functions block.
+//!
+//! ```text
+//! <volume>/.project/<version>/listing.json   the contents that were sent; the version is a digest, or `empty`
+//! <volume>/.project/<version>/_data          its directory; absent for the current version, which is `<volume>/_data`
+//! ```
+//!
+//! Versions are exchanged by renaming, and nothing is changed in place. During a rolling update the old tasks keep their
+//! directory, and if they write to it, it is never removed automatically.
+
+mod listing;
+#[cfg(test)]
+mod tests;
+
+use super::{
+    DATA, MAKING, PROJECT, TransferError, Volumes, local, locked, named, sync,
+    transfer::{disk_error, extract},
+};
+use listing::Listing;
+use nix::{
+    fcntl::{AT_FDCWD, OFlag, open},
+    sys::{
+        stat::{Mode, UtimensatFlags, utimensat},
+        time::TimeSpec,
+    },
+};
+use proto::{content_digest::ContentDigest, model::VolumeOptions, wire::ProjectVolume};
+use std::{
+    fs::{self, DirBuilder, File},
+    io::{self, BufReader},
+    os::{
+        fd::AsRawFd,
+        unix::fs::{DirBuilderExt, MetadataExt, lchown},
+    },
+    path::{Path, PathBuf},
+};
+use tracing::warn;
+use worker_files::remove_tree;
+
+const LISTING: &str = "listing.json";
+/// The version of a volume that has not been filled.
+const EMPTY: &str = "empty";
+
+/// The project files for one volume.
+#[derive(Debug)]
+pub(crate) struct Seed {
+    /// The volume's data directory.
+    pub data: PathBuf,
+    /// The tar archive; `None` for an empty directory.
+    pub archive: Option<(ContentDigest, File)>,
+    /// The user and group of the container, who own the files.
+    pub owner: (u32, u32),
+}
+
+impl Seed {
+    /// Fills a task's own volume.
+    pub(crate) fn fill_anonymous(&self) -> Result<(), TransferError> {
+        let Some((_, archive)) = &self.archive else { return Ok(()) };
+        remove_tree(&self.data).map_err(disk_error(&self.data))?;
+        self.unpack(archive, &self.data).map(drop)
+    }
+
+    /// Makes the archive the current version of a named volume, unless the volume holds data. Then removes the unchanged
+    /// other versions, if `are_others_unused`.
+    pub(crate) fn fill_named(&self, are_others_unused: impl FnOnce() -> bool) -> Result<(), TransferError> {
+        let dir = self.data.parent().unwrap_or(&self.data);
+        let failed = disk_error(dir);
+        let _lock = locked(dir).map_err(failed)?;
+        let Some((digest, archive)) = &self.archive else { return Ok(()) };
+        let (current, wanted) = (current(dir), dir.join(PROJECT).join(digest.as_str()));
+        if current != wanted && !has_data(dir, &current) {
+            if !current.exists() {
+                add_version(dir, &current, |_| Ok(Listing::default()))?;
+            }
+            if !wanted.exists() {
+                add_version(dir, &wanted, |to| self.unpack(archive, to))?;
+            }
+            // A container may have written during the extraction.
+            if !has_data(dir, &current) {
+                fs::rename(&self.data, current.join(DATA)).map_err(failed)?;
+                fs::rename(wanted.join(DATA), &self.data).and_then(|()| sync(dir)).map_err(failed)?;
+            }
+        }
+        if are_others_unused() { prune(dir).map_err(failed) } else { Ok(()) }
+    }
+
+    /// Gives a named volume without data to the container's user, since a reader with another user may have filled it.
+    pub(crate) fn make_writable(&self) -> Result<(), TransferError> {
+        let dir = self.data.parent().unwrap_or(&self.data);
+        let failed = disk_error(dir);
+        let _lock = locked(dir).map_err(failed)?;
+        let can_write = [0, fs::metadata(&self.data).map_err(failed)?.uid()].contains(&self.owner.0);
+        if can_write || has_data(dir, &current(dir)) {
+            return Ok(());
+        }
+        self.stamp_tree(&self.data).map_err(failed)
+    }
+
+    /// Descends by file descriptor, because a running container can replace a directory with a link.
+    fn stamp_tree(&self, path: &Path) -> io::Result<()> {
+        if fs::symlink_metadata(path)?.is_dir() {
+            let flags = OFlag::O_DIRECTORY | OFlag::O_NOFOLLOW | OFlag::O_CLOEXEC;
+            let dir = open(path, flags, Mode::empty())?;
+            for entry in fs::read_dir(format!("/proc/self/fd/{}", dir.as_raw_fd()))? {
+                self.stamp_tree(&entry?.path())?;
+            }
+        }
+        self.stamp(path)
+    }
+
+    fn unpack(&self, archive: &File, to: &Path) -> Result<Listing, TransferError> {
+        let failed = disk_error(to);
+        DirBuilder::new().mode(0o700).create(to).map_err(failed)?;
+        extract(BufReader::new(archive), to, true)?;
+        let listing = Listing::read(to, |path| self.stamp(path)).map_err(failed)?;
+        self.stamp(to).map(|()| listing).map_err(failed)
+    }
+
+    /// Sets the owner and the time, which archives omit. With a constant time, HTTP caches would miss a change.
+    fn stamp(&self, path: &Path) -> io::Result<()> {
+        lchown(path, Some(self.owner.0), Some(self.owner.1))?;
+        let now = &TimeSpec::UTIME_NOW;
+        Ok(utimensat(AT_FDCWD, path, now, now, UtimensatFlags::NoFollowSymlink)?)
+    }
+}
+
+impl Volumes {
+    /// Compares a named volume, if it exists, with the project files that it was filled from.
+    pub(crate) fn project_volume(&self, name: &str) -> Option<ProjectVolume> {
+        named::check(name, &VolumeOptions::default()).ok()?;
+        let dir = Some(self.named.join(name)).filter(|dir| dir.join(DATA).is_dir())?;
+        let current = current(&dir);
+        let digest = current.file_name()?.to_str().filter(|name| *name != EMPTY).unwrap_or_default();
+        Some(ProjectVolume { digest: digest.to_owned(), has_data: has_data(&dir, &current) })
+    }
+}
+
+fn versions(dir: &Path) -> impl Iterator<Item = PathBuf> {
+    fs::read_dir(dir.join(PROJECT)).into_iter().flatten().flatten().map(|entry| entry.path())
+}
+
+fn current(dir: &Path) -> PathBuf {
+    versions(dir)
+        .find(|version| !version.join(DATA).exists())
+        .unwrap_or_else(|| dir.join(PROJECT).join(EMPTY))
+}
+
+fn has_data(dir: &Path, current: &Path) -> bool {
+    local::is_relocated(dir) || !is_unchanged(current, &dir.join(DATA))
+}
+
+/// Whether `data` has the contents of a version. Without a readable listing, only an empty directory does.
+fn is_unchanged(version: &Path, data: &Path) -> bool {
+    let bytes = fs::read(version.join(LISTING)).unwrap_or_default();
+    serde_json::from_slice::<Listing>(&bytes).unwrap_or_default().matches(data)
+}
+
+/// Atomically creates a version, whose data directory `fill` may create.
+fn add_version(
+    dir: &Path,
+    version: &Path,
+    fill: impl FnOnce(&Path) -> Result<Listing, TransferError>,
+) -> Result<(), TransferError> {
+    let (making, failed) = (dir.join(MAKING), disk_error(dir));
+    remove_tree(&making).map_err(failed)?;
+    for private in [&making, &dir.join(PROJECT)] {
+        DirBuilder::new().recursive(true).mode(0o700).create(private).map_err(failed)?;
+    }
+    let listing = serde_json::to_vec(&fill(&making.join(DATA))?).map_err(|error| failed(error.into()))?;
+    fs::write(making.join(LISTING), listing).map_err(failed)?;
+    sync(&making).and_then(|()| fs::rename(&making, version)).map_err(failed)
+}
+
+fn prune(dir: &Path) -> io::Result<()> {
+    let trash = dir.join(MAKING);
+    for version in versions(dir).filter(|version| version.join(DATA).exists()) {
+        if is_unchanged(&version, &version.join(DATA)) {
+            // A version that is half removed would look like the current one.
+            remove_tree(&trash)?;
+            fs::rename(&version, &trash)?;
+        } else {
+            warn!(path = %version.join(DATA).display(), "keeping replaced project files that a task wrote to");
+        }
+    }
+    remove_tree(&trash)
+}

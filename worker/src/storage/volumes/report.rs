@@ -1,0 +1,75 @@
+//! Describes the named volumes for the leader's records.
+
+use super::{DATA, REMOVING, Volumes, import_mark::ImportMark, local, record::Record};
+use proto::{
+    model::{mount_options::ANONYMOUS_LABEL, stack::stack_of},
+    wire::{DataContents, VolumeReport},
+};
+use std::{
+    fs,
+    io::{self, ErrorKind},
+    path::Path,
+};
+
+impl Volumes {
+    /// Reports the volumes in the data directory, except anonymous ones. An unreadable volume counts as data. Blocking.
+    pub(crate) fn report(&self) -> io::Result<Vec<VolumeReport>> {
+        if is_missing(&self.named) {
+            return Ok(Vec::new());
+        }
+        let entries = fs::read_dir(&self.named)?;
+        entries.filter_map(|entry| entry.map(|entry| report(&entry.path())).transpose()).collect()
+    }
+}
+
+fn report(dir: &Path) -> Option<VolumeReport> {
+    // A concurrent import or rejected removal renames the content back and forth.
+    if [DATA, REMOVING, DATA].iter().all(|content| is_missing(&dir.join(content))) {
+        return None;
+    }
+    let record = Record::read(dir);
+    let contents = match &record {
+        Ok(record) if record.labels.contains_key(ANONYMOUS_LABEL) => return None,
+        Ok(record) if record.device.is_some() || record.plugin.is_some() => DataContents::External,
+        Ok(_) if local::is_empty(&dir.join(DATA)).unwrap_or(false) => DataContents::Empty,
+        _ => DataContents::Data,
+    };
+    let (mark, labels) = (ImportMark::read(dir), record.unwrap_or_default().labels);
+    let stack = mark.as_ref().and_then(|mark| mark.stack.as_deref()).or(stack_of(&labels));
+    Some(VolumeReport {
+        name: dir.file_name()?.to_str()?.to_owned(),
+        contents: contents.into(),
+        stack: stack.unwrap_or_default().to_owned(),
+        imported_at: mark.as_ref().map(|mark| mark.at),
+    })
+}
+
+fn is_missing(path: &Path) -> bool {
+    fs::symlink_metadata(path)
+        .is_err_and(|error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::NotADirectory))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::NamedVolumes;
+    use proto::model::{VolumeOptions, stack::STACK_LABEL};
+
+    #[test]
+    fn a_report_has_the_contents_and_stack_of_each_named_volume() {
+        let dir = tempfile::tempdir().unwrap();
+        let volumes = NamedVolumes::new(dir.path());
+        let create = |name: &str, label: &str| {
+            let labels = [(label.to_owned(), "shop".to_owned())].into();
+            volumes.create(name, &VolumeOptions { labels, ..Default::default() }).unwrap().data
+        };
+        create("anonymous", ANONYMOUS_LABEL);
+        create("empty", "team");
+        fs::write(create("full", STACK_LABEL).join("rows"), "").unwrap();
+        fs::write(create("corrupt", "team").with_file_name("volume.json"), "{").unwrap();
+        let describe = |it: &VolumeReport| format!("{}:{:?}:{}", it.name, it.contents(), it.stack);
+        let mut reported: Vec<_> = volumes.0.report().unwrap().iter().map(describe).collect();
+        reported.sort();
+        assert_eq!(reported, ["corrupt:Data:", "empty:Empty:", "full:Data:shop"]);
+    }
+}
