@@ -264,8 +264,11 @@ fn what_is_not_honoured_is_named() {
     assert_eq!(warnings("mail.yml"), [""; 0]);
     let mut files = files();
     files.0.insert("/project/a.yml".into(), b"services: {a: {image: x, cpu_percent: 50}}".to_vec());
-    let told = read_with(&files, &["a.yml"], &[]).2;
-    assert!(told.len() == 1 && told[0].ends_with("set deploy.resources.limits.cpus instead"), "{told:?}");
+    let warnings = read_with(&files, &["a.yml"], &[]).2;
+    assert!(
+        warnings.len() == 1 && warnings[0].ends_with("set deploy.resources.limits.cpus instead"),
+        "{warnings:?}"
+    );
 }
 
 #[test]

@@ -40,7 +40,7 @@ impl State {
         self.cluster().is_some_and(|cluster| cluster.feature_level >= VOLUMES_LEVEL)
     }
 
-    /// Returns false for a node that is too old to report host paths, where a directory cannot be told from an NFS mount.
+    /// Returns false for a node that is too old to report host paths, where a directory and an NFS mount look the same.
     pub(crate) fn probes_paths(&self, node: NodeId) -> bool {
         let description = self.node(node).and_then(|node| node.description.as_ref());
         description.is_none_or(|description| description.feature_level >= VOLUMES_LEVEL)

@@ -285,7 +285,7 @@ pub(super) fn view(state: &State, service: &Arc<Service>) -> wire::Service {
 }
 
 /// Fills in what is not written down of a service.
-fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Service {
+fn counted(state: &State, service: &Service, converted: wire::Service) -> wire::Service {
     let (mut running, mut wanted, mut completed) = (0, 0, 0);
     let mut completed_replicas = 0;
     for task in state.tasks_of(service.id) {
@@ -311,8 +311,9 @@ fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Servi
     let vips = addresses::of_service(state, service);
     let ports = ports::published(service).map(|port| (&port).into()).collect();
     let next_at = cron::next_run(service).map(|at| at.0);
-    let cron = told.cron.map(|cron| wire::CronStatus { next_at, ..cron });
-    let job = told.job.map(|run| wire::JobStatus { completed_tasks: completed, total_tasks: total, ..run });
+    let cron = converted.cron.map(|cron| wire::CronStatus { next_at, ..cron });
+    let job =
+        converted.job.map(|run| wire::JobStatus { completed_tasks: completed, total_tasks: total, ..run });
     wire::Service {
         running_tasks: running,
         desired_tasks: wanted,
@@ -321,6 +322,6 @@ fn counted(state: &State, service: &Service, told: wire::Service) -> wire::Servi
         ports,
         job,
         cron,
-        ..told
+        ..converted
     }
 }
